@@ -124,7 +124,24 @@ groups:
           severity: warning
         annotations:
           summary: "Less than 10% of the data disk of {{ $labels.instance }} is free"
-          action: "Free up space or grow the disk. A node exits when its disk is full."
+          action: "Free up space or grow the disk. Growth is rejected when it is full."
+
+      - alert: RollcallDiskFull
+        expr: rollcall_warnings{job="rollcall", code="disk_full"} > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "The data disk of {{ $labels.instance }} is full"
+          action: "`rollcall status` says how much space it needs. Free up space or grow the disk, and stop no other node meanwhile."
+
+      - alert: RollcallMemoryNearlyFull
+        expr: rollcall_warnings{job="rollcall", code="memory_nearly_full"} > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} uses over 80% of its memory limit"
+          action: "Look for a flood of connections or watches, or add nodes or memory. New clients are rejected at 90%."
 
       - alert: RollcallCertificateExpiring
         expr: rollcall_certificate_expiry_timestamp_seconds{job="rollcall"} - time() < 14 * 86400
@@ -157,7 +174,7 @@ groups:
       - alert: RollcallWarning
         expr: >-
           max by (job, code) (rollcall_warnings{job="rollcall",
-          code!~"disk_nearly_full|certificate_expiring|replica_lagging|key_set_unavailable"}) > 0
+          code!~"disk_nearly_full|disk_full|memory_nearly_full|certificate_expiring|replica_lagging|key_set_unavailable"}) > 0
         for: 10m
         labels:
           severity: warning

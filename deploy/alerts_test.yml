@@ -275,6 +275,24 @@ tests:
           - labels: '{alertname="RollcallWarning"}'
             value: 1
 
+  - name: a full disk and nearly full memory
+    interval: 60s1ms
+    input_series:
+      - series: 'up{job="rollcall", instance="n1"}'
+        values: "1x20"
+      - series: 'rollcall_warnings{job="rollcall", instance="n1", code="disk_full"}'
+        values: "1x20"
+      - series: 'rollcall_warnings{job="rollcall", instance="n1", code="memory_nearly_full"}'
+        values: "1x20"
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - labels: '{alertname="RollcallDiskFull"}'
+            value: 1
+          - labels: '{alertname="RollcallMemoryNearlyFull"}'
+            value: 1
+
   - name: a replica that does not catch up
     interval: 60s1ms
     input_series:

@@ -338,4 +338,9 @@ pub trait PresenceService: Send + Sync + 'static {
 
     /// Whether the node's replicas have caught up once since its start.
     async fn has_caught_up(&self) -> bool;
+
+    /// Whether the node has no memory left for idle HTTP connections.
+    fn is_out_of_memory(&self) -> bool {
+        false
+    }
 }

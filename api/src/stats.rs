@@ -133,6 +133,10 @@ pub struct NodeStats {
     pub resident_bytes: u64,
     /// The budget for that.
     pub resident_limit_bytes: u64,
+    /// The memory that counts against its limit.
+    pub memory_bytes: u64,
+    /// That limit; 0 for none.
+    pub memory_limit_bytes: u64,
     /// The number of those users.
     pub resident_users: u64,
     /// The replicas that are still being loaded into memory.

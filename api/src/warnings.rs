@@ -49,6 +49,10 @@ pub enum WarningCode {
     RoomsClaimUnset,
     /// A node has rejected or delayed resumes.
     Overloaded,
+    /// A node uses most of `limits.memory_bytes`.
+    MemoryNearlyFull,
+    /// The disk of the store is so full that growth is rejected.
+    DiskFull,
 }
 
 impl WarningCode {
@@ -71,6 +75,8 @@ impl WarningCode {
         Self::TokenGroupsIgnored,
         Self::RoomsClaimUnset,
         Self::Overloaded,
+        Self::MemoryNearlyFull,
+        Self::DiskFull,
     ];
 
     /// The code as the API and the metrics spell it.
@@ -94,6 +100,8 @@ impl WarningCode {
             Self::TokenGroupsIgnored => "token_groups_ignored",
             Self::RoomsClaimUnset => "rooms_claim_unset",
             Self::Overloaded => "overloaded",
+            Self::MemoryNearlyFull => "memory_nearly_full",
+            Self::DiskFull => "disk_full",
         }
     }
 }

@@ -56,3 +56,28 @@ unsafe impl GlobalAlloc for Allocator {
         .cast()
     }
 }
+
+/// `RLIMIT_DATA` counts mapped memory, and mimalloc never unmaps its large arenas. Under that limit it maps single pages instead, so that
+/// the kernel's count follows the usage. This must run before the first allocation.
+#[cfg(target_os = "linux")]
+#[used]
+#[unsafe(link_section = ".init_array")]
+static CONFIGURE: extern "C" fn() = {
+    use rustix::process::{Resource, getrlimit};
+    use std::ffi::{c_int, c_long};
+
+    /// `mi_option_arena_reserve` of mimalloc.h, for which the bindings have no constant.
+    const ARENA_RESERVE: c_int = 23;
+
+    unsafe extern "C" {
+        fn mi_option_set(option: c_int, value: c_long);
+    }
+
+    extern "C" fn configure() {
+        if getrlimit(Resource::Data).current.is_some() {
+            // SAFETY: no other thread exists yet.
+            unsafe { mi_option_set(ARENA_RESERVE, 0) };
+        }
+    }
+    configure
+};

@@ -2,6 +2,7 @@
 
 use crate::{
     PeersError, TlsPem,
+    capacity::MemoryUsage,
     links::interface::{LinkError, NoPresence, PeerLink, PresenceLane},
     membership::{AdminError, Controller, QuorumContact},
     observer::Observer,
@@ -14,6 +15,7 @@ use crate::{
     store::{
         disk::Disks,
         lock::DirectoryLock,
+        reserve::DiskState,
         start_error::StartError,
         writer::{Writer, close_store},
     },
@@ -289,6 +291,18 @@ impl Cluster {
     #[must_use]
     pub fn healthy(&self) -> watch::Receiver<bool> {
         self.healthy.clone()
+    }
+
+    /// The memory of this process.
+    #[must_use]
+    pub fn memory(&self) -> MemoryUsage {
+        self.replica_set.context().capacity.memory()
+    }
+
+    /// The disk of the store.
+    #[must_use]
+    pub fn disk(&self) -> DiskState {
+        self.replica_set.context().capacity.disk()
     }
 
     /// Whether compaction would at least halve a large database file, according to the last scrub.

@@ -87,9 +87,10 @@ fn rewrite(
     match result {
         Ok(()) => Ok(Compacted { before_bytes, after_bytes: database_bytes(data_dir) }),
         Err(RewriteError::Linked) => Err(CompactError::Linked(data_dir.join("store/db"))),
-        Err(error @ RewriteError::NoSpace { .. }) => {
-            Err(CompactError::Failed(format!("{error}; free up space, then run the command again")))
-        }
+        Err(error @ RewriteError::NoSpace { needed, free }) => Err(CompactError::Failed(format!(
+            "{error}; free up space (at least {} MB), then run the command again",
+            (needed - free).div_ceil(1_000_000)
+        ))),
         Err(error) => {
             Err(CompactError::Failed(format!("rewriting the database failed, and no data was lost: {error}")))
         }

@@ -120,6 +120,7 @@ impl GroupNode {
             writes_in_flight: 64,
             cluster_time: Arc::default(),
             health: healthy.subscribe(),
+            capacity: Default::default(),
         };
         vote_promise::raise(&*disks.log, &writer, &context.config).await.unwrap();
         let replica_set = ReplicaSet::new(context, partitions, found);

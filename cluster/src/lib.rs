@@ -8,6 +8,7 @@
 #![cfg_attr(not(test), deny(clippy::expect_used))]
 
 pub mod backup;
+mod capacity;
 mod cluster;
 mod cluster_time;
 pub mod compact;
@@ -26,6 +27,7 @@ mod off_worker;
 mod options;
 mod panics;
 mod peer_handler;
+mod pressure;
 mod raft;
 mod random;
 pub mod recover;
@@ -38,6 +40,7 @@ mod stats;
 mod store;
 mod ticks;
 
+pub use capacity::MemoryUsage;
 pub use cluster::Cluster;
 pub use limits::DISK_AVAILABLE_MIN_PERCENT;
 pub use links::{
@@ -53,6 +56,7 @@ pub use membership::{AdminError, QuorumContact};
 pub use observer::{NoObserver, Observer};
 pub use options::{BeforeTransfer, Environment, LinkFactory, Options, WallClock};
 pub use panics::panic_text;
+pub use pressure::Pressure;
 pub use raft::{
     instant::MachineClock,
     messages::{RaftRequest, RaftResponse},
@@ -73,6 +77,7 @@ pub use state::{
 };
 pub use stats::{ReplicaLag, ReplicationStats};
 pub use store::paced::{BatchPhase, DiskPace};
+pub use store::reserve::DiskState;
 pub use store::space::{FileSystemSpace, database_bytes};
 pub use store::{replacement::CompactionStep, rewrite::AfterStep};
 pub use store::{start_error::StartError, writer::OnFatal};

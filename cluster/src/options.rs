@@ -39,6 +39,8 @@ pub struct Options {
     pub cache_bytes: u64,
     /// The budget for the users that are held in memory, bytes.
     pub resident_bytes: u64,
+    /// The limit for the memory of the process, bytes; 0 for none.
+    pub memory_bytes: u64,
     /// Addresses of members to join through. If there are none, a node without data bootstraps a cluster. A node with data neither joins
     /// nor bootstraps.
     pub join: Vec<String>,
@@ -86,6 +88,7 @@ impl Options {
             writes_in_flight: 4_096,
             cache_bytes: 32 * 1_024 * 1_024,
             resident_bytes: 1 << 30,
+            memory_bytes: 0,
             join: Vec::new(),
             join_timeout_ms: 60_000,
             replication: 3,

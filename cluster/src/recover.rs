@@ -257,6 +257,7 @@ async fn rebuild_placement(data_dir: &Path, opened: OpenedDir, surviving: &Survi
         writes_in_flight: options.writes_in_flight,
         cluster_time: Arc::default(),
         health,
+        capacity: Default::default(),
     };
     let replica_set = ReplicaSet::new(context, identity.partitions, found);
     let done = restart_groups(data_dir, &replica_set, &writer, identity, surviving).await;

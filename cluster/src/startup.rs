@@ -81,7 +81,7 @@ pub(crate) async fn start(
     }
     let (links, this_node) = connected?;
     let lowering = store_vote_promise(&store, &config, &options).await?;
-    let Store { writer, disks, failed_read, lock, found, identity, is_first_start, scrubber } = store;
+    let Store { writer, disks, failed_read, lock, found, identity, is_first_start, scrubber, capacity } = store;
     let (health_sender, healthy) = watch::channel(true);
     let logs = LogLimits::of(&environment);
     let (wall_clock, clocks) = clocks(environment.wall_clock);
@@ -101,6 +101,7 @@ pub(crate) async fn start(
         writes_in_flight: options.writes_in_flight,
         cluster_time: Arc::clone(&cluster_time),
         health: healthy.clone(),
+        capacity,
     };
     let replica_set = ReplicaSet::new(context, identity.partitions, found);
     links.handler.set_replicas(&replica_set);

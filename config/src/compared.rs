@@ -36,6 +36,7 @@ const LOCAL: &[&str] = &[
     "limits.connections",
     "limits.connects_in_flight",
     "limits.heads_in_flight",
+    "limits.memory_bytes",
     "limits.resident_bytes",
     "limits.store_cache_bytes",
     "limits.compaction_s",

@@ -501,8 +501,12 @@ section! {
         /// Maximum writes in flight per partition. Further writes get 503.
         writes_in_flight: u32 = 4_096, Constraint::Integer { min: 1, max: 1_000_000, unit: "" },
             "About one second of disk throughput. A longer queue would only add latency";
-        /// Memory for the users that a node holds, in bytes. Beyond it, users are evicted and read from disk. If unset, it is half of the
-        /// smallest of the cgroup limit, `RLIMIT_DATA` and the machine's memory.
+        /// Limit for a node's anonymous resident memory, in bytes. It warns at 80%, and rejects growth with 503 at 90%. If unset, it is the
+        /// smallest of the cgroup limit, `RLIMIT_DATA` and the machine's memory. 0 disables it.
+        memory_bytes: Option<u64> = None, Constraint::OptionalInteger { min: 0, max: 17_592_186_044_416, unit: "bytes", example: "4GiB" },
+            "A node that is killed for its memory drops all its clients, and they then fill the next node";
+        /// Memory for the users that a node holds, in bytes. Beyond it, users are evicted and read from disk. If unset, it is half of
+        /// `limits.memory_bytes`, or of its default if that is 0.
         resident_bytes: Option<u64> = None, Constraint::OptionalInteger { min: 0, max: 17_592_186_044_416, unit: "bytes", example: "2GiB" },
             "The other half is left for sessions, connections and watches. Only the users that exist take memory";
         /// Size of the state store's block cache, in bytes. It serves history, and users beyond `limits.resident_bytes`.

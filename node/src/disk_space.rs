@@ -1,5 +1,4 @@
-//! Measures the disks of the data directory, and warns before one is full, or if compaction would free much of it. A node exits when a
-//! write to its store fails.
+//! Measures the disks of the data directory, and warns before one is full, or if compaction would free much of it.
 
 use rollcall_api::{
     stats::DiskSpace,
@@ -98,7 +97,7 @@ pub(crate) async fn monitor(data_dir: PathBuf, advice: watch::Receiver<Option<Co
             Some(path) => {
                 let detail = format!(
                     "less than {DISK_AVAILABLE_MIN_PERCENT}% of the disk that holds {} (node.data_dir) is free, and \
-                     the node exits when it is full: free up space or grow the disk",
+                     growth is rejected when it is full: free up space or grow the disk",
                     path.display()
                 );
                 warnings.raise(WarningCode::DiskNearlyFull, "node.data_dir", detail);

@@ -33,6 +33,10 @@ pub const QUORUM_CHECK_MS: u64 = 500;
 pub const HOME_DEADLINE_MS: u64 = 5_000;
 /// How long a client that was rejected because of load should wait, ms.
 pub const RETRY_AFTER_MS: u64 = 1_000;
+/// The same if memory or a disk is full, ms. That lasts longer, but a resume must get further attempts within its grace period.
+pub const FULL_RETRY_AFTER_MS: u64 = 3_000;
+/// How long after a resume a connection's watches and joins count as restored, ms: longer than they wait for their turn.
+pub const RESTORE_PHASE_MS: u64 = 30_000;
 /// Presences handed to a socket at once. See docs/reference/websocket.md.
 pub const DELIVERY_MAX: usize = 500;
 /// Subjects in one message between nodes. A response takes up to 3.6 KiB for each, so all of them fit a peer frame of 4 MiB.
@@ -305,3 +309,5 @@ pub const STREAMS_PER_PAGE: usize = 2_000;
 pub const LEASE_POLL_MS: u64 = 250;
 /// Profiles that one query reads concurrently, at about 4 KiB each.
 pub const PROFILE_READ_CONCURRENCY: usize = 64;
+/// Threads for blocking work under `RLIMIT_DATA`, which counts about 6 MB for the stack and the heap pages of each.
+pub const BLOCKING_THREADS_WITH_DATA_LIMIT: usize = 6;

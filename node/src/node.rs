@@ -7,7 +7,7 @@ use crate::{
     clock::Clock,
     grace_clock::GraceClock,
     home_sync::delivery::AllNodes,
-    limits::{GRANT_RENEWALS_MAX, RETRY_AFTER_MS, SUBJECTS_PER_REQUEST},
+    limits::{FULL_RETRY_AFTER_MS, GRANT_RENEWALS_MAX, RETRY_AFTER_MS, SUBJECTS_PER_REQUEST},
     messages::{
         batch::{KnownSubject, PartitionGrants, PartitionSubjects},
         call::{self, AtRevision},
@@ -295,6 +295,10 @@ impl From<HomeError> for ServiceError {
             HomeError::Busy => unavailable("too many requests in flight"),
             HomeError::NoHome => unavailable("the partition leader for this user or room is unreachable"),
             HomeError::OutcomeUnknown => unavailable("the outcome is unknown: the request may still take effect"),
+            HomeError::Full => Self::Unavailable {
+                why: "the cluster is short of memory or disk space; `rollcall status` says which nodes need more",
+                after_ms: FULL_RETRY_AFTER_MS,
+            },
             HomeError::Storage => Self::Internal,
         }
     }

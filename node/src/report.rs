@@ -112,6 +112,8 @@ pub(crate) async fn all_stats(node: &Node, started: Instant, reports: &Reports) 
         checkpoint_wait_time: replication.checkpoint_wait_time,
         resident_bytes: replication.resident.bytes,
         resident_limit_bytes: replication.resident.limit_bytes,
+        memory_bytes: peers.links().memory().bytes,
+        memory_limit_bytes: peers.links().memory().limit_bytes,
         resident_users: replication.resident.users,
         loading_replicas: replication.resident.loading_replicas,
         evictions: replication.resident.evictions,

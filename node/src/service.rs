@@ -7,6 +7,7 @@ mod gateway;
 mod gateway_link;
 mod groups;
 mod lost;
+mod memory;
 mod opening;
 mod reads;
 mod rooms;
@@ -255,6 +256,7 @@ impl PresenceService for NodeService {
 
     async fn change_feed(&self, from: FeedStart) -> Result<BoxStream<'static, FeedUpdate>, ServiceError> {
         self.node.admission.admit_request()?;
+        self.node.admit_growth(true)?;
         self.node.follow_change_feed(from, self.view.cluster_hash()).await
     }
 
@@ -396,5 +398,9 @@ impl PresenceService for NodeService {
 
     async fn has_caught_up(&self) -> bool {
         self.view.has_caught_up(&self.node).await
+    }
+
+    fn is_out_of_memory(&self) -> bool {
+        self.node.admit_growth(true).is_err()
     }
 }

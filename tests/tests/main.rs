@@ -11,6 +11,7 @@ mod backup;
 mod backup_pipes;
 mod bad_start;
 mod bench;
+mod capacity;
 mod certificates;
 mod chaos;
 mod cluster;

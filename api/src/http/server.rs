@@ -247,8 +247,10 @@ impl ConnectionContext {
             let rejected = rejection(verdict, self.api.options().http.header_timeout_ms);
             let mut response = envelope::respond(&self.api, self.router.clone(), request, arrival, rejected).await;
             self.stall_limit.set(response.extensions().get());
-            let last =
-                verdict != HeadVerdict::Valid || self.slots.is_nearly_full() || self.api.shutdown().is_announced();
+            let last = verdict != HeadVerdict::Valid
+                || self.slots.is_nearly_full()
+                || self.api.shutdown().is_announced()
+                || self.api.service().is_out_of_memory();
             if last && response.status() != StatusCode::SWITCHING_PROTOCOLS {
                 response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
             }

@@ -43,6 +43,8 @@ pub(super) fn encode(stats: &NodeStats, encoder: &mut DescriptorEncoder<'_>) -> 
         ("rollcall_overloaded", "1 while this node rejects or delays resumes", u64::from(stats.is_overloaded)),
         ("rollcall_grace_pause_seconds", "Time until grace periods continue", stats.grace_pause_ms.div_ceil(1_000)),
         ("rollcall_sessions_in_grace", "Disconnected sessions homed on this node", stats.sessions_in_grace),
+        ("rollcall_memory_bytes", "Memory that counts against the limit", stats.memory_bytes),
+        ("rollcall_memory_limit_bytes", "The memory limit in effect; 0 for none", stats.memory_limit_bytes),
         ("rollcall_resident_bytes", "Estimated memory of the users held in memory", stats.resident_bytes),
         ("rollcall_resident_limit_bytes", "Budget for the users held in memory", stats.resident_limit_bytes),
         ("rollcall_resident_users", "Users held in memory", stats.resident_users),

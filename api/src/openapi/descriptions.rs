@@ -278,7 +278,10 @@ pub(crate) fn connect() -> RouteDescription {
             "true sends the user's manual status after the welcome and after every change. The default is false.",
         )
         .query("resume", string("The resume token of the session to continue. An unknown token opens a new session."))
-.query("ping_ms", count("Requests fewer pings: the interval in milliseconds. `welcome` has the effective value."))
+        .query(
+            "ping_ms",
+            count("Requests fewer pings: the interval in milliseconds. `welcome` has the effective value."),
+        )
         .fails_with(Code::LimitExceeded)
 }
 

@@ -59,6 +59,12 @@ pub trait GatewayLease: Send {
 /// The streams of a gateway's connection. Every call fails with `Unavailable` once a newer connection has replaced it.
 #[async_trait]
 pub trait GatewayStreams: Send + Sync {
+    /// Checks that the node has memory for a stream. One that `is_reopened` has a session already.
+    ///
+    /// # Errors
+    /// `Unavailable`. Nothing has changed.
+    fn admit(&self, is_reopened: bool) -> Result<(), ServiceError>;
+
     /// Opens a stream, and says whether its session is new. The end of the returned connection does not end that session.
     async fn open(
         self: Arc<Self>,

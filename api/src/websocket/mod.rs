@@ -181,8 +181,12 @@ async fn check_handshake(
 /// Opens a user's connection.
 async fn admit(api: Api, identity: Arc<Identity>, query: Option<String>) -> Result<Admitted, Problem> {
     let query = Query::parse(query.as_deref(), &["device", "watch", "session", "setting", "resume", "ping_ms"])?;
-let (request, presence) = (connect_request(&identity, &query)?, &api.options().presence);
-let ping_ms = query.integer("ping_ms", 0, u64::MAX)?.unwrap_or(0).min(presence.max_ping_interval_ms).max(presence.ping_interval_ms);
+    let (request, presence) = (connect_request(&identity, &query)?, &api.options().presence);
+    let ping_ms = query
+        .integer("ping_ms", 0, u64::MAX)?
+        .unwrap_or(0)
+        .min(presence.max_ping_interval_ms)
+        .max(presence.ping_interval_ms);
     api.rates().user(&identity, Cost { contacts: request.watch_contacts, ..Cost::write(0) })?;
     api.sync_claims(&identity).await?;
     let service = api.options().service.clone();

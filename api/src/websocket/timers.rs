@@ -71,7 +71,7 @@ impl ConnectionTimers {
             timer,
             ping_every,
             dead_after: ping_every * 2 + DEAD_SLACK,
-flush_every,
+            flush_every,
             ping_at,
             last_contact,
             next_flush_at,
@@ -84,13 +84,13 @@ flush_every,
         timers
     }
 
-/// Pings at the longer interval that a client has requested. The time for its response stays the same.
-pub(super) fn extend_ping_interval(&mut self, interval: Duration) {
-let more = interval.saturating_sub(self.ping_every);
-self.ping_every += more;
-self.ping_at += more;
-self.dead_after += more;
-}
+    /// Pings at the longer interval that a client has requested. The time for its response stays the same.
+    pub(super) fn extend_ping_interval(&mut self, interval: Duration) {
+        let more = interval.saturating_sub(self.ping_every);
+        self.ping_every += more;
+        self.ping_at += more;
+        self.dead_after += more;
+    }
 
     /// Records contact with the client.
     pub(crate) fn record_contact(&mut self) {
@@ -220,15 +220,19 @@ mod tests {
         unreachable!("a silent client is never dead");
     }
 
-#[tokio::test(start_paused = true)]
-async fn a_longer_ping_interval_counts_once_toward_the_silence_limit() {
-let keys = Keys::load(&Auth::default(), Some(&[b'k'; 32])).unwrap();
-let (mut timers, began, mut events) = (ConnectionTimers::new(PING, Duration::ZERO, UnixMs::MAX, &keys), Instant::now(), Vec::new());
-timers.extend_ping_interval(Duration::from_secs(120));
-while events.len() < 2 {
-std::future::poll_fn(|cx| timers.poll(cx)).await;
-events.extend(Some((timers.take(), began.elapsed().as_secs())).filter(|(due, _)| !matches!(due, Due::Nothing | Due::Keys)));
-}
-assert_eq!(events, [(Due::Ping, 120), (Due::Dead, 128)]);
-}
+    #[tokio::test(start_paused = true)]
+    async fn a_longer_ping_interval_counts_once_toward_the_silence_limit() {
+        let keys = Keys::load(&Auth::default(), Some(&[b'k'; 32])).unwrap();
+        let (mut timers, began, mut events) =
+            (ConnectionTimers::new(PING, Duration::ZERO, UnixMs::MAX, &keys), Instant::now(), Vec::new());
+        timers.extend_ping_interval(Duration::from_secs(120));
+        while events.len() < 2 {
+            std::future::poll_fn(|cx| timers.poll(cx)).await;
+            events.extend(
+                Some((timers.take(), began.elapsed().as_secs()))
+                    .filter(|(due, _)| !matches!(due, Due::Nothing | Due::Keys)),
+            );
+        }
+        assert_eq!(events, [(Due::Ping, 120), (Due::Dead, 128)]);
+    }
 }

@@ -3,6 +3,7 @@
 //! The limits of the presence state machine are in `presence`. Where a comment says that something "waits", its caller is held back;
 //! nothing is dropped.
 
+mod capacity;
 mod membership;
 mod raft;
 mod startup;
@@ -10,4 +11,4 @@ mod state;
 mod store;
 
 pub use self::startup::DISK_AVAILABLE_MIN_PERCENT;
-pub(crate) use self::{membership::*, raft::*, startup::*, state::*, store::*};
+pub(crate) use self::{capacity::*, membership::*, raft::*, startup::*, state::*, store::*};

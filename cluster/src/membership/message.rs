@@ -4,6 +4,7 @@
 //! messages are ignored, and cost no more than their length.
 
 use crate::{
+    pressure::Pressure,
     repair::report::SurvivorReport,
     store::envelope::{self, ContentKind},
 };
@@ -95,6 +96,8 @@ pub(crate) enum MembershipRequest {
     Report(EventReport),
     /// Requests the newest protocol version of a running process. Sent only on the join lane, where earlier releases ignore it.
     NewestProtocol,
+    /// The pressure on the sender. Since protocol version 6.
+    Pressure(Pressure),
 }
 
 /// A running process. Processes that started from copies of one data directory have the same cluster and Raft id.

@@ -23,6 +23,7 @@ pub(crate) mod next_step;
 pub(crate) mod placement_group;
 pub(crate) mod placement_leader;
 pub(crate) mod placement_watch;
+mod pressure_reports;
 mod protocol_probe;
 pub(crate) mod quorum_contact;
 pub(crate) mod reachability;
@@ -150,6 +151,7 @@ impl Controller {
             spawn_critical("the heartbeat task", on_fatal, Arc::clone(&control).send_heartbeats()),
             spawn_critical("the reachability monitor", on_fatal, Arc::clone(&control).monitor_reachability()),
             spawn_critical("the duplicate node monitor", on_fatal, Arc::clone(&control).watch_for_duplicates()),
+            spawn_critical("the pressure monitor", on_fatal, Arc::clone(&control).share_pressure()),
             spawn_critical("the fence monitor", on_fatal, Arc::clone(&control).watch_for_fence()),
             spawn_critical("the registration task", on_fatal, Arc::clone(&control).register()),
             spawn_critical("the upgrade task", on_fatal, Arc::clone(&control).advance_old_cluster()),

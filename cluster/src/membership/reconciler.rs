@@ -305,15 +305,13 @@ impl Controller {
             |names: &[NodeName]| names.iter().map(|name| ids.get(name).copied()).collect::<Option<BTreeSet<u64>>>();
         let wanted = at.wanted();
         let known = at.voters.iter().chain(&at.learners);
-        let may_lead =
-            |name: &&NodeName| placement.members.get(*name).is_some_and(rollcall_presence::Member::accepts_replicas);
         Some(DesiredGroup {
             me: self.context.this_node.raft_id,
             voters: all(wanted.voters)?,
             learners: all(wanted.learners)?,
             existing: known.filter_map(|name| ids.get(name).copied()).collect(),
             changing: at.target.is_some(),
-            leader: at.leader.as_ref().filter(may_lead).and_then(|name| ids.get(name).copied()),
+            leader: self.preferred_leader(placement, id).and_then(|name| ids.get(name).copied()),
         })
     }
 

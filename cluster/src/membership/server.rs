@@ -26,6 +26,10 @@ impl Controller {
     pub(crate) async fn handle_member_request(&self, from: &Peer, request: Vec<u8>) -> Option<Vec<u8>> {
         let request = MembershipRequest::opened(&request)?;
         let Ok(_permit) = self.request_permits.try_acquire() else { return Some(MembershipResponse::Busy.sealed()) };
+        if let MembershipRequest::Pressure(pressure) = request {
+            self.context.replica_set.context().capacity.record(&from.name, pressure);
+            return Some(MembershipResponse::Done(Ok(Applied::Unchanged)).sealed());
+        }
         if matches!(request, MembershipRequest::Survey | MembershipRequest::RestartPlacement { .. }) {
             return self.handle_repair_request(request).await.map(|response| response.sealed());
         }
@@ -152,6 +156,7 @@ impl Controller {
             MembershipRequest::CheckCluster { .. }
             | MembershipRequest::Identify
             | MembershipRequest::NewestProtocol
+            | MembershipRequest::Pressure(_)
             | MembershipRequest::Waiting
             | MembershipRequest::Survey
             | MembershipRequest::RestartPlacement { .. }

@@ -15,8 +15,7 @@ use tokio::time::timeout;
 /// Whether `append` may be passed to the group. An append that ends far before the commit index first waits until the earlier ones are
 /// applied. It is rejected if that takes longer than a heartbeat interval, and the leader repeats it.
 pub(super) async fn admit(group: &Group, log: &SharedLog, append: &AppendEntriesRequest<TypeConfig>) -> bool {
-    let (Some(last), Some(committed)) = (append.entries.last(), append.leader_commit) else { return true };
-    if last.log_id.index + RAFT_LAG_ENTRIES >= committed.index {
+    if !is_far_behind(append) {
         return true;
     }
     let (goal, mut metrics) = (log.committed(), group.metrics());
@@ -28,4 +27,12 @@ pub(super) async fn admit(group: &Group, log: &SharedLog, append: &AppendEntries
         }
     };
     timeout(Duration::from_millis(group.config().heartbeat_interval), applied).await.is_ok()
+}
+
+pub(super) fn is_far_behind(append: &AppendEntriesRequest<TypeConfig>) -> bool {
+    append
+        .entries
+        .last()
+        .zip(append.leader_commit)
+        .is_some_and(|(last, committed)| last.log_id.index + RAFT_LAG_ENTRIES < committed.index)
 }

@@ -2,6 +2,7 @@
 
 use super::clock_jumps::ClockJumps;
 use crate::{
+    capacity::Capacity,
     cluster_time::ClusterTime,
     links::interface::PeerLink,
     observer::Observer,
@@ -30,4 +31,5 @@ pub(crate) struct ReplicaContext {
     pub(crate) writes_in_flight: usize,
     pub(crate) cluster_time: Arc<ClusterTime>,
     pub(crate) health: watch::Receiver<bool>,
+    pub(crate) capacity: Capacity,
 }

@@ -12,11 +12,13 @@ use crate::{
     injected::{self, InjectedClusterBug},
     limits::PROPOSE_DEADLINE_MS,
     off_worker::HandoffLock,
+    pressure::Pressure,
     raft::types::TypeConfig,
     state::{read_error::NotHosted, shared_state::SharedState, view::View},
 };
 use futures::future::BoxFuture;
 use openraft::metrics::RaftMetrics;
+use parking_lot::Mutex;
 use rollcall_presence::{Command, NodeName, Outcome, PartitionId, UnixMs};
 use std::{
     sync::{
@@ -79,6 +81,8 @@ pub struct Partition {
     role_watch: Arc<RoleWatch>,
     proposed: AtomicU64,
     committed: Arc<AtomicU64>,
+    /// The pressure on this node, and on a majority of the voters.
+    pub(crate) pressure: Mutex<(Pressure, Pressure)>,
 }
 
 impl Partition {
@@ -91,6 +95,7 @@ impl Partition {
             role_watch: Arc::new(RoleWatch::new()),
             proposed: AtomicU64::new(0),
             committed: Arc::default(),
+            pressure: Mutex::default(),
         }
     }
 
@@ -126,6 +131,19 @@ impl Partition {
     #[must_use]
     pub fn id(&self) -> PartitionId {
         self.id
+    }
+
+    /// The pressure that limits the writes that this node may propose.
+    #[must_use]
+    pub fn write_pressure(&self) -> Pressure {
+        let (own, majority) = *self.pressure.lock();
+        if own == Pressure::Exhausted { own } else { majority }
+    }
+
+    /// Whether the disk has room for new entries, or for catching up. If most disks are exhausted, the leader proposes only deletions.
+    pub(super) fn may_replicate(&self, is_catching_up: bool) -> bool {
+        let (own, majority) = *self.pressure.lock();
+        own < Pressure::Exhausted || (majority == own && !is_catching_up)
     }
 
     /// Whether a replica is hosted here.

@@ -5,6 +5,7 @@
 //! goes through a replica that is being dropped.
 
 use super::{
+    catch_up::is_far_behind,
     context::ReplicaContext,
     forced_restart::ForcedRestart,
     on_disk::{OnDisk, StoredGroups},
@@ -143,6 +144,10 @@ impl ReplicaSet {
             transfers: Arc::default(),
             followers: Mutex::default(),
         })
+    }
+
+    pub(crate) fn context(&self) -> &ReplicaContext {
+        &self.context
     }
 
     /// The links to other nodes.
@@ -401,6 +406,11 @@ impl ReplicaSet {
             return None;
         }
         match request {
+            RaftRequest::Append(rpc)
+                if !rpc.entries.is_empty() && !self.slots.get(&id)?.partition.may_replicate(is_far_behind(&rpc)) =>
+            {
+                None
+            }
             RaftRequest::Append(rpc) => replica.append(rpc).await.map(|response| self.with_promise(response)),
             _ if !replica.is_participating() => None,
             RaftRequest::TransferLeader(rpc) => {
@@ -439,7 +449,10 @@ impl ReplicaSet {
         vote: LeaderVote,
         snapshot: GroupSnapshot,
     ) -> Option<GroupSnapshotResponse> {
-        if vote.leader_id.voted_for != from.raft_id || self.open_replica(id).is_none() {
+        if vote.leader_id.voted_for != from.raft_id
+            || self.open_replica(id).is_none()
+            || !self.slots.get(&id)?.partition.may_replicate(true)
+        {
             return None;
         }
         let turn = self.transfers.turn_to_receive(id).await;
@@ -477,6 +490,7 @@ impl ReplicaSet {
     /// Stops all groups permanently. The data on disk stays.
     pub(crate) async fn stop(&self) {
         self.context.resident.close();
+        self.context.capacity.stop();
         join_all(self.slots.iter().map(|(id, slot)| async move {
             let lock = slot.lock.acquire().await;
             if let Some(replica) = slot.partition.replica()

@@ -3,7 +3,7 @@
 use crate::{
     limits::FATAL_MARKER_TIMEOUT_MS,
     options::{Environment, Options},
-    store::{data_dir, writer::OnFatal},
+    store::{data_dir, disk, reserve, writer::OnFatal},
 };
 use std::{
     sync::{Arc, mpsc},
@@ -28,6 +28,9 @@ pub(super) fn fatal_handler(options: &Options, environment: &mut Environment) ->
     }
     let path = options.data_dir.clone();
     Arc::new(move |reason| {
+        let advised = reason
+            .contains(disk::FULL)
+            .then(|| format!("{reason}; {}, then restart this node", reserve::advice(&path.join("store"))));
         // On a thread of its own, because the disk may hang. Its end disconnects the channel.
         let (path, (running, ended)) = (path.clone(), mpsc::channel::<()>());
         let _ = std::thread::Builder::new().spawn(move || {
@@ -35,6 +38,6 @@ pub(super) fn fatal_handler(options: &Options, environment: &mut Environment) ->
             drop(running);
         });
         let _ = ended.recv_timeout(Duration::from_millis(FATAL_MARKER_TIMEOUT_MS));
-        on_fatal(reason);
+        on_fatal(advised.as_deref().unwrap_or(reason));
     })
 }

@@ -2,6 +2,7 @@
 
 use super::identity::{disk_failed, next_identity, write_identity};
 use crate::{
+    capacity::Capacity,
     limits::{COMPACTION_ADVICE_MIN_BYTES, COMPACTION_MIN_BYTES, SCRUB_POLL_MS, STARTUP_CHECK_BYTES},
     options::{Environment, Options, unix_ms},
     raft::incoming_snapshot::delete_range,
@@ -40,6 +41,7 @@ pub(super) struct Store {
     pub(super) identity: StoredIdentity,
     pub(super) is_first_start: bool,
     pub(super) scrubber: Scrubber,
+    pub(super) capacity: Capacity,
 }
 
 /// Opens the store, and records this start in it.
@@ -96,7 +98,16 @@ pub(super) async fn open_store(
     for (from, to) in dropped {
         delete_range(&writer, from, to).await.map_err(|_| disk_failed(options))?;
     }
-    Ok(Store { writer, disks, failed_read, lock, found, identity, is_first_start, scrubber })
+    let capacity = start_capacity(options, &writer)?;
+    Ok(Store { writer, disks, failed_read, lock, found, identity, is_first_start, scrubber, capacity })
+}
+
+fn start_capacity(options: &Options, writer: &Writer) -> Result<Capacity, StartError> {
+    if writer.is_paced() {
+        return Ok(Capacity::default()); // a simulation must not depend on its machine
+    }
+    let path = options.data_dir.join("store");
+    Capacity::start(options.memory_bytes, path.clone()).map_err(|source| StartError::Io { path, source })
 }
 
 /// Opens the data directory, and migrates or compacts it if that is due. Returns also its measurement, if all rows were read.

@@ -8,13 +8,13 @@ use super::{
     batch_writer::WriterState,
     checkpoint_row::CheckpointRow,
     checks::{self, ExpectedNode},
-    disk::{Disk, Disks, OpenDisk},
+    disk::{Disk, Disks, OpenDisk, is_full},
     key,
     layout::{self, Engines, Layout, STATE_DIR, indexes},
     lock::DirectoryLock,
     metadata::{BatchRow, MetadataRow, StateHeader, StoredIdentity, metadata_digest},
     page_cache::sync_and_evict,
-    replacement,
+    replacement, reserve,
     sled_disk::SledDisk,
     space::RowTotals,
     start_error::{DUPLICATE, REMOVED, StartError},
@@ -193,6 +193,7 @@ fn open_files(
         return Err(corrupt("the database is missing".into()));
     }
     create_private_dir(&store_path).map_err(io(&store_path))?;
+    reserve::release_if_full(&store_path).map_err(io(&store_path))?;
     replacement::finish(&store_path, drop).map_err(io(&store_path))?;
     remove_unfinished_indexes(&store_path).map_err(io(&store_path))?;
     let disk = open_database(path, &store_path, open_disk)?;
@@ -248,7 +249,7 @@ fn lock_directory(path: &Path, starts: bool) -> Result<DirectoryLock, StartError
 fn open_database<T>(path: &Path, store: &Path, open: impl FnOnce(&Path) -> io::Result<T>) -> Result<T, StartError> {
     open(store).map_err(|source| match source.kind() {
         io::ErrorKind::WouldBlock => StartError::InUse(path.to_owned()),
-        kind if is_environment_error(kind) => StartError::Io { path: store.to_owned(), source },
+        kind if is_environment_error(kind) || is_full(&source) => StartError::Io { path: store.to_owned(), source },
         // After a failed write, ext4 may fail to read a file's new blocks until it is mounted again. No acknowledged change is in them.
         _ if Errno::from_io_error(&source) == Some(Errno::IO) => {
             let text = format!("{source}; check the disk, remount it, then restart this node");

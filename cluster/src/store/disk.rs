@@ -148,12 +148,18 @@ pub(super) fn catch_panic<T>(work: impl FnOnce() -> io::Result<T>) -> io::Result
     })
 }
 
-/// The message for a failed write batch, with what to do about it. sled passes errors on in their debug form, which is hard to read.
+/// Begins the message for a write that has failed for lack of space.
+pub(crate) const FULL: &str = "the disk is full";
+
+/// sled passes some errors on only as text, in their debug form.
+pub(super) fn is_full(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+        || error.to_string().contains("kind: StorageFull")
+}
+
+/// The message for a failed write batch.
 pub(crate) fn failure_message(error: &io::Error) -> String {
-    match error.kind() {
-        io::ErrorKind::StorageFull => "the disk is full: free up space, then restart this node".into(),
-        _ => format!("the disk failed: {error}"),
-    }
+    if is_full(error) { FULL.into() } else { format!("the disk failed: {error}") }
 }
 
 /// The error of every call to a closed disk.

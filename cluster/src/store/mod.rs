@@ -28,6 +28,7 @@ mod queue;
 mod range_deletes;
 mod read_sync;
 pub(crate) mod replacement;
+pub(crate) mod reserve;
 pub(crate) mod rewrite;
 pub(crate) mod sled_disk;
 pub(crate) mod space;

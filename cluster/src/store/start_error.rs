@@ -1,5 +1,6 @@
 //! Why a node does not start, and what the operator can do about it.
 
+use super::{disk, reserve};
 use crate::links::PeersError;
 use rollcall_presence::NodeName;
 use std::{
@@ -28,7 +29,7 @@ pub enum StartError {
     #[error("{} is in use by another process; stop that process, or use a different --data-dir", .0.display())]
     InUse(PathBuf),
     /// The directory cannot be used.
-    #[error("cannot use {}: {source}", path.display())]
+    #[error("cannot use {}: {}", path.display(), explain(path, source))]
     Io {
         /// The directory, or a file in it.
         path: PathBuf,
@@ -204,4 +205,12 @@ fn duplicate_advice(path: &Path) -> String {
          delete the file {path}/{DUPLICATE} and start again",
         path = path.display()
     )
+}
+
+fn explain(path: &Path, error: &io::Error) -> String {
+    if disk::is_full(error) {
+        format!("{}; {}, then try again", disk::FULL, reserve::advice(path))
+    } else {
+        error.to_string()
+    }
 }

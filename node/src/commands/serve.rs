@@ -2,13 +2,17 @@
 //!
 //! Owns the options that are settings. Their values override the environment and the settings file.
 
-use crate::lifecycle::{
-    data_dir, logging,
-    reload::SettingsSource,
-    serve::{self, ServeError},
+use crate::{
+    lifecycle::{
+        data_dir, logging,
+        reload::SettingsSource,
+        serve::{self, ServeError},
+    },
+    limits::BLOCKING_THREADS_WITH_DATA_LIMIT,
 };
 use clap::Args;
 use rollcall_config::{LoadError, Loaded, LogFormat, Override};
+use rustix::process::{Resource, getrlimit};
 use std::{
     io::{self, Write as _},
     path::PathBuf,
@@ -121,8 +125,11 @@ fn serve(options: &ServeOptions, loaded: Loaded) -> Result<(), ServeCommandError
     data_dir::set_private_umask();
     let again = options.clone();
     let source = SettingsSource::new(options.config.clone(), move || load(&again).map(|loaded| loaded.settings));
-    let runtime =
-        tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(ServeCommandError::Threads)?;
+    let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    if getrlimit(Resource::Data).current.is_some() {
+        runtime.max_blocking_threads(BLOCKING_THREADS_WITH_DATA_LIMIT);
+    }
+    let runtime = runtime.enable_all().build().map_err(ServeCommandError::Threads)?;
     let outcome = runtime.block_on(serve::run(loaded.settings, source));
     // Doesn't wait for blocking tasks, such as a slow name lookup.
     runtime.shutdown_background();

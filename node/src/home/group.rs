@@ -3,7 +3,7 @@
 use futures::future::BoxFuture;
 use rollcall_api::LatencyHistogram;
 use rollcall_cluster::{
-    NotHosted, NotLeader, Partition, PartitionReport, ProposeError, Role, View,
+    NotHosted, NotLeader, Partition, PartitionReport, Pressure, ProposeError, Role, View,
     backup::{BackupPage, BackupReader, ReadBackupError},
 };
 use rollcall_presence::{Command, NodeName, Outcome, PartitionId, UnixMs};
@@ -78,6 +78,11 @@ pub trait RaftGroup: Send + Sync + 'static {
 
     /// The partition as this node sees it.
     fn status(&self) -> Option<PartitionReport>;
+
+    /// The pressure on the memory and the disks of its replicas.
+    fn write_pressure(&self) -> Pressure {
+        Pressure::Normal
+    }
 }
 
 impl dyn RaftGroup {
@@ -151,5 +156,9 @@ impl RaftGroup for Partition {
 
     fn status(&self) -> Option<PartitionReport> {
         Self::status(self)
+    }
+
+    fn write_pressure(&self) -> Pressure {
+        Self::write_pressure(self)
     }
 }

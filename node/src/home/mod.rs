@@ -16,6 +16,7 @@ pub mod fanout;
 mod gateways;
 pub mod group;
 mod group_members;
+mod growth;
 mod last_seen;
 mod mailbox;
 mod member_feed;

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     injected_bugs::{self, InjectedBug},
-    limits::{ENTRIES_PER_PAGE, CONNECTION_FIXES_CONCURRENCY, SUBJECTS_PER_REQUEST},
+    limits::{CONNECTION_FIXES_CONCURRENCY, ENTRIES_PER_PAGE, SUBJECTS_PER_REQUEST},
     messages::{
         announcement::{AnnouncementPage, ConnectionCorrection, ConnectionEntry, ConnectionFix},
         batch::PartitionRequest,
@@ -20,9 +20,11 @@ use crate::{
         resume::ResumePoint,
     },
     subscriptions::{
-        announcements::{Resumption, connection_page, subject_pages}, registry::PartitionConnections, subject::Subject,
+        announcements::{Resumption, connection_page, subject_pages},
         outbox::Outbox,
+        registry::PartitionConnections,
         slot::Decision,
+        subject::Subject,
     },
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -48,9 +50,11 @@ impl Announcing<'_> {
     /// Announces everything. Returns the number from which on connections are not included.
     async fn in_full(&mut self) -> Result<u64, HomeLost> {
         let PartitionConnections { connections, below } = self.sync.registry.of_partition(self.partition);
-let subjects = self.sync.registry.subjects().of_partition(self.partition);
-for connections in connections.chunks(ENTRIES_PER_PAGE) { self.send_pages(vec![connection_page(connections)]).await?; }
-self.send_subjects(&subjects).await?;
+        let subjects = self.sync.registry.subjects().of_partition(self.partition);
+        for connections in connections.chunks(ENTRIES_PER_PAGE) {
+            self.send_pages(vec![connection_page(connections)]).await?;
+        }
+        self.send_subjects(&subjects).await?;
         Ok(below)
     }
 
@@ -73,12 +77,14 @@ self.send_subjects(&subjects).await?;
     }
 
     /// Builds a few pages at a time: collecting all viewers of a large partition would block a worker.
-async fn send_subjects(&mut self, subjects: &[Arc<Subject>]) -> Result<(), HomeLost> {
-for subjects in subjects.chunks(ENTRIES_PER_PAGE) { self.send_pages(subject_pages(subjects)).await?; }
-Ok(())
-}
+    async fn send_subjects(&mut self, subjects: &[Arc<Subject>]) -> Result<(), HomeLost> {
+        for subjects in subjects.chunks(ENTRIES_PER_PAGE) {
+            self.send_pages(subject_pages(subjects)).await?;
+        }
+        Ok(())
+    }
 
-async fn send_pages(&mut self, pages: Vec<AnnouncementPage>) -> Result<(), HomeLost> {
+    async fn send_pages(&mut self, pages: Vec<AnnouncementPage>) -> Result<(), HomeLost> {
         for page in pages {
             self.note_sent(&page.connections, page.subjects.iter().map(|entry| &entry.user));
             let announced = page.subjects.clone();
@@ -136,8 +142,8 @@ impl HomeSync {
         step: AnnouncementStep,
     ) -> Result<PeerReply, HomeLost> {
         // A step for a local home waits for no socket, so the worker would not poll those of Raft either.
-tokio::task::yield_now().await;
-let instance = self.registry.instance().clone();
+        tokio::task::yield_now().await;
+        let instance = self.registry.instance().clone();
         self.request_once(partition, PeerRequest::Announce { partition, instance, step }).await
     }
 

@@ -3,7 +3,10 @@
 //! Events may come from any task. They only change values under their partition's lock; the resulting work runs in tasks of its own, with a
 //! limited number of announcements at once.
 
-use super::{stale_marks::StaleMarks, partition_sync::{Compared, PartitionSync, SyncEffect, SyncEvent}};
+use super::{
+    partition_sync::{Compared, PartitionSync, SyncEffect, SyncEvent},
+    stale_marks::StaleMarks,
+};
 use crate::{
     clock::Clock,
     limits::{ANNOUNCE_CONCURRENCY, PAUSE_RECOVERY_MS, PAUSE_THRESHOLD_MS, SYNC_DEADLINE_MS},
@@ -78,7 +81,8 @@ impl HomeSync {
         let spread = |n: u64| crate::limits::COMPARE_INTERVAL_MS * n / count.max(1);
         Arc::new(Self {
             partitions: (0..count).map(|n| Mutex::new(PartitionSync::new(now, spread(n)))).collect(),
-            unwatched_users: Mutex::default(), stale_marks: Mutex::default(),
+            unwatched_users: Mutex::default(),
+            stale_marks: Mutex::default(),
             homes,
             registry,
             clock,
@@ -98,7 +102,9 @@ impl HomeSync {
         for effect in sync.on(event, self.clock.monotonic_ms()) {
             self.execute(partition, effect);
         }
-if sync.is_lost() { self.stale_marks.lock().cancel_fresh(partition); }
+        if sync.is_lost() {
+            self.stale_marks.lock().cancel_fresh(partition);
+        }
     }
 
     /// How much this node knows of the decisions that the home had made before it sent a batch; `None` if the batch is outdated.
@@ -237,7 +243,7 @@ if sync.is_lost() { self.stale_marks.lock().cancel_fresh(partition); }
             }
             self.on(id, SyncEvent::Tick { in_use });
         }
-self.stale_marks.lock().tick();
+        self.stale_marks.lock().tick();
         // After a pause, this node first has to find out which links are gone.
         let has_recovered = now.saturating_sub(self.resumed_at.load(Ordering::Relaxed)) >= PAUSE_RECOVERY_MS;
         if self.was_isolated.load(Ordering::Acquire) && has_recovered && self.is_settled() {
@@ -288,7 +294,7 @@ self.stale_marks.lock().tick();
             SyncEffect::Stale(stale) => {
                 tracing::debug!(%partition, stale, "partition staleness changed");
                 let subjects = self.registry.subjects().of_partition(partition);
-self.stale_marks.lock().begin(partition, stale, subjects);
+                self.stale_marks.lock().begin(partition, stale, subjects);
             }
             SyncEffect::Decided => self.registry.complete_decisions(partition),
             SyncEffect::Announce(from) => {

@@ -57,7 +57,12 @@ mod tests {
         let outbox = Outbox::new(Viewer { user: UserId::new("viewer").unwrap(), service: true });
         for user in (0..per_tick + 7).map(|n| UserId::new(&format!("u{n}")).unwrap()) {
             outbox.add(&subjects, &user, true);
-            subjects.get(&user).unwrap().set_presence(&PublicPresence::never_seen(user.clone()), 1, false, KnownDecisions::Complete);
+            subjects.get(&user).unwrap().set_presence(
+                &PublicPresence::never_seen(user.clone()),
+                1,
+                false,
+                KnownDecisions::Complete,
+            );
         }
         let all = subjects.of_partition(partition);
         let stale = || all.iter().filter(|subject| subject.latest().unwrap().stale).count();

@@ -15,6 +15,7 @@ mod log_escaping;
 pub mod logging;
 mod memory_limit;
 pub mod open_files;
+mod pressure_warnings;
 pub mod reload;
 mod restart_required;
 pub(crate) mod secret_files;

@@ -11,7 +11,7 @@ use super::{
     auth_warnings,
     certificates::{self, CertificatesInUse},
     cluster_key::{self, ClusterSecrets},
-    data_dir, key_file, open_files,
+    data_dir, key_file, memory_limit, open_files, pressure_warnings,
     reload::{FileStamps, Reloader, SettingsSource},
     secret_files::{self, local_key},
     signals, upgrade,
@@ -211,6 +211,8 @@ async fn start_from(
         warnings: core.node().warnings.clone(),
     };
     core.adopt([spawn_supervised("reloading keys and certificates", move || reloading.clone().run())]);
+    let monitor = pressure_warnings::run(core.cluster.clone(), core.node().warnings.clone());
+    core.adopt([spawn_critical("monitoring memory and disk pressure", vital, monitor)]);
     core.wait_ready().await?;
     if !settings.cluster.auto_finalize {
         core.adopt(upgrade::warn_until_finalized(&core.cluster, &core.node().warnings));
@@ -311,13 +313,15 @@ async fn options(
     keys: &ClusterSecrets,
     peer_tls: Option<TlsPem>,
 ) -> Result<Options, ServeError> {
+    let memory_bytes = settings.limits.memory_bytes.filter(|bytes| *bytes > 0).unwrap_or_else(memory_limit::detect);
     Ok(Options {
         partitions: settings.cluster.partitions,
         heartbeat_ms: settings.cluster.heartbeat_ms,
         election_ms: settings.cluster.election_ms,
         writes_in_flight: settings.limits.writes_in_flight as usize,
         cache_bytes: settings.limits.store_cache_bytes,
-        resident_bytes: settings.limits.resident_bytes.unwrap_or_else(|| super::memory_limit::detect() / 2),
+        resident_bytes: settings.limits.resident_bytes.unwrap_or(memory_bytes / 2),
+        memory_bytes: settings.limits.memory_bytes.unwrap_or(memory_bytes),
         join: settings.cluster.join.clone(),
         replication: settings.cluster.replication,
         peer_listen: resolve(&settings.peer.listen).await?,

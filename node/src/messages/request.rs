@@ -427,6 +427,9 @@ pub enum HomeError {
     /// The home's store cannot be read.
     #[error("the partition leader cannot read its store")]
     Storage,
+    /// The replicas have no memory or disk space for the write. Nothing has changed.
+    #[error("the replicas are full")]
+    Full,
 }
 
 /// What a home sends to a node that holds sockets. Each message about presences, decisions or contacts has the partition's revision, and

@@ -12,7 +12,7 @@ use crate::messages::peer::{self, PeerMessage, PeerReply, PeerRequest};
 use futures::future::BoxFuture;
 use load::PeerLoad;
 use parking_lot::Mutex;
-use rollcall_cluster::{LinkError, ReplicationStats};
+use rollcall_cluster::{LinkError, MemoryUsage, ReplicationStats};
 use rollcall_presence::{EventReport, EventSummary, NodeInstance, NodeName, PROTOCOL_VERSION, Placement};
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::sync::watch;
@@ -60,6 +60,11 @@ pub trait PeerLinks: Send + Sync + 'static {
     /// The statistics of this node's replicas, and of their replication to other nodes.
     fn replication_stats(&self) -> ReplicationStats {
         ReplicationStats::default()
+    }
+
+    /// The memory of this process.
+    fn memory(&self) -> MemoryUsage {
+        MemoryUsage::default()
     }
 
     /// The time of the last backup, and since when members are down.

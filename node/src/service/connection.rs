@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     injected_bugs::{self, InjectedBug},
-    limits::{END_RETRY_MS, SNAPSHOT_PHASE_MS, WATCH_WITHOUT_TURN_MAX},
+    limits::{END_RETRY_MS, RESTORE_PHASE_MS, SNAPSHOT_PHASE_MS, WATCH_WITHOUT_TURN_MAX},
     messages::{
         announcement::HeldSession,
         batch::PartitionRequest,
@@ -71,7 +71,8 @@ pub struct LiveConnection {
     /// The contacts that came with the session with their revision and the epoch of announcements, until they are watched.
     pub(super) contacts: Option<((Vec<CheckedUser>, u64), u64)>,
     /// By the monotonic clock.
-    opened_at: u64,
+    pub(super) opened_at: u64,
+    pub(super) is_resumed: bool,
     cleaned_up: bool,
 }
 
@@ -94,6 +95,7 @@ impl LiveConnection {
             groups: ConnectionGroups::default(),
             group_guard: None,
             opening: None,
+            is_resumed: false,
             cleaned_up: false,
         }
     }
@@ -115,6 +117,11 @@ impl LiveConnection {
         if sync.track(std::slice::from_ref(user)).await.is_err() {
             sync.announce_soon(self.node.homes.partition_of(user)); // the next announcement tracks the user
         }
+    }
+
+    /// Whether the client is restoring what it had before a reconnect.
+    pub(super) fn is_restoring(&self) -> bool {
+        self.is_resumed && self.node.clock.monotonic_ms() < self.opened_at + RESTORE_PHASE_MS
     }
 
     /// The priority of a large watch.
@@ -191,9 +198,13 @@ async fn watch_explicitly(
     node: &Node,
     outbox: &Arc<Outbox>,
     users: &[(UserId, Option<u64>)],
+    restores: bool,
 ) -> Result<(), ServiceError> {
     let subjects = users.iter().map(|(user, _)| user.clone()).collect();
     let checked = node.check_blocks(outbox.viewer(), subjects).await?;
+    if !users.iter().all(|(user, _)| outbox.is_watched(user)) {
+        node.admit_growth(restores)?;
+    }
     // There must be no await between this check and the new watches, which are added before `watch` first waits.
     node.registry.check_watch_limit(outbox, users.iter().map(|(user, _)| user))?;
     node.watch(outbox, &checked.subjects, checked.revision, true).await?;
@@ -235,7 +246,11 @@ async fn follow(node: Arc<Node>, outbox: Arc<Outbox>, changes: BTreeMap<UserId, 
     if !node.registry.free_watch_capacity(&outbox, added.iter().map(|contact| &contact.user)) {
         return;
     }
-    match node.watch(&outbox, &added, checked_at, false).await {
+    let watching = async {
+        node.admit_growth(true)?;
+        node.watch(&outbox, &added, checked_at, false).await
+    };
+    match watching.await {
         Ok(()) => {
             load_group_watches(&node, &outbox, &added).await;
             outbox.begin(added.iter().map(|contact| &contact.user));
@@ -290,7 +305,7 @@ impl Connection for LiveConnection {
         if self.outbox.explicit_with(users.iter().map(|(user, _)| user)) > max {
             return Err(ServiceError::LimitExceeded { what: "watches", max: u64::from(max) });
         }
-        let watching = watch_explicitly(&self.node, &self.outbox, &users);
+        let watching = watch_explicitly(&self.node, &self.outbox, &users, self.is_restoring());
         if users.len() > WATCH_WITHOUT_TURN_MAX {
             self.node.gate.turn(self.priority()).await?.run(watching).await?;
         } else {
@@ -301,7 +316,7 @@ impl Connection for LiveConnection {
 
     async fn contacts_snapshot(&mut self) -> Result<Vec<Arc<EncodedPresence>>, ServiceError> {
         let _opening = self.opening.take();
-        let users: Vec<_> = self.follow_contacts().await?.into_iter().map(|user| (user, None)).collect();
+        let users: Vec<_> = self.follow_contacts(true).await?.into_iter().map(|user| (user, None)).collect();
         Ok(self.outbox.snapshot(&users))
     }
 
@@ -340,6 +355,9 @@ impl Connection for LiveConnection {
     }
 
     async fn join_room(&mut self, room: RoomId, entry: Option<RoomEntry>) -> Result<RoomList, ServiceError> {
+        if !self.rooms().contains(&room) {
+            self.node.admit_growth(self.is_restoring())?;
+        }
         let device = self.device.clone().unwrap_or_else(Device::unknown);
         let (number, outbox, session) = (self.at.number, &self.outbox, self.session.as_ref());
         self.node.join_room(JoiningConnection { number, outbox, session, device: &device }, room, entry).await
@@ -367,6 +385,7 @@ impl Connection for LiveConnection {
     }
 
     async fn follow_group(&mut self, group: GroupId) -> Result<RosterList, ServiceError> {
+        self.node.admit_growth(self.is_restoring())?;
         self.groups.follow(&self.node, &self.outbox, group).await
     }
 

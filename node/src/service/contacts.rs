@@ -8,16 +8,17 @@ use std::collections::HashMap;
 
 impl LiveConnection {
     /// Watches the user's contacts, now and as they change, and returns them. The client is sent nothing before the snapshot.
+    /// `is_admitted` says that the connection was accepted with these watches, so they do not count as growth.
     ///
     /// # Errors
     /// `LimitExceeded`, `Unavailable`. The home may keep sending contact changes to this connection.
-    pub(super) async fn follow_contacts(&mut self) -> Result<Vec<UserId>, ServiceError> {
+    pub(super) async fn follow_contacts(&mut self, is_admitted: bool) -> Result<Vec<UserId>, ServiceError> {
         let node = self.node.clone();
         let priority = self.priority();
-        node.gate.turn(priority).await?.run(self.subscribe_to_contacts()).await
+        node.gate.turn(priority).await?.run(self.subscribe_to_contacts(is_admitted)).await
     }
 
-    async fn subscribe_to_contacts(&mut self) -> Result<Vec<UserId>, ServiceError> {
+    async fn subscribe_to_contacts(&mut self, is_admitted: bool) -> Result<Vec<UserId>, ServiceError> {
         let user = self.user().clone();
         // Before the request, so that a home that takes over in the meantime learns it from the announcement.
         self.node.registry.record_followed(self.at.number, true);
@@ -26,6 +27,7 @@ impl LiveConnection {
             Some((contacts, epoch)) if self.node.nodes.home_sync().settled_epoch(&user) == Some(epoch) => contacts,
             _ => self.node.homes.request(&user, call::follow(user.clone(), self.at.clone())).await?,
         };
+        self.node.admit_growth(is_admitted || self.is_restoring())?;
         self.node.registry.check_watch_limit(&self.outbox, contacts.iter().map(|contact| &contact.user))?;
         self.node.watch(&self.outbox, &contacts, revision, false).await?;
         load_group_watches(&self.node, &self.outbox, &contacts).await;
@@ -36,7 +38,7 @@ impl LiveConnection {
     pub(super) async fn follow_known(&mut self, known: Vec<(UserId, u64)>) -> Result<WatchedContacts, ServiceError> {
         let followed_before = self.node.registry.follows(self.at.number) && !self.outbox.ignores_contacts();
         self.outbox.accept_contact_changes();
-        let contacts = match self.follow_contacts().await {
+        let contacts = match self.follow_contacts(followed_before).await {
             Ok(contacts) => contacts,
             Err(error) => {
                 if !followed_before {

@@ -59,6 +59,7 @@ async fn attach(
     resume: String,
     resumed: bool,
 ) -> Result<ConnectedGateway, ServiceError> {
+    node.admit_growth(resumed)?;
     let gateway = gateway_id(&request.subject, &resume);
     let command = |epoch| move |at| if resumed { LeaseCommand::Attach(at, epoch) } else { LeaseCommand::Create(at) };
     let first = open_lease(node, gateway, 0, command(None)).await?;

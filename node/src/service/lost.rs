@@ -43,7 +43,13 @@ impl Node {
                 // The home was in another term by then, and did nothing.
                 Err(HomeError::Rejected(Rejection::Fenced { .. })) => {}
                 Ok(_) | Err(HomeError::Rejected(_)) => return,
-                Err(HomeError::Busy | HomeError::NoHome | HomeError::OutcomeUnknown | HomeError::Storage) => {}
+                Err(
+                    HomeError::Busy
+                    | HomeError::NoHome
+                    | HomeError::OutcomeUnknown
+                    | HomeError::Storage
+                    | HomeError::Full,
+                ) => {}
             }
             tokio::time::sleep(Duration::from_millis(END_RETRY_MS)).await;
         }

@@ -104,6 +104,7 @@ pub(super) async fn connect(node: &Arc<Node>, request: ConnectRequest) -> Connec
         .and_then(|session| session.resume.as_deref())
         .is_some_and(|token| may_resume(node, &request.viewer.user, token));
     let priority = if is_resume { Priority::Resume } else { Priority::NewSession };
+    node.admit_growth(is_resume)?;
     let opening = node.gate.open(priority)?;
     // In its own task, so that nothing stays half open if the client gives up in the middle.
     spawn_detached(open(node.clone(), request, opening, priority)).await.ok_or(ServiceError::Internal)?
@@ -122,6 +123,7 @@ fn may_resume(node: &Node, user: &UserId, resume: &str) -> bool {
 async fn open(node: Arc<Node>, request: ConnectRequest, opening: Opening, priority: Priority) -> Connected {
     let turn = node.gate.turn(priority).await?;
     node.admission.admit_connection()?;
+    node.admit_growth(priority == Priority::Resume)?;
     let ConnectRequest { viewer, group_scope, session, watch_contacts: follow, setting: track } = request;
     let admitted = ConnectionGuard::new(&node, viewer, true).inspect_err(|error| {
         if matches!(error, ServiceError::Unavailable { .. }) {
@@ -140,6 +142,7 @@ async fn open(node: Arc<Node>, request: ConnectRequest, opening: Opening, priori
     let request = Open { wanted, follow, track, ..admitted.request() };
     let (mut connection, resumed) = turn.run(admitted.open(request, priority, None)).await?;
     opening.note_welcome();
+    connection.is_resumed = resumed;
     connection.opening = follow.then_some(opening);
     let session = connection.session.as_ref().map(|held| held.id.clone());
     // A session keeps its first resume token for life. The home stores only the hash, so after a resume the client's own token is

@@ -28,6 +28,10 @@ fn open_intent(stream: StreamRef, request: &StreamRequest) -> Result<(Intent, Se
 
 #[async_trait]
 impl GatewayStreams for GatewayLink {
+    fn admit(&self, is_reopened: bool) -> Result<(), ServiceError> {
+        self.node.admit_growth(is_reopened)
+    }
+
     async fn open(
         self: Arc<Self>,
         number: i64,
@@ -40,9 +44,10 @@ impl GatewayStreams for GatewayLink {
         let admitted = ConnectionGuard::new(&self.node, viewer, false)?;
         let open =
             Open { intent: Some(intent), follow: request.watch_contacts, track: request.setting, ..admitted.request() };
-        let (connection, _) =
+        let (mut connection, _) =
             turn.run(admitted.open(open, Priority::NewSession, Some(StreamLink::new(self, number)))).await?;
         let is_new = connection.session.as_ref().is_some_and(|held| held.id == new);
+        connection.is_resumed = !is_new;
         Ok((Box::new(connection), is_new))
     }
 
@@ -71,6 +76,7 @@ impl LiveConnection {
             self.node.homes.request(&request.user, call::open(open)).await?.session.ok_or(ServiceError::Internal)?;
         let is_new = session.id == new;
         self.hold(session);
+        (self.is_resumed, self.opened_at) = (!is_new, self.node.clock.monotonic_ms());
         self.following = None;
         self.groups.unfollow_all(&self.node, &self.outbox);
         self.node.remove_watches(&self.outbox);

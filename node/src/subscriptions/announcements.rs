@@ -14,7 +14,6 @@ use crate::{
 use rollcall_presence::PartitionId;
 use std::sync::Arc;
 
-
 /// What this node announces when it resumes.
 #[derive(Debug)]
 pub struct Resumption {
@@ -32,7 +31,6 @@ impl ConnectionRegistry {
     pub fn has_any_of(&self, partition: PartitionId) -> bool {
         self.subjects().watches(partition) || self.serves(partition) || self.rooms().has_any_of(partition)
     }
-
 
     /// The connections and watched users of a partition, without viewers and contacts, so that the cost does not grow with the number of watches.
     #[must_use]
@@ -58,12 +56,14 @@ impl ConnectionRegistry {
 
 /// The page that announces `connections` with their contacts.
 pub(crate) fn connection_page(connections: &[RegisteredConnection]) -> AnnouncementPage {
-let with_contacts = |of| {
-let mut entry = connection_entry(of);
-if let Some(known) = &mut entry.follows { of.outbox.contacts().iter().for_each(|user| known.add(user)); }
-entry
-};
-AnnouncementPage { connections: connections.iter().map(with_contacts).collect(), subjects: Vec::new() }
+    let with_contacts = |of| {
+        let mut entry = connection_entry(of);
+        if let Some(known) = &mut entry.follows {
+            of.outbox.contacts().iter().for_each(|user| known.add(user));
+        }
+        entry
+    };
+    AnnouncementPage { connections: connections.iter().map(with_contacts).collect(), subjects: Vec::new() }
 }
 
 /// The pages that announce `subjects` with their viewers.

@@ -12,7 +12,6 @@ use std::{
 };
 
 impl ConnectionRegistry {
-
     /// Notes that a presence of the partition's users was stored without confirmation of a home. This causes another announcement.
     pub fn flag_unconfirmed(&self, partition: PartitionId) {
         if let Some(flag_unconfirmed) = self.unconfirmed.get(usize::from(partition.0)) {

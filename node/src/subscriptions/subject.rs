@@ -162,13 +162,15 @@ impl Subject {
         mark(&watchers);
     }
 
-/// Marks the subject as stale when its home is lost, and as fresh when it is back. Returns how many watchers were notified.
-pub fn set_stale(&self, stale: bool) -> usize {
-let watchers = self.watchers.lock();
-if !self.latest.lock().set_stale(stale) { return 0; }
-mark(&watchers);
-watchers.len()
-}
+    /// Marks the subject as stale when its home is lost, and as fresh when it is back. Returns how many watchers were notified.
+    pub fn set_stale(&self, stale: bool) -> usize {
+        let watchers = self.watchers.lock();
+        if !self.latest.lock().set_stale(stale) {
+            return 0;
+        }
+        mark(&watchers);
+        watchers.len()
+    }
 
     /// The viewers of the subject, and whether its home allows each of them as far as this node knows. Services and the subject itself
     /// are left out, since they are always allowed.

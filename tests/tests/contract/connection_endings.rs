@@ -176,6 +176,15 @@ async fn the_welcome_tells_the_configured_interval_of_pings() {
 }
 
 #[tokio::test]
+async fn a_requested_ping_interval_is_clamped() {
+    let [alice] = server().people(["alice"]);
+    for (requested, effective) in [(0, PING_MS), (120_000, 120_000), (u64::MAX, 300_000)] {
+        assert_eq!(alice.connect(&format!("ping_ms={requested}")).await.welcome["ping_ms"], effective);
+    }
+    assert!(Socket::try_connect(&alice.address, &alice.token, "ping_ms=soon").await.unwrap_err().contains("400"));
+}
+
+#[tokio::test]
 async fn a_client_that_answers_no_ping_is_dead() {
     let [alice, bob] = server().people(["alice", "bob"]);
     befriend(&alice, &bob).await;

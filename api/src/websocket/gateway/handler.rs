@@ -32,7 +32,10 @@ use std::{
     task::{Context, Poll},
     time::Duration,
 };
-use tokio::{task::yield_now, time::{Sleep, sleep, timeout}};
+use tokio::{
+    task::yield_now,
+    time::{Sleep, sleep, timeout},
+};
 use tokio_tungstenite::tungstenite::{
     Message,
     protocol::frame::{
@@ -127,7 +130,7 @@ impl GatewayHandler {
         let _pending = self.poll_write(cx)?;
         if has_worked || before != (self.streams.output.is_busy(), self.streams.output.is_full()) {
             // Unlike a plain wake-up, this lets the worker poll its sockets first. Raft must not wait for dozens of turns.
-let _pending = pin!(yield_now()).poll(cx);
+            let _pending = pin!(yield_now()).poll(cx);
         }
         Ok(())
     }

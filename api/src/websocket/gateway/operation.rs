@@ -158,6 +158,7 @@ impl Executor {
                 .user(&identity, Cost { contacts: watches_contacts, ..Cost::write(0) })
                 .map(|()| false)?,
         };
+        self.service.admit(state.user().is_some() && !was_new)?;
         if let StreamState::Open(client) = state {
             let is_new = client.connection.as_mut().ok_or(ServiceError::Internal)?.reopen(request).await?;
             (client.identity, client.watches_contacts) = (identity, watches_contacts);

@@ -29,7 +29,9 @@ pub(crate) struct ResidentBudget(pub(super) Arc<Shared>);
 
 #[derive(Default)]
 pub(super) struct Shared {
-    limit_bytes: usize,
+    configured_bytes: usize,
+    /// It is lower while the node is short of memory.
+    limit_bytes: AtomicUsize,
     pub(super) ids: IdTable,
     pub(super) replicas: AtomicUsize,
     pub(super) evictions: AtomicU64,
@@ -40,18 +42,19 @@ pub(super) struct Shared {
 impl Shared {
     /// The share of one replica, including the ids that it refers to.
     pub(super) fn gross_share(&self) -> usize {
-        self.limit_bytes / self.replicas.load(Relaxed).max(1)
+        self.limit_bytes.load(Relaxed) / self.replicas.load(Relaxed).max(1)
     }
 
     /// The share of one replica in what the ids leave.
     pub(super) fn share(&self) -> usize {
-        self.limit_bytes.saturating_sub(self.ids.bytes()) / self.replicas.load(Relaxed).max(1)
+        self.limit_bytes.load(Relaxed).saturating_sub(self.ids.bytes()) / self.replicas.load(Relaxed).max(1)
     }
 }
 
 impl From<u64> for ResidentBudget {
     fn from(bytes: u64) -> Self {
-        Self(Arc::new(Shared { limit_bytes: usize::try_from(bytes).unwrap_or(usize::MAX), ..Shared::default() }))
+        let configured_bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        Self(Arc::new(Shared { configured_bytes, limit_bytes: configured_bytes.into(), ..Shared::default() }))
     }
 }
 
@@ -60,7 +63,7 @@ impl ResidentBudget {
     pub(crate) fn stats(&self) -> ResidentStats {
         ResidentStats {
             bytes: self.0.ids.bytes() as u64,
-            limit_bytes: self.0.limit_bytes as u64,
+            limit_bytes: self.0.limit_bytes.load(Relaxed) as u64,
             evictions: self.0.evictions.load(Relaxed),
             disk_reads: self.0.disk_reads.load(Relaxed),
             ..ResidentStats::default()
@@ -70,5 +73,11 @@ impl ResidentBudget {
     /// Notes that the node stops. Its replicas then need not release their ids one by one, which would take seconds.
     pub(crate) fn close(&self) {
         self.0.is_closed.store(true, Relaxed);
+    }
+
+    /// Lowers the budget to `bytes`, or restores it.
+    pub(crate) fn set_ceiling(&self, bytes: Option<u64>) {
+        let ceiling = bytes.and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(usize::MAX);
+        self.0.limit_bytes.store(self.0.configured_bytes.min(ceiling), Relaxed);
     }
 }

@@ -120,6 +120,12 @@ impl UserState {
         if home.term() != Some(term) {
             return self.respond(&Err(ProposeError::NotLeader { leader: None }), then);
         }
+        if !home.has_room_for(&user, &self.record, &intent)
+            && let AfterCommit::Reply(reply) | AfterCommit::Connected { reply, .. } = then
+        {
+            reply.send(Err(HomeError::Full));
+            return;
+        }
         tracing::trace!(target: "rollcall::path", hop = "UserState::propose");
         if let Intent::SetActivity { session, .. }
         | Intent::SetSessionStatus { session, .. }

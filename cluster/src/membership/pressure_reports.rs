@@ -1,0 +1,51 @@
+//! Shares the pressure on memory and disks between nodes, and moves leaderships off a node that is fuller than its peers.
+//!
+//! The reports are not part of the placement, because a node with a full disk may be unable to commit anything.
+
+use super::{Controller, message::MembershipRequest};
+use crate::{limits::PRESSURE_INTERVAL_MS, pressure::Pressure, ticks::aligned_interval};
+use futures::future::join_all;
+use rollcall_presence::{Member, NodeName, OLDEST_PEER_PROTOCOL, PartitionId, Placement};
+use std::{sync::Arc, time::Duration};
+
+impl Controller {
+    /// Runs until it is aborted.
+    pub(super) async fn share_pressure(self: Arc<Self>) {
+        let (replicas, interval) = (&self.context.replica_set, Duration::from_millis(PRESSURE_INTERVAL_MS));
+        let (capacity, mut ticks, mut before) =
+            (&replicas.context().capacity, aligned_interval(interval), Pressure::Normal);
+        loop {
+            let (own, placement) = (capacity.own(before), self.current_placement());
+            capacity.record(self.me(), own);
+            replicas.context().resident.set_ceiling(capacity.memory().resident_ceiling());
+            for (partition, assignment) in replicas.partitions().iter().zip(&placement.partitions) {
+                *partition.pressure.lock() = (own, capacity.of_majority(&assignment.voters));
+            }
+            if own.max(before) > Pressure::Normal && placement.protocol_version > OLDEST_PEER_PROTOCOL {
+                let others = placement.members.keys().filter(|node| *node != self.me());
+                join_all(
+                    others.map(|node| {
+                        self.context.link.control(node, MembershipRequest::Pressure(own).sealed(), interval)
+                    }),
+                )
+                .await;
+            }
+            before = own;
+            ticks.tick().await;
+        }
+    }
+
+    /// The voter that should lead a partition: that of the placement, unless it is fuller than most.
+    pub(super) fn preferred_leader<'a>(&self, placement: &'a Placement, id: PartitionId) -> Option<&'a NodeName> {
+        let (assignment, capacity) = (placement.assignment(id)?, &self.context.replica_set.context().capacity);
+        let may_lead = |node: &&NodeName| placement.members.get(*node).is_some_and(Member::accepts_replicas);
+        let (assigned, majority) =
+            (assignment.leader.as_ref().filter(may_lead)?, capacity.of_majority(&assignment.voters));
+        let has_room = |node: &&NodeName| !capacity.of(node).stands_out_from(majority);
+        // Without reports, the other nodes would hand the leadership back.
+        if has_room(&assigned) || placement.protocol_version <= OLDEST_PEER_PROTOCOL {
+            return Some(assigned);
+        }
+        assignment.voters.iter().filter(may_lead).filter(has_room).cycle().nth(id.0.into()).or(Some(assigned))
+    }
+}
