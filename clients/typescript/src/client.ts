@@ -12,6 +12,7 @@ import { bind, publish } from './reactivity.js';
 import { storeResume, takeNewerResume, takeResume } from './resume.js';
 import type { Room, RoomOptions } from './room.js';
 import { Rooms } from './rooms.js';
+import { Suspension } from './suspension.js';
 
 /** The maximum number of users per frame. */
 const FRAME_MAX_USERS = 500;
@@ -109,6 +110,8 @@ export class Rollcall {
   #activity: 'active' | 'idle' = 'active';
   /** Whether the browser has frozen the page. The user is idle meanwhile. */
   #frozen = false;
+  /** Set from `suspend()` to `resume()`. The user is idle meanwhile. */
+  #suspension: Suspension | undefined;
   /** The activity last sent to the server. */
   #sentActivity = '';
   #activityAcked = true;
@@ -124,6 +127,7 @@ export class Rollcall {
       userChanged: () => this.#reset(),
       state: (state) => {
         if (state === 'disconnected') this.#onDisconnected();
+        if (state === 'reconnecting') this.#suspension?.finish();
         // The client is connected once it has all friends.
         if (state === 'connected') return;
         if (state !== 'connecting') {
@@ -150,6 +154,8 @@ export class Rollcall {
     bind<Rollcall>(this, [
       'connect',
       'close',
+      'suspend',
+      'resume',
       'refreshToken',
       'on',
       'watch',
@@ -180,6 +186,29 @@ export class Rollcall {
   /** Ends the session. The user goes offline immediately, unless they have another session. */
   close(): void {
     this.#connection.close();
+  }
+
+  /**
+   * Disconnects until `resume()`, for an app that enters the background. Without another session, the user is away at once
+   * and offline after the grace period. Resolves within a second. Does nothing before `connect()` or after `close()`.
+   */
+  async suspend(): Promise<void> {
+    if (this.#page && !this.#suspension) {
+      this.#rooms.flush();
+      this.#sentActivity = '';
+      this.#suspension = new Suspension(this.#connection);
+    }
+    await this.#suspension?.done;
+  }
+
+  /**
+   * Reconnects immediately after `suspend()`, and restores the activity. A client that is not suspended checks its
+   * connection or skips its backoff, which is useful after a network change.
+   */
+  resume(): void {
+    this.#endSuspension();
+    this.#connection.restore();
+    this.#sendActivity();
   }
 
   /**
@@ -318,8 +347,13 @@ export class Rollcall {
     return this.#profiles.write({ method: 'DELETE' });
   }
 
+  #endSuspension(): void {
+    this.#suspension?.cancel();
+    this.#suspension = undefined;
+  }
+
   #currentActivity(): string {
-    return this.#frozen ? 'idle' : this.#activity;
+    return this.#frozen || this.#suspension ? 'idle' : this.#activity;
   }
 
   #sendActivity(): void {
@@ -355,7 +389,7 @@ export class Rollcall {
       const newer = takeNewerResume();
       if (newer && !this.#isOpen()) this.#connection.resume = newer;
       this.#meta.onPageShow();
-      this.#connection.restore();
+      if (!this.#suspension) this.#connection.restore();
     },
   };
 
@@ -652,6 +686,7 @@ export class Rollcall {
     this.#page?.abort();
     this.#page = undefined;
     this.#frozen = false;
+    this.#endSuspension();
     this.#pendingStatus?.reject(closed());
     this.#pendingStatus = undefined;
   }

@@ -2,7 +2,7 @@ import { endpointUrl, hostOf } from './address.js';
 import { closed, RollcallError, userChanged } from './errors.js';
 import { Identity } from './identity.js';
 import type { ResponseFrame, Goodbye, ErrorFrame, ServerFrame, Welcome } from './protocol.js';
-import { FETCH_MAX_MS, fetchTimeout, Tokens, type TokenRequest } from './tokens.js';
+import { FETCH_MAX_MS, fetchTimeout, TIMER_MAX_MS, Tokens, type TokenRequest } from './tokens.js';
 
 /**
  * A ping is sent after this much silence, and the connection is lost if no frame follows in time. Together with the wait
@@ -24,6 +24,7 @@ const WAIT_MAX_MS = 60_000;
 /** Code 1000 ends the session. After any other code the session lasts for its grace period, and the next connection resumes it. */
 const CLOSE_NORMAL = 1000;
 const CLOSE_LOST = 3008;
+export const CLOSE_SUSPENDED = 4900;
 /** Proxies commonly allow 8 KB for one header or for all, including cookies. A token of half that size may be the cause of a failure. */
 const LARGE_TOKEN_BYTES = 4_096;
 
@@ -33,7 +34,7 @@ const runtime: Partial<typeof globalThis> = globalThis;
 /**
  * - `connecting`: the first connection is not open yet.
  * - `connected`: the presences are up to date.
- * - `reconnecting`: the connection is lost, and the client is trying again.
+ * - `reconnecting`: the connection is lost, and the client is trying again, or is suspended.
  * - `disconnected`: the client does not try again. It was closed, its user changed, or another connection took over its session.
  */
 export type ConnectionState = 'connecting' | 'connected' | 'reconnecting' | 'disconnected';
@@ -58,6 +59,11 @@ export interface ConnectionOptions {
   getToken: (request: TokenRequest) => string | Promise<string>;
   /** The device type that watchers see, such as `web` or `mobile`. Default: `web` in a browser, otherwise `unknown`. */
   device?: string;
+  /**
+   * The ping interval to request, in milliseconds. A longer one saves battery, but both sides take that long to notice a
+   * silent loss of the connection. The server clamps it, by default to between 20 seconds and 5 minutes.
+   */
+  pingMs?: number;
   /** The `WebSocket` implementation, for runtimes without one. On Node.js 20, pass the class from the `ws` package. */
   WebSocket?: new (url: string, protocols: string[]) => WebSocketLike;
 }
@@ -102,7 +108,7 @@ export class Connection {
   /** The position in the list of URLs. It starts at random, so that clients spread over the servers. */
   #url = Math.floor(Math.random() * 100);
   #open = false;
-  /** Whether the page is in the back/forward cache. */
+  /** Whether the app is in the background, or the page in the back/forward cache. */
   #suspended = false;
   #failures = 0;
   /** The handshakes that have timed out since the last complete connection. */
@@ -118,6 +124,10 @@ export class Connection {
   #attempt: object | undefined;
   #socket: WebSocketLike | undefined;
   #pingMs = 0;
+  /** Whether this server has rejected `ping_ms`. The next one may be newer. */
+  #omitsPingMs = false;
+  /** Whether the friends have arrived on this connection. */
+  #isComplete = false;
   #lastId = 0;
   readonly #requests = new Map<number, (response: ResponseFrame) => void>();
   /** One timer for the next attempt, the handshake timeout, the next ping and the pong timeout. */
@@ -126,6 +136,8 @@ export class Connection {
   #canSkipWait = false;
 
   constructor(options: ConnectionOptions, owner: ConnectionOwner) {
+    if (!((options.pingMs ?? 0) >= 0))
+      throw new RollcallError('invalid_request', 'pingMs must be a number of milliseconds, such as 120000.');
     this.#options = options;
     this.#owner = owner;
     this.#urls = [options.url ?? '/'].flat();
@@ -150,7 +162,7 @@ export class Connection {
 
   /** Closes the connection and does not reconnect. The default code also ends the session. */
   close(code = CLOSE_NORMAL, reason = closed()): void {
-    this.#open = this.#suspended = false;
+    this.#open = this.#suspended = this.#canSkipWait = false;
     // Without a socket the server is not notified, so the session can still be resumed.
     if (this.#socket) this.resume = null;
     this.#disconnect(code);
@@ -160,10 +172,10 @@ export class Connection {
   }
 
   /** Closes the socket until `restore()`. The session lasts for its grace period. */
-  suspend(): void {
+  suspend(code = CLOSE_LOST): void {
     this.#suspended = true;
     this.#canSkipWait = false;
-    this.#disconnect(CLOSE_LOST);
+    this.#disconnect(code);
     if (this.state === 'connected') this.#setState('reconnecting');
   }
 
@@ -192,6 +204,7 @@ export class Connection {
   request(frame: object, done: (response: ResponseFrame) => void): number {
     const id = ++this.#lastId;
     this.#requests.set(id, done);
+    if (this.#requests.size === 1 && this.#pingMs > SILENCE_MS && !this.#pinged) this.#schedulePing();
     this.send({ ...frame, id });
     return id;
   }
@@ -281,11 +294,18 @@ export class Connection {
     return this.#urls[this.#url % this.#urls.length] ?? '';
   }
 
+  /** The value of `ping_ms`, or 0 to omit it. */
+  #requestedPingMs(): number {
+    return this.#omitsPingMs ? 0 : Math.min(Math.ceil(this.#options.pingMs ?? 0), TIMER_MAX_MS);
+  }
+
   #address(): string {
+    const pingMs = this.#requestedPingMs();
     return endpointUrl('ws', this.#baseUrl(), '/v1/connect', {
       device: this.#options.device ?? (runtime.document ? 'web' : 'unknown'),
       ...(this.resume && { resume: this.resume }),
       ...(!this.legacy && { watch: 'none', setting: 'true' }),
+      ...(pingMs && { ping_ms: String(pingMs) }),
     });
   }
 
@@ -296,12 +316,13 @@ export class Connection {
       this.#identity.checkWelcome(frame.user);
       // The check or a listener has closed the client.
       if (!this.#socket) return;
-      this.#pingMs = Math.min(frame.ping_ms, SILENCE_MS);
+      this.#pingMs = Math.min(frame.ping_ms, this.#options.pingMs ? TIMER_MAX_MS : SILENCE_MS);
     }
     this.#pinged = false;
-    this.#setTimer(this.#pingMs, () => this.#ping());
+    this.#schedulePing();
     if (frame.type === 'welcome') {
       this.resume = frame.resume;
+      this.#omitsPingMs = false;
       this.tokens.onConnected();
       this.state = 'connected';
       this.#owner.welcome(frame, this.#hasNewToken);
@@ -312,6 +333,8 @@ export class Connection {
     if (frame.type === 'snapshot' && !frame.more) {
       this.#failures = this.#slowHandshakes = 0;
       this.#reported.clear();
+      this.#isComplete = true;
+      this.#schedulePing();
     }
     this.#owner.frame(frame);
   }
@@ -320,7 +343,14 @@ export class Connection {
     const done = this.#requests.get(id);
     // All parts of a snapshot, a room's list or a roster have the same id.
     if (!('more' in response && response.more)) this.#requests.delete(id);
+    this.#schedulePing();
     done?.(response);
+  }
+
+  /** A long interval applies only while no response is due, so that a request does not wait for minutes on a dead connection. */
+  #schedulePing(): void {
+    const isIdle = this.#isComplete && !this.#requests.size;
+    this.#setTimer(isIdle ? this.#pingMs : Math.min(this.#pingMs, SILENCE_MS), () => this.#ping());
   }
 
   #ping(): void {
@@ -363,8 +393,11 @@ export class Connection {
 
   /** Handles an error without an id. Such an error concerns the whole connection. */
   #onConnectionError({ code, detail, after_ms }: ErrorFrame): void {
-    if (code === 'invalid_request' && !this.legacy && this.state !== 'connected') {
-      this.legacy = true;
+    const pingMs = this.#requestedPingMs();
+    if (code === 'invalid_request' && (pingMs || !this.legacy) && this.state !== 'connected') {
+      // An older server rejects parameters that it does not know. The newest one is dropped first.
+      if (pingMs) this.#omitsPingMs = true;
+      else this.legacy = true;
       this.#disconnect(CLOSE_LOST);
       return this.#connectIn(0);
     }
@@ -376,6 +409,7 @@ export class Connection {
   #reconnect(error?: RollcallError, afterMs?: number | null, firstWaitMs = WAIT_MS): void {
     const cycles = Math.floor(this.#failures++ / this.#urls.length);
     this.#url++;
+    this.#omitsPingMs = false;
     this.#disconnect(CLOSE_LOST);
     this.#canSkipWait = afterMs == null;
     this.#connectIn(afterMs ?? backoff(cycles, firstWaitMs));
@@ -387,6 +421,8 @@ export class Connection {
     const socket = this.#socket;
     this.#socket = this.#attempt = undefined;
     this.#requests.clear();
+    this.#isComplete = false;
+    this.#pingMs = 0;
     clearTimeout(this.#timer);
     this.tokens.onLost();
     socket?.close(code);

@@ -10,7 +10,7 @@ const FETCHES_MAX = 3;
 /** A token is renewed this long before it expires, or after four fifths of its remaining time if that is later. */
 const RENEWAL_MS = 60_000;
 /** `setTimeout` fires at once if the delay is longer. */
-const TIMER_MAX_MS = 2 ** 31 - 1;
+export const TIMER_MAX_MS = 2 ** 31 - 1;
 
 /** The argument of `getToken`. */
 export interface TokenRequest {
