@@ -1,0 +1,9 @@
+// All scenarios. The files with the longest ones come first.
+import './reconnect.js';
+import './tokens.js';
+import './gateway.js';
+import './phones.js';
+import './presence.js';
+import './rooms.js';
+import './feed.js';
+import './http.js';

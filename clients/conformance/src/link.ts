@@ -1,0 +1,117 @@
+// Relays one WebSocket between a client and a node.
+import type { WebSocket } from 'ws';
+
+export interface Frame {
+  type: string;
+  id?: number | null;
+  frames?: { stream: number; frame: Frame }[];
+  [field: string]: unknown;
+}
+
+export interface LinkRules {
+  /** The next client frame of each of these types fails with `unavailable`, also within a gateway's `send`. */
+  readonly failOnce: Set<string>;
+  /** Returns the frames that the client receives in place of one from the server. */
+  rewrite: (frame: Frame) => object[];
+  log(line: string): void;
+}
+
+const unavailable = ({ id = null }: Frame) => ({
+  type: 'error',
+  id,
+  code: 'unavailable',
+  detail: 'injected',
+  after_ms: 100,
+});
+
+export class Link {
+  /** The client's frames. A gateway's `send` is replaced by the frames in it. */
+  readonly sent: Frame[] = [];
+  readonly received: Frame[] = [];
+  /** The code of the client's close frame, or 1006 if the connection ended without one. */
+  closeCode: number | undefined;
+  #isStalled = false;
+
+  constructor(
+    private readonly client: WebSocket,
+    private readonly server: WebSocket,
+    private readonly rules: LinkRules,
+  ) {
+    client.on('message', (data: Buffer) => this.#fromClient(String(data)));
+    server.on('message', (data: Buffer) => {
+      if (this.#isStalled) return;
+      const frame = JSON.parse(String(data)) as Frame;
+      this.received.push(frame);
+      this.push(...rules.rewrite(frame));
+    });
+    client.on('ping', (data) => this.#isStalled || client.pong(data));
+    server.on('ping', (data) => this.#isStalled || client.ping(data));
+    client.on('error', () => this.cut());
+    client.on('close', (code) => {
+      rules.log(`closed with ${String(code)}`);
+      this.closeCode = code;
+      this.#close(server, code);
+    });
+    server.on('close', (code) => this.#close(client, code));
+  }
+
+  get welcome(): Frame | undefined {
+    return this.received.find(({ type }) => type === 'welcome');
+  }
+
+  sentOf(type: string): Frame[] {
+    return this.sent.filter((frame) => frame.type === type);
+  }
+
+  /** Sends frames to the client, as if from the server. */
+  push(...frames: object[]): void {
+    for (const text of frames.map((frame) => JSON.stringify(frame))) {
+      this.rules.log(`< ${text}`);
+      this.client.send(text);
+    }
+  }
+
+  /** Ends the connection as a server does that wants the client to reconnect. */
+  goodbye(reason = 'drain', afterMs = 0): void {
+    this.push({ type: 'goodbye', reason, reconnect: true, after_ms: afterMs });
+    this.client.close(reason === 'token_expired' ? 4001 : 4000);
+    this.stall();
+    this.server.terminate();
+  }
+
+  cut(): void {
+    this.client.terminate();
+    this.server.terminate();
+  }
+
+  /** Forwards nothing from now on, and leaves both sides open. */
+  stall(): void {
+    this.#isStalled = true;
+  }
+
+  #fromClient(text: string): void {
+    this.rules.log(`> ${text}`);
+    const frame = JSON.parse(text) as Frame;
+    this.sent.push(...(frame.frames?.map((entry) => entry.frame) ?? [frame]));
+    if (this.#isStalled) return;
+    if (frame.type === 'ping') {
+      // Answered here, so that a slow node causes no reconnect that the scenario has not planned.
+      this.push({ type: 'pong', id: frame.id ?? null });
+    } else if (this.rules.failOnce.delete(frame.type)) {
+      this.push(unavailable(frame));
+    } else if (frame.frames?.some((entry) => this.rules.failOnce.delete(entry.frame.type))) {
+      this.push({
+        type: 'deliver',
+        frames: frame.frames.map((entry) => ({ to: [entry.stream], frame: unavailable(entry.frame) })),
+      });
+    } else {
+      this.server.send(text);
+    }
+  }
+
+  #close(socket: WebSocket, code: number): void {
+    if (this.#isStalled) return;
+    if (code === 1006) socket.terminate();
+    else socket.close(code === 1005 ? undefined : code);
+  }
+}

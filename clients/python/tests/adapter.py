@@ -1,0 +1,96 @@
+"""The SDK's adapter for the conformance suite: see clients/conformance/README.md."""
+
+import asyncio
+import json
+import logging
+import sys
+from collections.abc import AsyncIterable
+from contextlib import AsyncExitStack
+from pathlib import Path
+from typing import Any
+
+from rollcall_sdk import AsyncRollcall, RollcallError, verify_webhook
+from rollcall_sdk.gateway import Gateway, Stream
+
+
+def error_code(error: Exception) -> str:
+    return error.code if isinstance(error, RollcallError) else repr(error)
+
+
+class Instance:
+    def __init__(self, urls: list[str], token_file: str) -> None:
+        self.urls = urls
+        self.rollcall = AsyncRollcall(urls, token=Path(token_file).read_text)
+        self.gateway = Gateway(self.rollcall)
+        self.streams: dict[str, Stream] = {}
+        # The view of each user's stream. The feed has no user.
+        self.views: dict[str, dict[str, Any]] = {}
+        self.cleanup = AsyncExitStack()
+        self.cleanup.push_async_exit(self.rollcall)
+
+    def observe(self, user: str, events: AsyncIterable[Any]) -> None:
+        self.views[user] = {"presences": {}, "resets": 0, "error": None}
+
+        async def read(view: dict[str, Any]) -> None:
+            try:
+                async for event in events:
+                    if event["type"] == "reset":
+                        view.update(presences={}, resets=view["resets"] + 1)
+                    elif event["type"] in ("snapshot", "presence"):
+                        view["presences"] |= {each["user"]: each for each in event["presences"]}
+            except Exception as error:
+                view["error"] = error_code(error)
+
+        self.cleanup.callback(asyncio.create_task(read(self.views[user])).cancel)
+
+    async def call(self, op: str, user: str = "", **fields: Any) -> object:
+        match op:
+            case "get_presence":
+                return await self.rollcall.presences.get(user)
+            case "put_status":
+                return await self.rollcall.status.set(user, **fields)
+            case "create_token":
+                return AsyncRollcall(self.urls, key=fields["key"]).create_token(user, rooms=fields["rooms"])
+            case "verify_webhook":
+                return verify_webhook(**fields)
+            case "feed_view" | "stream_view":
+                return self.views[user]
+            case "feed":
+                self.observe(user, self.rollcall.presences.follow())
+            case "gateway":
+                await self.cleanup.enter_async_context(self.gateway)
+            case "stream_open":
+                stream = self.streams[user] = self.gateway.open(user, **fields)
+                self.observe(user, stream)
+                await stream.wait_opened()
+            case "close":
+                await self.cleanup.aclose()
+            case _:
+                await getattr(self.streams[user], op.removeprefix("stream_"))(**fields)
+        return None
+
+
+async def main() -> None:
+    instances: dict[str, Instance] = {}
+
+    async def respond(id: int, client: str, op: str, **fields: Any) -> None:
+        response: dict[str, object] = {"id": id}
+        try:
+            if op == "sdk":
+                instances[client] = Instance(**fields)
+            elif op != "hello":
+                response["result"] = await instances[client].call(op, **fields)
+        except Exception as error:
+            response["error"] = error_code(error)
+        print(json.dumps(response), flush=True)
+
+    tasks = set()
+    while line := await asyncio.to_thread(sys.stdin.readline):
+        tasks.add(task := asyncio.create_task(respond(**json.loads(line))))
+        task.add_done_callback(tasks.discard)
+
+
+if __name__ == "__main__":
+    # The SDK warns about each fault that the suite injects.
+    logging.basicConfig(level=logging.ERROR)
+    asyncio.run(main())

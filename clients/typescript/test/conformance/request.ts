@@ -1,0 +1,30 @@
+// The requests of the conformance suite: see clients/conformance/README.md.
+import type { SettableStatus } from '../../src/index.js';
+
+/** Each operation has only some of the fields. */
+export interface Request {
+  id: number;
+  client: string;
+  op: string;
+  urls: string[];
+  token_file: string;
+  ping_ms?: number;
+  user: string;
+  users: string[];
+  room: string;
+  rooms: string[];
+  group: string;
+  activity: 'active' | 'idle';
+  status: SettableStatus;
+  text: string;
+  meta: Record<string, unknown>;
+  state: Record<string, unknown>;
+  key: string;
+  body: string;
+  headers: Record<string, string>;
+  secret: string;
+}
+
+export type Operations = Record<string, (request: Request) => unknown>;
+
+export const errorCode = (error: unknown) => (error as { code?: string }).code ?? String(error);

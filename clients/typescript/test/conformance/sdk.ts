@@ -1,0 +1,60 @@
+// Maps the conformance suite's operations to the server SDK.
+import { readFile } from 'node:fs/promises';
+import { Rollcall, verifyWebhook } from '../../src/server/index.js';
+import type { FeedEvent, Gateway, Presence, Stream, StreamEvent } from '../../src/server/index.js';
+import { errorCode, type Operations, type Request } from './request.js';
+
+class View {
+  presences: Record<string, Presence> = {};
+  resets = 0;
+  error: string | null = null;
+
+  apply(event: FeedEvent | StreamEvent): void {
+    if (event.type === 'reset') {
+      this.presences = {};
+      this.resets++;
+    } else if (event.type === 'snapshot' || event.type === 'presence') {
+      for (const presence of event.presences) this.presences[presence.user] = presence;
+    }
+  }
+}
+
+export function sdkOperations({ urls, token_file }: Request): Operations {
+  const rollcall = new Rollcall({ url: urls, token: () => readFile(token_file, 'utf8'), onError: () => {} });
+  const stop = new AbortController();
+  const feed = new View();
+  const streams = new Map<string, { stream: Stream; view: View }>();
+  let gateway: Gateway | undefined;
+  const follow = async () => {
+    for await (const event of rollcall.presences.follow({ signal: stop.signal })) feed.apply(event);
+  };
+  return {
+    get_presence: ({ user }) => rollcall.presences.get(user),
+    put_status: ({ user, status, text }) => rollcall.status.set(user, status, { text }),
+    create_token: ({ key, user, rooms }) => new Rollcall({ url: urls, key }).createToken(user, { rooms }),
+    verify_webhook: ({ body, headers, secret }) => verifyWebhook(body, headers, secret),
+    feed: () => void follow().catch((error: unknown) => (feed.error = errorCode(error))),
+    feed_view: () => feed,
+    gateway: async () => {
+      gateway = await rollcall.gateway();
+    },
+    stream_open: ({ user, rooms }) => {
+      if (!gateway) throw new Error('Connect the gateway first.');
+      const [stream, view] = [gateway.open(user, { rooms }), new View()];
+      streams.set(user, { stream, view });
+      stream.on('event', (event) => view.apply(event));
+      stream.on('close', (error) => (view.error = error ? errorCode(error) : null));
+      return stream.opened;
+    },
+    stream_update: ({ user, activity, meta }) => streams.get(user)?.stream.update({ activity, meta }),
+    stream_watch: ({ user, users }) => streams.get(user)?.stream.watch(users),
+    stream_follow: ({ user, group }) => streams.get(user)?.stream.follow(group),
+    stream_join: ({ user, room, state }) => streams.get(user)?.stream.join(room, { state }),
+    stream_close: ({ user }) => streams.get(user)?.stream.close(),
+    stream_view: ({ user }) => streams.get(user)?.view,
+    close: () => {
+      stop.abort();
+      return gateway?.close();
+    },
+  };
+}
