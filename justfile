@@ -47,9 +47,15 @@ fuzz-pack:
 schema:
     .ci/run schema
 
-# Test the JavaScript client, the server SDKs and generated clients against a server
+# Lint and test all clients and SDKs against a server
 clients:
     .ci/run clients
+
+# Run the conformance suite for one directory of clients/; takes `--only PATTERN` and `--inject-bug`
+[positional-arguments]
+conformance client *args:
+    [ -n "${ROLLCALL:-}" ] || cargo build --bin rollcall
+    shift && ROLLCALL="${ROLLCALL:-${CARGO_TARGET_DIR:-target}/debug/rollcall}" clients/conformance/run clients/{{client}}/conformance.json "$@"
 
 # Take screenshots of the dashboard from a local cluster; `files` serves the page from a directory instead of the binary
 screenshots binary output files="":

@@ -58,7 +58,15 @@ export class Cluster {
     const lines = [...output.matchAll(/listening on (http:\S+), process (\d+)/g)];
     const [one, two, three] = lines.map(([, url = '', pid]) => ({ url, pid: Number(pid) }));
     if (!one || !two || !three) throw new Error(`The cluster did not start:\n${output}`);
-    return new Cluster([one, two, three], directory, readFileSync(join(directory, 'auth.key'), 'utf8').trimEnd());
+    const key = readFileSync(join(directory, 'auth.key'), 'utf8').trimEnd();
+    const cluster = new Cluster([one, two, three], directory, key);
+    // A new cluster is still adding replicas.
+    const monitor = cluster.token({ sub: 'suite', scope: 'monitor' });
+    await until(
+      async () => (await cluster.call<{ moves: unknown }>('GET', '/cluster/status', undefined, monitor)).moves,
+      [],
+    );
+    return cluster;
   }
 
   token(claims: object, lifetimeS = 3_600): string {

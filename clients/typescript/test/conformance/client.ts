@@ -43,7 +43,6 @@ export function clientOperations({ urls, token_file, ping_ms }: Request): Operat
     },
     suspend: () => void client.suspend(),
     resume: () => client.resume(),
-    network_changed: () => client.resume(),
     close: () => client.close(),
   };
 }
