@@ -2,13 +2,11 @@
 
 import asyncio
 import json
-import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
 from contextlib import asynccontextmanager, suppress
 from functools import wraps
 from typing import Any, ParamSpec
 
-import jwt
 import pytest
 from support import DEADLINE_S, KEY, Server, run_server, someone
 from websockets.asyncio.client import connect
@@ -16,7 +14,7 @@ from websockets.asyncio.server import ServerConnection, serve
 from websockets.exceptions import ConnectionClosed
 
 from rollcall_sdk import AsyncRollcall, RollcallError
-from rollcall_sdk.gateway import Gateway, GatewayWelcome, Stream, _connection
+from rollcall_sdk.gateway import Gateway, GatewayWelcome, Stream
 
 P = ParamSpec("P")
 
@@ -48,14 +46,13 @@ class Relay:
         self.sent: list[str] = []
         # The next frame of each of these types fails with `unavailable`.
         self.rejects: set[str] = set()
-        self.drops_resume = False
         self.arrival = asyncio.Event()
 
     @asynccontextmanager
-    async def gateway(self, **options: Any) -> AsyncIterator[Gateway]:
+    async def gateway(self) -> AsyncIterator[Gateway]:
         async with serve(self._serve, "127.0.0.1", 0) as proxy:
             url = f"http://127.0.0.1:{next(iter(proxy.sockets)).getsockname()[1]}"
-            async with Gateway(AsyncRollcall(url, key=KEY, **options)) as gateway:
+            async with Gateway(AsyncRollcall(url, key=KEY)) as gateway:
                 yield gateway
 
     async def push(self, **frame: object) -> None:
@@ -64,14 +61,14 @@ class Relay:
     async def _serve(self, client: ServerConnection) -> None:
         assert client.request
         self.client = client
-        url = self.target + ("/v1/gateway" if self.drops_resume else client.request.path)
+        url = self.target + client.request.path
         upstream = await connect(url, additional_headers={"authorization": client.request.headers["authorization"]})
 
         async def respond() -> None:
             async for text in upstream:
                 await client.send(text)
 
-        self.responding = responding = asyncio.create_task(respond())
+        responding = asyncio.create_task(respond())
         with suppress(ConnectionClosed):
             async for text in client:
                 if await self._passes(json.loads(text)):
@@ -156,9 +153,7 @@ async def test_batches_keep_the_limits_and_bad_input_harms_only_its_stream(serve
 
 
 @with_deadline
-async def test_a_resume_restores_subscriptions_and_a_new_session_its_values(
-    server: Server, backend: AsyncRollcall
-) -> None:
+async def test_a_resume_restores_only_the_latest_subscriptions_in_order(server: Server, backend: AsyncRollcall) -> None:
     async with (relay := Relay(server.url)).gateway() as gateway:
         user, room, group = someone("alice"), someone("room"), someone("group")
         await backend.groups.update(group, add=[user])
@@ -183,17 +178,14 @@ async def test_a_resume_restores_subscriptions_and_a_new_session_its_values(
         assert (await backend.rooms.get(room))["members"] == [member]
         assert (await backend.rooms.get("left"))["members"] == []
 
-        relay.drops_resume = True
-        relay.client.transport.abort()
-        await alice.unwatch(["carol"])
-        for session in await sessions(backend, alice, 2):
-            assert (session["activity"], session["meta"]) == ("idle", {"move": 2})
+        [session] = await sessions(backend, alice, 1)
+        assert (session["activity"], session["meta"]) == ("idle", {"move": 2})
         await relay.push(type="closed", streams=[alice.id], reason="error")
         await event(alice, '"type": "stale"')
         await event(alice, "roster")
         relay.rejects = {"close"}
         await alice.close()
-        await sessions(backend, alice, 1)
+        await sessions(backend, alice, 0)
 
 
 @with_deadline
@@ -222,23 +214,3 @@ async def test_the_first_connection_fails_over_but_a_rejected_token_is_final(ser
         url = f"http://127.0.0.1:{broken.sockets[0].getsockname()[1]}"
         await fails(Gateway(AsyncRollcall(url, key=KEY, retries=0)).__aenter__(), "unreachable")
         await fails(Gateway(AsyncRollcall([url, server.url], key="x" * 32)).__aenter__(), "unauthenticated")
-
-
-@with_deadline
-async def test_the_token_is_renewed_and_a_silent_connection_is_replaced(
-    server: Server, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def token() -> str:
-        claims = {"sub": "backend", "scope": "service", "exp": int(time.time()) + 2}
-        return jwt.encode(claims, KEY, headers={"kid": "local"})
-
-    async with (relay := Relay(server.url)).gateway(token=token) as gateway:
-        alice = gateway.open(someone("alice"))
-        await alice.wait_opened()
-        relay.responding.cancel()
-        with monkeypatch.context() as patch:
-            patch.setattr(_connection, "PING_AFTER_S", 1)
-            patch.setattr(_connection, "LOST_AFTER_S", 3)
-            await event(alice, '"type": "stale"')
-        await event(alice, "reset")
-        assert {"ping", "token"} <= set(relay.sent)

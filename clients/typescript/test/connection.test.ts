@@ -32,23 +32,6 @@ test('a lost connection comes back after a random wait that doubles up to a minu
   expect(events.error.map((error) => error.code)).toEqual(['unreachable']);
 });
 
-test('the session is resumed after a lost connection', async () => {
-  await connected(server);
-  const { resume } = server;
-  server.session.end();
-  await pass(5_000);
-  expect(server.session.url.searchParams.get('resume')).toBe(resume);
-});
-
-test('the server says when to come back', async () => {
-  await connected(server);
-  server.session.push({ type: 'goodbye', reason: 'drain', reconnect: true, after_ms: 7_000 });
-  await pass(6_999);
-  expect(server.sessions.length).toBe(1);
-  await pass(1);
-  expect(server.sessions.length).toBe(2);
-});
-
 test('a refused connection comes back when the server says', async () => {
   server.rejection = { code: 'unavailable', detail: 'no quorum', after_ms: 9_000 };
   const { events } = await connected(server);

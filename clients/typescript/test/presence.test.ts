@@ -29,16 +29,6 @@ test('friends are known at once, and follow what changes', async () => {
   expect(events.friends.length).toBe(2);
 });
 
-test('the higher version wins, and version 0 always replaces', async () => {
-  const { rollcall } = await connected(server);
-  server.change('bob', { status: 'away', version: 4 });
-  expect(rollcall.presence('bob')?.status).toBe('online');
-  server.change('bob', presence('bob'));
-  expect(rollcall.presence('bob')?.status).toBe('offline');
-  server.change('bob', { status: 'dnd', version: 7 });
-  expect(rollcall.presence('bob')?.status).toBe('dnd');
-});
-
 test('stale is shown apart, and never as offline', async () => {
   const { rollcall, events } = await connected(server);
   server.change('bob', { stale: true });

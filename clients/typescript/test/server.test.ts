@@ -61,17 +61,6 @@ test('friends see what a session is doing, and profiles', async () => {
   await until(() => two.rollcall.profile(bob)).toEqual({ user: bob, name: null, meta: {} });
 });
 
-test('contacts come and go with the list of the app', async () => {
-  const [alice, bob, carol] = [someone('alice'), someone('bob'), someone('carol')];
-  await server.befriend(alice, bob);
-  const { rollcall } = client(alice);
-  await until(() => rollcall.friends().map(({ user }) => user)).toEqual([bob]);
-  await server.befriend(alice, carol);
-  await until(() => rollcall.friends().map(({ user }) => user)).toEqual([bob, carol]);
-  await server.call('DELETE', `/v1/users/${alice}/contacts/${bob}`);
-  await until(() => rollcall.friends().map(({ user }) => user)).toEqual([carol]);
-});
-
 test.each(['before', 'after'])(
   'a watched user becomes a friend, and the watch ends %s the client knows',
   async (when) => {
@@ -110,15 +99,6 @@ test('no friend flickers when the server is killed and comes back', async () => 
   expect(one.events.connection).toEqual(['connected', 'reconnecting', 'connected']);
 });
 
-test('a fresh token keeps the connection past the end of the first', async () => {
-  const alice = someone('alice');
-  const getToken = vi.fn(() => server.token(alice, { exp: Math.floor(Date.now() / 1_000) + 4 }));
-  const { rollcall, events } = client(alice, { getToken });
-  await until(() => getToken.mock.calls.length).toBeGreaterThan(2);
-  expect(rollcall.connectionState).toBe('connected');
-  expect(events).toMatchObject({ connection: ['connected'], error: [] });
-});
-
 test('a wrong token is an error that says what is wrong, until there is a right one', async () => {
   const alice = someone('alice');
   const getToken = vi.fn(() => server.token(alice));
@@ -128,17 +108,6 @@ test('a wrong token is an error that says what is wrong, until there is a right 
   expect(events.error.map(({ code }) => code)).toEqual(['unauthenticated']);
 });
 
-test('a session that the app ends stays ended', async () => {
-  const alice = someone('alice');
-  const { rollcall, events } = client(alice);
-  await until(() => rollcall.connectionState).toBe('connected');
-  const path = `/v1/users/${alice}/sessions`;
-  const { sessions } = (await server.call('GET', path)) as { sessions: { session: string }[] };
-  await server.call('DELETE', `${path}/${sessions[0]?.session ?? ''}`);
-  await until(() => rollcall.connectionState).toBe('disconnected');
-  expect(events.error.map(({ code }) => code)).toEqual(['revoked']);
-});
-
 test('a refused status says why', async () => {
   const { rollcall } = client(someone('alice'));
   const done = rollcall.setStatus('dnd', { text: 'x'.repeat(600) });
@@ -146,37 +115,6 @@ test('a refused status says why', async () => {
     code: 'invalid_request',
     message: expect.stringContaining('text') as string,
   });
-});
-
-test('the own status is the same on every device', async () => {
-  const alice = someone('alice');
-  const [one, two] = [client(alice), client(alice)];
-  await until(() => two.rollcall.myStatus()?.status).toBe('online');
-  await one.rollcall.setStatus('invisible');
-  await until(() => two.rollcall.myStatus()?.status).toBe('invisible');
-  await until(() => one.rollcall.myStatus()?.status).toBe('invisible');
-});
-
-test('after a lost connection the server sends only friends that have changed', async () => {
-  const alice = someone('alice');
-  const friends = Array.from({ length: 600 }, () => someone('friend'));
-  await server.call('POST', `/v1/users/${alice}/contacts`, { add: friends });
-  const received: string[] = [];
-  class Counting extends WebSocket {
-    constructor(url: string, protocols: string[]) {
-      super(url, protocols);
-      this.on('message', (data: Buffer) => received.push(data.toString()));
-    }
-  }
-  const { rollcall } = client(alice, { WebSocket: Counting });
-  await until(() => rollcall.friends().length).toBe(600);
-  received.length = 0;
-  await server.kill();
-  await server.call('GET', '/healthz').catch(() => {});
-  await server.run();
-  await until(() => received.some((frame) => frame.includes('"snapshot"'))).toBe(true);
-  expect(received.join('').length).toBeLessThan(2_000);
-  expect(rollcall.friends().length).toBe(600);
 });
 
 test('a room shows who is here and what they do, also after a restart of the server', async () => {

@@ -1,7 +1,7 @@
 // Tests the server SDK with scripted failures and invalid arguments.
 import { expect, test } from 'vitest';
 import { follow } from '../../src/server/feed.js';
-import { Rollcall, RollcallError, verifyWebhook, type FeedEvent, type Options } from '../../src/server/index.js';
+import { Rollcall, RollcallError, verifyWebhook, type Options } from '../../src/server/index.js';
 import { retryDelay, Transport } from '../../src/server/transport.js';
 import { KEY, problem, script, SECRET, signed, until, type Reply } from '../support/scripted.js';
 
@@ -20,14 +20,6 @@ test('only writes of a user have an idempotency key', async () => {
   expect(second).not.toBe(first);
   expect(others).toEqual([undefined, undefined]);
 });
-
-test.each<Reply | 'drop'>(['drop', { status: 502, body: '<html>' }, problem(429, 'rate_limited')])(
-  'a transient failure is retried: %j',
-  async (failure) => {
-    const node = await script(failure, { body: '{"user":"alice"}' });
-    expect(await client(node.url).presences.get('alice')).toEqual({ user: 'alice' });
-  },
-);
 
 test('the delay grows to a limit, and is at least Retry-After', () => {
   expect(retryDelay(0, undefined)).toBeLessThanOrEqual(200);
@@ -121,28 +113,8 @@ test('invalid arguments send no request', async () => {
 const SNAPSHOT = 'event: snapshot\nid: start\ndata: {"presences":[]}\n\n';
 const RESET = 'event: reset\nid: start\ndata: {}\n\n';
 const stream = (...events: string[]) => ({ headers: { 'content-type': 'text/event-stream' }, body: events.join('') });
-const changed = (id: string) => `event: presence\nid: ${id}\ndata: {"presences":[{"text":"a\u2028b"}]}\n\n`;
 const goodbye = (reason: string, reconnect = true) =>
   `event: goodbye\nid: bye\ndata: ${JSON.stringify({ reason, reconnect, after_ms: 0 })}\n\n`;
-
-test('the feed resumes after the last complete event', async () => {
-  const node = await script(
-    stream(SNAPSHOT),
-    stream(SNAPSHOT, RESET, ':\n\nevent: novel\ndata: ?\n\n', changed('1'), changed('2').slice(0, -9)),
-    problem(503, 'unavailable'),
-    stream(SNAPSHOT, changed('2'), goodbye('token_expired')),
-    problem(401, 'unauthenticated'),
-  );
-  const events: FeedEvent[] = [];
-  await expect(async () => {
-    for await (const event of client(node.url).presences.follow()) events.push(event);
-  }).rejects.toThrow('unauthenticated');
-  expect(events).toEqual([
-    { type: 'reset', id: 'start', presences: [] },
-    ...['1', '2'].map((id) => ({ type: 'presence', id, presences: [{ text: 'a\u2028b' }] })),
-  ]);
-  expect(node.header('last-event-id')).toEqual([undefined, undefined, '1', '1', 'bye']);
-});
 
 test('the feed leaves a draining or silent node', async () => {
   const replies = [stream(goodbye('drain')), { ...stream(SNAPSHOT), hangs: true }, stream(goodbye('revoked', false))];

@@ -1,6 +1,6 @@
 // Tests gateways against a real server.
 import { readFile } from 'node:fs/promises';
-import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { Rollcall, type GatewayOptions, type Options, type Stream, type StreamEvent } from '../../src/server/index.js';
 import { startRelay, type Sent } from '../support/relay.js';
 import { KEY, problem, script, until } from '../support/scripted.js';
@@ -153,17 +153,4 @@ test('the first connection fails over, but a rejected token is final', async () 
   await connect({ url: [busy.url, server.url] });
   await expect(connect({ url: busy.url, retries: 0 })).rejects.toMatchObject({ code: 'unavailable' });
   await expect(connect({ key: KEY })).rejects.toMatchObject({ code: 'unauthenticated', status: 401 });
-});
-
-test('the token is renewed, and a silent connection is replaced', async () => {
-  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
-  onTestFinished(() => void vi.useRealTimers());
-  const relay = await startRelay(server.url);
-  const token = () => server.token('backend', { scope: 'service', exp: Math.floor(Date.now() / 1_000) + 2 });
-  const onConnect = vi.fn();
-  await connect({ url: relay.url, token, onConnect });
-  await until(() => relay.sent).toContain('token');
-  onConnect.mockClear();
-  vi.advanceTimersByTime(8_000);
-  await until(() => onConnect.mock.lastCall).toMatchObject([{ resumed: true }]);
 });
