@@ -75,6 +75,7 @@ openapi:
 # Regenerate the types of the server SDKs and the synchronous Python client
 sdk:
     clients/generated/check update
+    cd clients/go && go generate
 
 # Build all release artifacts; `--binary FILE` skips the compilation
 dist *args:
