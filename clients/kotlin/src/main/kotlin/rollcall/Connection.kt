@@ -1,0 +1,302 @@
+package rollcall
+
+import kotlinx.coroutines.CoroutineScope
+import kotlinx.coroutines.Job
+import kotlinx.coroutines.coroutineScope
+import kotlinx.coroutines.currentCoroutineContext
+import kotlinx.coroutines.delay
+import kotlinx.coroutines.ensureActive
+import kotlinx.coroutines.flow.MutableStateFlow
+import kotlinx.coroutines.flow.channelFlow
+import kotlinx.coroutines.flow.collectLatest
+import kotlinx.coroutines.flow.combine
+import kotlinx.coroutines.flow.distinctUntilChanged
+import kotlinx.coroutines.flow.filterIsInstance
+import kotlinx.coroutines.flow.first
+import kotlinx.coroutines.flow.flow
+import kotlinx.coroutines.isActive
+import kotlinx.coroutines.launch
+import kotlinx.coroutines.plus
+import kotlinx.coroutines.withTimeoutOrNull
+import kotlinx.serialization.json.JsonObject
+import okhttp3.HttpUrl
+import okhttp3.MediaType.Companion.toMediaType
+import okhttp3.OkHttpClient
+import okhttp3.Request
+import okhttp3.RequestBody.Companion.toRequestBody
+import kotlin.time.Duration
+import kotlin.time.Duration.Companion.milliseconds
+import kotlin.time.Duration.Companion.seconds
+
+public enum class ConnectionState {
+    /** The first connection is not open yet. */
+    CONNECTING,
+
+    /** The friends are up to date. */
+    CONNECTED,
+
+    /** The connection is lost, and the client is trying again. */
+    RECONNECTING,
+
+    /** The client waits for [Rollcall.resume]. */
+    SUSPENDED,
+
+    /** The app or the server has ended the session, or the user has changed. This is final. */
+    CLOSED,
+}
+
+// These three add up to 10 s, which leaves time to resume on another node within the default grace period of 15 s.
+private val SILENCE = 5.seconds
+private val PONG_TIMEOUT = 4.seconds
+private val BACKOFF_AFTER_TIMEOUT = 1.seconds
+
+/** A frozen node accepts the connection and never responds. */
+private val HANDSHAKE_TIMEOUT = 5.seconds
+
+/** Applies after an earlier timeout: the network or the server may just be slow. */
+private val SLOW_TIMEOUT = 20.seconds
+
+private const val END_SESSION = 1000
+private const val KEEP_SESSION = 4900
+
+/** A socket that the server has welcomed. Tokens after [tokenSerial] were fetched for it. */
+internal class Link(val socket: Socket, val resumed: Boolean, val tokenSerial: Long)
+
+/** Ends an attempt. Without a [wait], backoff applies. */
+private class Reconnect(val wait: Duration? = null, val firstBackoff: Duration = FIRST_BACKOFF) : Exception()
+
+/** Keeps one socket open: it detects a dead one, reconnects and resumes the session. It knows nothing about presences. */
+internal class Connection(
+    private val urls: List<HttpUrl>,
+    private val device: String,
+    private val pingInterval: Duration?,
+    private val http: OkHttpClient,
+    val tokens: Tokens,
+    val scope: CoroutineScope,
+    private val listener: Listener,
+) {
+    interface Listener {
+        /** Receives every frame that is not a response to a request. */
+        fun onFrame(frame: Frame)
+
+        fun onLost()
+
+        fun onError(error: RollcallException)
+
+        /** The server has ended the session. */
+        fun onEnded(error: RollcallException)
+    }
+
+    val state = MutableStateFlow(ConnectionState.CONNECTING)
+    val link = MutableStateFlow<Link?>(null)
+    val suspended = MutableStateFlow(false)
+
+    private val networkChanges = MutableStateFlow(0L)
+    private val framesReceived = MutableStateFlow(0L)
+
+    /** It starts at random, so that clients spread over the nodes. */
+    private var urlIndex = urls.indices.random()
+    private var resume: String? = null
+    private var failures = 0
+    private var slowHandshakes = 0
+    private var missedPong = false
+    private var lastError: String? = null
+
+    /** The server may still complete such a handshake, which then takes the session from a newer socket. */
+    private var abandonedResume = false
+
+    suspend fun run() = suspended.collectLatest { isSuspended ->
+        if (isSuspended) {
+            state.value = ConnectionState.SUSPENDED
+        } else {
+            state.value = if (resume == null) ConnectionState.CONNECTING else ConnectionState.RECONNECTING
+            keepConnected()
+        }
+    }
+
+    fun networkChanged() {
+        networkChanges.value++
+    }
+
+    fun report(error: RollcallException) = listener.onError(error)
+
+    /** Runs [block] on every connection, and cancels it when that connection ends. */
+    suspend fun onEachLink(block: suspend CoroutineScope.(Link) -> Unit) =
+        link.collectLatest { if (it != null) coroutineScope { block(it) } }
+
+    /** Runs [block] on every connection until it has completed once. */
+    suspend fun withLink(block: suspend (Link) -> Unit) = channelFlow { onEachLink { send(block(it)) } }.first()
+
+    /** Ends a subscription of the current connection. A retry is skipped once it [isWantedAgain]. */
+    fun unsubscribe(frame: JsonObject, isWantedAgain: () -> Boolean) {
+        val current = link.value ?: return
+        scope.launch {
+            withLink { failureOf { retryTransient { if (it === current && !isWantedAgain()) it.socket.request(frame) } } }
+        }
+    }
+
+    /** Sends an HTTP request to the current node. */
+    suspend fun call(method: String, body: JsonObject? = null, path: HttpUrl.Builder.() -> Unit): String {
+        val content = body?.toString()?.toRequestBody("application/json".toMediaType())
+        try {
+            return http.newCall(request(tokens.forHttp(), path).method(method, content).build()).await()
+        } catch (e: RollcallException) {
+            if (e.code == "unauthenticated") tokens.onRejected()
+            throw e
+        }
+    }
+
+    private fun request(token: String, path: HttpUrl.Builder.() -> Unit) =
+        Request.Builder().url(urls[urlIndex].newBuilder().apply(path).build()).header("Authorization", "Bearer $token")
+
+    private suspend fun keepConnected(): Nothing {
+        failures = 0
+        while (true) {
+            val network = networkChanges.value
+            val next = try {
+                coroutineScope {
+                    launch {
+                        awaitNetworkChange(network)
+                        throw Reconnect(Duration.ZERO)
+                    }
+                    attempt(pingInterval)
+                }
+            } catch (e: Reconnect) {
+                e
+            } catch (e: RollcallException) {
+                onFailure(e)
+                Reconnect(e.retryAfter)
+            }
+            currentCoroutineContext().ensureActive()
+            state.compareAndSet(ConnectionState.CONNECTED, ConnectionState.RECONNECTING)
+            if (network == networkChanges.value) urlIndex = (urlIndex + 1) % urls.size
+            val backoff = backoff(failures++ / urls.size, next.firstBackoff)
+            // A new network does not shorten a wait that the server has set.
+            if (next.wait != null) delay(next.wait) else withTimeoutOrNull(backoff) { awaitNetworkChange(network) }
+            if (network != networkChanges.value) failures = 0
+        }
+    }
+
+    private suspend fun awaitNetworkChange(since: Long) = networkChanges.first { it != since }
+
+    private fun onFailure(error: RollcallException) {
+        if (error.code == "unauthenticated" || error.code == "forbidden") tokens.onRejected()
+        // Losing a connection is routine, and each failed attempt causes the same error.
+        if (error.code == "unreachable" && state.value == ConnectionState.CONNECTED) return
+        if (error.message != lastError) report(error)
+        lastError = error.message
+    }
+
+    private suspend fun attempt(pingInterval: Duration?): Nothing {
+        val tokenSerial = tokens.serial
+        val handshake = request(tokens.forHandshake()) {
+            addPathSegments("v1/connect").query("watch=none&setting=true").addQueryParameter("device", device)
+            resume?.let { addQueryParameter("resume", it) }
+            pingInterval?.let { addQueryParameter("ping_ms", "${it.inWholeMilliseconds.coerceAtMost(Int.MAX_VALUE.toLong())}") }
+        }
+        val socket = Socket(http, handshake.build())
+        try {
+            val welcome = awaitWelcome(socket)
+            tokens.onWelcome(welcome.user)
+            resume = welcome.resume
+            link.value = Link(socket, welcome.resumed, tokenSerial)
+            serve(socket, welcome.pingMs.milliseconds)
+        } catch (e: RollcallException) {
+            // Nodes before 0.2.0 reject `ping_ms`.
+            if (e.code != "invalid_request" || pingInterval == null || link.value != null) throw e
+        } finally {
+            disconnect(socket)
+        }
+        attempt(pingInterval = null)
+    }
+
+    private suspend fun awaitWelcome(socket: Socket): Frame.Welcome {
+        val timeout = if (slowHandshakes < urls.size) HANDSHAKE_TIMEOUT else SLOW_TIMEOUT
+        val welcome = withTimeoutOrNull(timeout) {
+            try {
+                frames(socket).filterIsInstance<Frame.Welcome>().first()
+            } finally {
+                if (!isActive && resume != null) abandonedResume = true
+            }
+        }
+        if (welcome != null) return welcome
+        slowHandshakes++
+        onFailure(unreachable(urls[urlIndex]))
+        throw Reconnect(firstBackoff = BACKOFF_AFTER_TIMEOUT)
+    }
+
+    private suspend fun serve(socket: Socket, serverPing: Duration) = coroutineScope {
+        launch { tokens.keepRenewing(socket, ::report) }
+        launch { keepAlive(socket, if (pingInterval == null) minOf(serverPing, SILENCE) else serverPing) }
+        frames(socket).collect { frame ->
+            framesReceived.value++
+            if (frame.id != null) socket.dispatch(frame) else listener.onFrame(frame)
+            // The connection is complete only now: the server can still reject the contact list after `welcome`.
+            if (frame is Frame.Snapshot && frame.id == null && !frame.more) {
+                failures = 0
+                slowHandshakes = 0
+                lastError = null
+                state.value = ConnectionState.CONNECTED
+            }
+        }
+    }
+
+    /** Fails on the frames that end the connection. */
+    private fun frames(socket: Socket) = flow {
+        while (true) {
+            val frame = socket.receive()
+            if (frame is Frame.Goodbye) onGoodbye(frame)
+            if (frame is Frame.Error && frame.id == null) throw frame.toException()
+            emit(frame)
+        }
+    }
+
+    private fun onGoodbye(goodbye: Frame.Goodbye): Nothing {
+        if (goodbye.reason == "token_expired") tokens.onRejected()
+        if (goodbye.reason == "replaced" && abandonedResume) {
+            abandonedResume = false
+        } else if (!goodbye.reconnect) {
+            val message = "The server has ended the session (${goodbye.reason}). Create a new client to open another one."
+            listener.onEnded(RollcallException(goodbye.reason, message))
+        }
+        throw Reconnect(goodbye.afterMs?.milliseconds)
+    }
+
+    /** OkHttp hides the server's pings, and its own have no timeout shorter than their interval. */
+    private suspend fun keepAlive(socket: Socket, interval: Duration): Nothing = coroutineScope {
+        do {
+            awaitSilence(socket, interval)
+            // A pong waits behind earlier responses. Without a longer limit, one that is always slow would never arrive.
+            val isSlow = missedPong && (failures > 0 || socket.isBusy.value)
+            launch { failureOf { socket.request(frame("ping")) { missedPong = false } } }
+        } while (receivesWithin(if (isSlow) SLOW_TIMEOUT else PONG_TIMEOUT))
+        missedPong = true
+        throw Reconnect(firstBackoff = BACKOFF_AFTER_TIMEOUT)
+    }
+
+    /** A long [interval] applies only while no response is due, so that a request does not wait for minutes on a dead socket. */
+    private suspend fun awaitSilence(socket: Socket, interval: Duration) = channelFlow {
+        val limits = combine(socket.isBusy, state) { isBusy, state ->
+            if (isBusy || state != ConnectionState.CONNECTED) minOf(interval, SILENCE) else interval
+        }
+        limits.distinctUntilChanged().collectLatest { limit ->
+            while (receivesWithin(limit)) continue
+            send(Unit)
+        }
+    }.first()
+
+    private suspend fun receivesWithin(timeout: Duration): Boolean {
+        val before = framesReceived.value
+        withTimeoutOrNull(timeout) { framesReceived.first { it != before } }
+        return framesReceived.value != before
+    }
+
+    private fun disconnect(socket: Socket) {
+        if (link.value == null && scope.isActive) return socket.cancel()
+        val code = if (scope.isActive) KEEP_SESSION else END_SESSION
+        // The closing handshake outlives the client, and does not delay the next attempt.
+        (scope + Job()).launch { socket.close(code) }
+        link.value = null
+        listener.onLost()
+    }
+}

@@ -1,0 +1,69 @@
+package rollcall
+
+import kotlinx.coroutines.suspendCancellableCoroutine
+import okhttp3.Call
+import okhttp3.Callback
+import okhttp3.Dispatcher
+import okhttp3.HttpUrl
+import okhttp3.OkHttpClient
+import okhttp3.Response
+import java.io.IOException
+import java.net.HttpURLConnection
+import java.util.concurrent.SynchronousQueue
+import java.util.concurrent.ThreadPoolExecutor
+import java.util.concurrent.TimeUnit
+import kotlin.coroutines.resume
+import kotlin.coroutines.resumeWithException
+import kotlin.time.Duration.Companion.seconds
+
+/** Longer than the server lets a request wait for admission or a quorum. */
+private const val HTTP_TIMEOUT_S = 20L
+
+/** An error document is small. Anything larger is a proxy's page. */
+private const val ERROR_MAX_BYTES = 16_384L
+
+internal val defaultHttpClient by lazy {
+    // OkHttp's own executor would keep the JVM alive for a minute after the last client has closed.
+    val executor = ThreadPoolExecutor(0, Int.MAX_VALUE, 1, TimeUnit.SECONDS, SynchronousQueue())
+    // Each open WebSocket counts as a running request.
+    val dispatcher = Dispatcher(executor).apply { maxRequests = Int.MAX_VALUE }
+    OkHttpClient.Builder().dispatcher(dispatcher).readTimeout(HTTP_TIMEOUT_S, TimeUnit.SECONDS).build()
+}
+
+/** Executes the call and returns the body of a successful response. */
+internal suspend fun Call.await(): String = suspendCancellableCoroutine { continuation ->
+    val callback = object : Callback {
+        override fun onFailure(call: Call, e: IOException) = continuation.resumeWithException(unreachable(request().url, e))
+
+        override fun onResponse(call: Call, response: Response) = try {
+            response.use {
+                if (!it.isSuccessful) return continuation.resumeWithException(it.toException())
+                continuation.resume(it.body?.string().orEmpty())
+            }
+        } catch (e: IOException) {
+            onFailure(call, e)
+        }
+    }
+    continuation.invokeOnCancellation { cancel() }
+    timeout().timeout(HTTP_TIMEOUT_S, TimeUnit.SECONDS)
+    enqueue(callback)
+}
+
+internal fun Response.toException(): RollcallException {
+    val problem = runCatching { decode<Frame.Error>(peekBody(ERROR_MAX_BYTES).string()) }.getOrNull()
+    return RollcallException(
+        problem?.code ?: when (code) {
+            HttpURLConnection.HTTP_BAD_REQUEST -> "invalid_request"
+            HttpURLConnection.HTTP_UNAUTHORIZED -> "unauthenticated"
+            else -> "unreachable"
+        },
+        problem?.detail ?: "${request.url.redact()} responded with HTTP $code. Check the URL and the proxy.",
+        header("Retry-After")?.toIntOrNull()?.takeIf { it > 0 }?.seconds,
+    )
+}
+
+internal fun unreachable(url: HttpUrl, cause: Throwable? = null) = RollcallException(
+    "unreachable",
+    "Cannot reach ${url.host}:${url.port}. Check the network, and that the server is running.",
+    cause = cause,
+)

@@ -1,0 +1,80 @@
+package rollcall
+
+import kotlinx.coroutines.Job
+import kotlinx.coroutines.channels.Channel
+import kotlinx.coroutines.delay
+import kotlinx.coroutines.flow.MutableStateFlow
+import kotlinx.coroutines.flow.receiveAsFlow
+import kotlinx.coroutines.launch
+import kotlinx.serialization.Serializable
+import kotlinx.serialization.json.JsonObject
+import kotlinx.serialization.json.buildJsonObject
+import kotlinx.serialization.json.encodeToJsonElement
+import kotlin.time.Duration.Companion.milliseconds
+import kotlin.time.Duration.Companion.minutes
+
+/** Durable data about a user. It is empty if the user has none or is not visible. */
+@Serializable
+public data class Profile(val user: String, val name: String? = null, val meta: JsonObject = EMPTY)
+
+/** How often watched profiles are fetched again, and the others dropped. Names rarely change. */
+private val REFRESH_INTERVAL = 5.minutes
+
+/** Lets the rows of one screen share a request. */
+private val BATCH_DELAY = 10.milliseconds
+
+@Serializable
+private class QueryResponse(val profiles: List<Profile>)
+
+/** The server does not push profiles, so the watched ones are fetched in batches and cached. */
+internal class Profiles(private val connection: Connection) {
+    val watched: Shared<MutableStateFlow<Profile?>> = Shared(
+        create = { user ->
+            // A user without a name may have signed in or become visible since.
+            if (cache[user]?.name == null) request(setOf(user))
+            MutableStateFlow(cache[user])
+        },
+        release = { _, _ -> },
+    )
+
+    private val cache = mutableMapOf<String, Profile>()
+    private val due = mutableSetOf<String>()
+    private val hasDue = Channel<Unit>(Channel.CONFLATED)
+    private var refresh: Job? = null
+
+    suspend fun run() = hasDue.receiveAsFlow().collect {
+        delay(BATCH_DELAY)
+        val users = due.toSet()
+        due.clear()
+        cache -= users - watched.ids
+        connection.withLink { retryWithBackoff(connection::report) { load(users intersect watched.ids) } }
+        if (cache.isNotEmpty() && refresh?.isActive != true) {
+            refresh = connection.scope.launch {
+                delay(REFRESH_INTERVAL)
+                request(cache.keys)
+            }
+        }
+    }
+
+    suspend fun fetch(users: Collection<String>) = users.chunked(BATCH_MAX_USERS).flatMap { batch ->
+        val body = buildJsonObject { put("users", json.encodeToJsonElement(batch)) }
+        decode<QueryResponse>(connection.call("POST", body) { addPathSegments("v1/profiles/query") }).profiles
+    }
+
+    suspend fun write(method: String, body: JsonObject? = null) {
+        connection.call(method, body) { addPathSegments("v1/users/me/profile") }
+        request(setOfNotNull(connection.tokens.user))
+    }
+
+    private fun request(users: Set<String>) {
+        due += users
+        hasDue.trySend(Unit)
+    }
+
+    private suspend fun load(users: Set<String>) = inBatches(users, { _, error -> connection.report(error) }) { batch ->
+        for (profile in fetch(batch)) {
+            cache[profile.user] = profile
+            watched[profile.user]?.value = profile
+        }
+    }
+}

@@ -1,0 +1,269 @@
+package rollcall
+
+import kotlinx.coroutines.CancellationException
+import kotlinx.coroutines.CoroutineDispatcher
+import kotlinx.coroutines.CoroutineScope
+import kotlinx.coroutines.CoroutineStart
+import kotlinx.coroutines.Dispatchers
+import kotlinx.coroutines.Job
+import kotlinx.coroutines.SupervisorJob
+import kotlinx.coroutines.async
+import kotlinx.coroutines.cancel
+import kotlinx.coroutines.channels.BufferOverflow
+import kotlinx.coroutines.currentCoroutineContext
+import kotlinx.coroutines.ensureActive
+import kotlinx.coroutines.flow.Flow
+import kotlinx.coroutines.flow.FlowCollector
+import kotlinx.coroutines.flow.MutableSharedFlow
+import kotlinx.coroutines.flow.MutableStateFlow
+import kotlinx.coroutines.flow.SharedFlow
+import kotlinx.coroutines.flow.StateFlow
+import kotlinx.coroutines.flow.asSharedFlow
+import kotlinx.coroutines.flow.asStateFlow
+import kotlinx.coroutines.flow.flow
+import kotlinx.coroutines.flow.update
+import kotlinx.coroutines.isActive
+import kotlinx.coroutines.launch
+import kotlinx.coroutines.sync.Mutex
+import kotlinx.serialization.json.JsonObject
+import kotlinx.serialization.json.JsonPrimitive
+import kotlinx.serialization.json.put
+import okhttp3.HttpUrl.Companion.toHttpUrlOrNull
+import okhttp3.OkHttpClient
+import java.util.logging.Logger
+import kotlin.time.Duration
+
+/** A collector that is further behind loses the oldest errors, so that it cannot stall the client. */
+private const val ERRORS_MAX = 64
+
+/**
+ * A client for one user. After [connect], it reconnects automatically and keeps its flows up to date until [close].
+ *
+ * All methods are thread-safe, and none blocks. Suspending methods throw [RollcallException].
+ *
+ * @param urls The server's base URL, or several for failover.
+ * @param device The device type that watchers see, such as `mobile`.
+ * @param pingInterval Asks for fewer pings, to save battery. Both sides then notice a dead connection later.
+ * @param httpClient Your app's client, for its certificates, proxy and threads.
+ * @param dispatcher Runs the client and `getToken`.
+ * @param getToken Fetches a JWT from your backend, always for the same user. It is called again before the token expires.
+ */
+public class Rollcall(
+    vararg urls: String,
+    device: String = "unknown",
+    pingInterval: Duration? = null,
+    httpClient: OkHttpClient = defaultHttpClient,
+    dispatcher: CoroutineDispatcher = Dispatchers.IO,
+    getToken: suspend (TokenRequest) -> String,
+) : AutoCloseable {
+    init {
+        require(urls.isNotEmpty()) { "Pass at least one URL, such as https://presence.example.com." }
+        require(device.matches(Regex("[a-z0-9_-]{1,32}"))) { "device must be 1 to 32 characters of a-z, 0-9, _ and -." }
+        require(pingInterval == null || pingInterval.isPositive()) { "pingInterval must be positive, or null for the default." }
+    }
+
+    /** All internal state is confined to this scope, which runs one coroutine at a time, in the order of the calls. */
+    private val confined = CoroutineScope(SupervisorJob() + dispatcher.limitedParallelism(1, "Rollcall"))
+    private val reported = MutableSharedFlow<RollcallException>(0, ERRORS_MAX, BufferOverflow.DROP_OLDEST)
+    private val tokens: Tokens = Tokens(getToken, dispatcher, { rooms.ids.toSet() }, ::end)
+    private val connection = Connection(urls.map(::parseUrl), device, pingInterval, httpClient, tokens, confined, Router())
+    private val session = Session(connection)
+    private val presences = Presences(connection)
+    private val profiles = Profiles(connection)
+    private val rejoining = Mutex()
+    private val rooms: Shared<Membership> = Shared({ Membership(it, connection, rejoining) }, ::leave)
+    private val groups: Shared<Group> = Shared({ Group(it, connection) }, ::unfollow)
+
+    private val running = confined.launch(start = CoroutineStart.LAZY) {
+        launch { session.run() }
+        launch { presences.run() }
+        launch { profiles.run() }
+        connection.run()
+    }
+
+    public val connectionState: StateFlow<ConnectionState> = connection.state.asStateFlow()
+
+    /** The user's contacts, sorted by ID. */
+    public val friends: StateFlow<List<Presence>> = presences.friends.asStateFlow()
+
+    /** The user's manual status, or null until it is known. */
+    public val myStatus: StateFlow<ManualStatus?> = session.manualStatus.asStateFlow()
+
+    /** This session's rich presence. If the server rejects a value, it returns to the last accepted one. */
+    public val sessionMeta: StateFlow<JsonObject> = session.meta.wanted.asStateFlow()
+
+    /** Failures of background work. Without a collector, they are logged. */
+    public val errors: SharedFlow<RollcallException> = reported.asSharedFlow()
+
+    /** Why the client has closed by itself, or null if it has not. */
+    @Volatile
+    public var closeCause: RollcallException? = null
+        private set
+
+    init {
+        running.invokeOnCompletion {
+            close()
+            // The next user of the device must not see this one's data.
+            presences.friends.value = emptyList()
+            session.manualStatus.value = null
+            session.meta.wanted.value = EMPTY
+            connection.state.value = ConnectionState.CLOSED
+        }
+    }
+
+    /** Starts to connect. Further calls do nothing. */
+    public fun connect() {
+        running.start()
+    }
+
+    /** Ends the session and empties all flows. The user goes offline unless they have another session. This is final. */
+    override fun close(): Unit = confined.cancel()
+
+    /** Call it when the app enters the background. The user is away at once, and offline after the grace period. */
+    public fun suspend(): Unit = post { session.suspend() }
+
+    /** Reconnects immediately after [suspend], and restores the activity. */
+    public fun resume(): Unit = post { session.resume() }
+
+    /** Call it when the device has a new default network. The client resumes its session there, and friends see nothing. */
+    public fun networkChanged(): Unit = post { connection.networkChanged() }
+
+    public fun setActivity(activity: SessionActivity): Unit = post { session.setActivity(activity) }
+
+    /** Shows what the user is doing in [Presence.meta], until this session ends. An empty object clears it. */
+    public fun setSessionMeta(meta: JsonObject) {
+        if (confined.isActive) session.meta.wanted.value = meta
+    }
+
+    /** Sets the manual status on all devices, and returns once it is durable. Waits for a connection if necessary. */
+    public suspend fun setStatus(
+        status: Status,
+        text: String? = null,
+        meta: JsonObject = EMPTY,
+        expiresIn: Duration? = null,
+    ): Unit = call { session.setStatus(status, text, meta, expiresIn?.takeIf { it.isFinite() }) }
+
+    /** Fetches and sends a new token, for example after the user's permissions have changed. Waits for a connection. */
+    public suspend fun refreshToken(): Unit = call { connection.withLink { tokens.refresh(it.socket, fresh = true) } }
+
+    /** Watches a user until [scope] ends. The value is null until it is known. A user who is not visible appears offline. */
+    public fun presence(user: String, scope: CoroutineScope): StateFlow<Presence?> =
+        subscribe<Presence?>(scope, null, null) { output -> presences.watched.use(user) { it.collect(output) } }
+
+    /** Loads a profile and refreshes it every five minutes, until [scope] ends. The value is null until it is known. */
+    public fun profile(user: String, scope: CoroutineScope): StateFlow<Profile?> =
+        subscribe<Profile?>(scope, null, null) { output -> profiles.watched.use(user) { it.collect(output) } }
+
+    /** Follows a group until [scope] ends. The user must be a member. */
+    public fun roster(group: String, scope: CoroutineScope): StateFlow<Roster> =
+        subscribe(scope, Roster(), Roster(RosterStatus.UNFOLLOWED)) { output -> groups.use(group) { it.hold(output) } }
+
+    /**
+     * Joins a room until [scope] ends. The token must permit it.
+     *
+     * All handles on a room share one member. A [state] replaces that member's state. The member is [listed] while any handle
+     * asks for it, and otherwise only counted.
+     */
+    public fun join(room: String, scope: CoroutineScope, state: JsonObject? = null, listed: Boolean = true): Room {
+        val output = MutableStateFlow(RoomSnapshot())
+        val job = launchUntilEndOf(scope) { rooms.use(room) { it.hold(output, state, listed) } }
+        job.invokeOnCompletion { output.update { if (it.status.isFinal) it else RoomSnapshot(RoomStatus.LEFT) } }
+        return Room(room, output.asStateFlow(), job) { post { rooms[room]?.state?.wanted?.value = it } }
+    }
+
+    /** Lists a group's members, or only those with one of the [statuses]. Pages are fetched as the flow is collected. */
+    public fun groupMembers(group: String, statuses: Set<Status> = emptySet()): Flow<Presence> = flow {
+        var cursor: String? = null
+        do {
+            val page = call { connection.fetchMembers(group, statuses, cursor) }
+            page.presences.forEach { emit(it) }
+            cursor = page.next
+        } while (cursor != null)
+    }
+
+    /** Fetches the profiles of any number of users, in the same order. It bypasses the cache. */
+    public suspend fun fetchProfiles(users: Collection<String>): List<Profile> = call { profiles.fetch(users) }
+
+    /** Replaces the user's whole profile. */
+    public suspend fun setProfile(name: String?, meta: JsonObject = EMPTY): Unit =
+        call { profiles.write("PUT", JsonObject(mapOf("name" to JsonPrimitive(name), "meta" to meta))) }
+
+    public suspend fun deleteProfile(): Unit = call { profiles.write("DELETE") }
+
+    private fun post(block: () -> Unit) {
+        confined.launch { block() }
+    }
+
+    /** Runs [block] until the caller is canceled or the client closes. */
+    private suspend fun <T> call(block: suspend () -> T): T {
+        val result = confined.async { block() }
+        try {
+            return result.await()
+        } catch (e: CancellationException) {
+            result.cancel(e)
+            currentCoroutineContext().ensureActive()
+            throw closeCause ?: RollcallException("closed", "The client is closed. Create a new one.")
+        }
+    }
+
+    /** The job is not a child of [scope], so it does not keep that scope from completing. */
+    private fun launchUntilEndOf(scope: CoroutineScope, block: suspend () -> Unit): Job {
+        val job = confined.launch { if (scope.isActive) block() }
+        val handle = scope.coroutineContext[Job]?.invokeOnCompletion { job.cancel() }
+        job.invokeOnCompletion { handle?.dispose() }
+        return job
+    }
+
+    private fun <T> subscribe(scope: CoroutineScope, first: T, last: T, block: suspend (FlowCollector<T>) -> Unit): StateFlow<T> {
+        val output = MutableStateFlow(first)
+        launchUntilEndOf(scope) { block(output) }.invokeOnCompletion { output.value = last }
+        return output.asStateFlow()
+    }
+
+    private fun leave(id: String, membership: Membership) {
+        membership.cancel()
+        connection.unsubscribe(frame("leave") { put("room", id) }) { id in rooms.ids }
+    }
+
+    private fun unfollow(id: String, group: Group) {
+        group.cancel()
+        connection.unsubscribe(frame("unfollow") { put("group", id) }) { id in groups.ids }
+    }
+
+    private fun report(error: RollcallException) {
+        if (!confined.isActive) return
+        if (reported.subscriptionCount.value == 0) Logger.getLogger("rollcall").warning("${error.code}: ${error.message}")
+        reported.tryEmit(error)
+    }
+
+    private fun end(cause: RollcallException) {
+        closeCause = cause
+        report(cause)
+        close()
+    }
+
+    private inner class Router : Connection.Listener {
+        override fun onFrame(frame: Frame) {
+            when (frame) {
+                is Frame.Setting -> session.manualStatus.value = frame.setting
+                is Frame.Members -> rooms[frame.room]?.receive(frame)
+                is Frame.RoomChanges -> rooms[frame.room]?.receive(frame)
+                is Frame.Removed -> rooms[frame.room]?.receive(frame)
+                is Frame.Roster -> groups[frame.group]?.receive(frame)
+                is Frame.GroupChanges -> groups[frame.group]?.receive(frame)
+                is Frame.Unfollowed -> groups[frame.group]?.receive(frame)
+                else -> presences.receive(frame)
+            }
+        }
+
+        override fun onLost() = presences.onLost()
+
+        override fun onError(error: RollcallException) = report(error)
+
+        override fun onEnded(error: RollcallException) = end(error)
+    }
+}
+
+private fun parseUrl(url: String) = requireNotNull(url.replace(Regex("^ws"), "http").toHttpUrlOrNull()) {
+    "A URL must start with https:// or http:// and have a valid host, such as https://presence.example.com."
+}

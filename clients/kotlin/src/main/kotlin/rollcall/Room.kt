@@ -1,0 +1,58 @@
+package rollcall
+
+import kotlinx.coroutines.Job
+import kotlinx.coroutines.flow.StateFlow
+import kotlinx.serialization.SerialName
+import kotlinx.serialization.Serializable
+import kotlinx.serialization.json.JsonObject
+
+/** One caller's handle on a room. The client stays in the room until all its handles have left. */
+public class Room internal constructor(
+    public val id: String,
+    public val snapshot: StateFlow<RoomSnapshot>,
+    private val job: Job,
+    private val onState: (JsonObject) -> Unit,
+) {
+    /** Replaces this member's state, of up to 1,024 bytes. Call it as often as you like: only the latest is sent. */
+    public fun setState(state: JsonObject) {
+        if (job.isActive) onState(state)
+    }
+
+    /** Releases this handle before its scope ends. */
+    public fun leave(): Unit = job.cancel()
+}
+
+public data class RoomSnapshot(
+    val status: RoomStatus = RoomStatus.JOINING,
+    /** The listed members, in the order in which they joined. */
+    val members: List<Member> = emptyList(),
+    /** The number of listed and counted members. */
+    val total: Int = 0,
+    /** This session's member ID, if it is listed. */
+    val me: String? = null,
+    /** Why the membership has ended, or why the join is being retried. */
+    val error: RollcallException? = null,
+)
+
+/** [REJECTED], [REMOVED] and [LEFT] are final. Call [Rollcall.join] to try again. */
+public enum class RoomStatus(internal val isFinal: Boolean = false) {
+    JOINING,
+    JOINED,
+
+    /** The members are the last known ones. The client rejoins automatically. */
+    RECONNECTING,
+    REJECTED(isFinal = true),
+    REMOVED(isFinal = true),
+    LEFT(isFinal = true),
+}
+
+/** One session in a room. A user with two devices is two members. */
+@Serializable
+public data class Member(
+    @SerialName("member") val id: String,
+    val user: String,
+    val device: String,
+    val state: JsonObject,
+    /** When the member joined, in Unix milliseconds. */
+    val since: Long,
+)

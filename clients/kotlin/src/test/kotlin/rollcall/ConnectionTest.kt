@@ -1,0 +1,141 @@
+package rollcall
+
+import kotlinx.coroutines.async
+import kotlinx.coroutines.awaitCancellation
+import kotlinx.coroutines.launch
+import kotlin.test.Test
+import kotlin.test.assertEquals
+import kotlin.test.assertFailsWith
+import kotlin.test.assertNull
+import kotlin.test.assertTrue
+import kotlin.time.Duration
+import kotlin.time.Duration.Companion.hours
+import kotlin.time.Duration.Companion.minutes
+import kotlin.time.Duration.Companion.seconds
+
+class ConnectionTest {
+    @Test
+    fun `an idle hour takes twelve pings at the longest interval`() = scripted(pingInterval = 5.minutes) {
+        welcome()
+        assertEquals("300000", socket.request().url.queryParameter("ping_ms"))
+        repeat(12) {
+            advance(5.minutes)
+            expect("ping").accept()
+        }
+        assertEquals(1, sockets.size)
+    }
+
+    @Test
+    fun `a request does not wait for the long interval on a dead socket`() = scripted(pingInterval = 5.minutes) {
+        welcome()
+        val done = scope.launch { client.setStatus(Status.DND, expiresIn = 1.5.seconds) }
+        advance(10.seconds)
+        assertEquals(2, sockets.size)
+        welcome()
+        expect("status", "'status':'dnd','expires_in_s':2").accept()
+        assertTrue(done.isCompleted)
+        assertEquals(Status.DND, client.myStatus.value?.status)
+    }
+
+    @Test
+    fun `suspend closes after one second without a response and stays closed`() = scripted {
+        welcome()
+        client.suspend()
+        expect("activity", "'state':'idle'")
+        assertNull(socket.closeCode)
+        advance(1.seconds)
+        assertEquals(4900, socket.closeCode)
+        client.networkChanged()
+        advance(1.hours)
+        assertEquals(1, sockets.size)
+        client.resume()
+        advance()
+        welcome()
+        expect("activity", "'state':'active'")
+    }
+
+    @Test
+    fun `a quick resume keeps the socket`() = scripted {
+        welcome()
+        client.suspend()
+        val idle = expect("activity")
+        client.resume()
+        idle.accept()
+        expect("activity", "'state':'active'").accept()
+        advance(2.seconds)
+        assertNull(sockets.single().closeCode)
+    }
+
+    @Test
+    fun `a client that starts suspended opens no socket`() = scripted {
+        client.suspend()
+        advance(1.hours)
+        assertEquals(ConnectionState.SUSPENDED, client.connectionState.value)
+        assertEquals(0, sockets.size)
+    }
+
+    @Test
+    fun `a new network does not shorten the wait that the server has set`() = scripted {
+        welcome()
+        push("goodbye", "'reason':'drain','reconnect':true,'after_ms':30000")
+        client.networkChanged()
+        advance(29.seconds)
+        assertEquals(1, sockets.size)
+        advance(1.seconds)
+        assertEquals(2, sockets.size)
+    }
+
+    @Test
+    fun `being replaced by its own abandoned handshake does not close the client`() = scripted {
+        welcome()
+        client.networkChanged()
+        advance()
+        reconnect()
+        push("goodbye", "'reason':'replaced','reconnect':false,'after_ms':0")
+        welcome()
+        assertEquals(ConnectionState.CONNECTED, client.connectionState.value)
+        push("goodbye", "'reason':'replaced','reconnect':false,'after_ms':0")
+        assertEquals("replaced", client.closeCause?.code)
+        assertEquals(4, sockets.size)
+    }
+
+    @Test
+    fun `a token callback that hangs is retried and reported once`() = scripted {
+        getToken = { awaitCancellation() }
+        advance(2.minutes)
+        assertTrue(tokenRequests.size > 2)
+        assertEquals(listOf("token_unavailable"), errors)
+    }
+
+    @Test
+    fun `a welcome for another user closes the client and empties its flows`() = scripted {
+        welcome(listOf("bob"))
+        val bob = client.presence("bob", scope)
+        client.networkChanged()
+        advance()
+        val failure = scope.async { failureOf { client.setStatus(Status.DND) } }
+        welcome(user = "carol")
+        assertEquals("user_changed", failure.await()?.code)
+        assertEquals(emptyList(), socket.sent)
+        assertEquals(1000, socket.closeCode)
+        assertEquals(emptyList(), client.friends.value)
+        assertNull(bob.value)
+    }
+
+    @Test
+    fun `an oversized value is reported and does not cost the connection`() = scripted {
+        welcome()
+        client.setSessionMeta(jsonOf("'a':'${"x".repeat(200_000)}'"))
+        assertEquals(emptyList(), take("activity"))
+        assertEquals(listOf("invalid_request"), errors)
+        assertEquals(EMPTY, client.sessionMeta.value)
+    }
+
+    @Test
+    fun `invalid options fail at once`() {
+        assertFailsWith<IllegalArgumentException> { Rollcall { "" } }
+        assertFailsWith<IllegalArgumentException> { Rollcall("127.0.0.1:7700") { "" } }
+        assertFailsWith<IllegalArgumentException> { Rollcall("http://127.0.0.1", device = "My Phone") { "" } }
+        assertFailsWith<IllegalArgumentException> { Rollcall("http://127.0.0.1", pingInterval = Duration.ZERO) { "" } }
+    }
+}
