@@ -2,10 +2,12 @@
 import { RollcallError } from './errors.js';
 
 const ABSOLUTE = /^(http|ws)s?:\/\//i;
+/** React Native puts such a port in only one of `Origin` and `Host`, so the server would see a foreign origin. */
+const DEFAULT_PORT = /^((?:https|wss):\/\/[^/]*):443(?=\/)|^((?:http|ws):\/\/[^/]*):80(?=\/)/i;
 
 /** Returns the URL of an endpoint of the server at `base`, which may be relative to the page. It keeps the use of TLS. */
 export function endpointUrl(scheme: 'http' | 'ws', base: string, path: string, query: Record<string, string>): string {
-  let url = base.trim().replace(/\/$/, '') + path;
+  let url = (base.trim().replace(/\/$/, '') + path).replace(DEFAULT_PORT, '$1$2');
   if (!ABSOLUTE.test(url)) {
     if (typeof location === 'undefined') {
       throw new RollcallError('unreachable', 'Set the url option to an http:// or https:// URL.');

@@ -8,6 +8,7 @@ import { observePage, type PageEvents } from './page.js';
 import { isNewer, toMyStatus, toPresence, type MyStatus, type Presence, type SettableStatus } from './presence.js';
 import { Profiles, type Profile } from './profiles.js';
 import type { ErrorFrame, ServerFrame, Welcome, WirePresence } from './protocol.js';
+import { observeApp, type AppOptions } from './react-native.js';
 import { bind, publish } from './reactivity.js';
 import { storeResume, takeNewerResume, takeResume } from './resume.js';
 import type { Room, RoomOptions } from './room.js';
@@ -17,7 +18,7 @@ import { Suspension } from './suspension.js';
 /** The maximum number of users per frame. */
 const FRAME_MAX_USERS = 500;
 
-export interface Options extends ConnectionOptions {
+export interface Options extends ConnectionOptions, AppOptions {
   /** Milliseconds without input before the session becomes idle. Default: five minutes. 0 disables idle detection. */
   idleAfter?: number;
 }
@@ -67,6 +68,7 @@ export class Rollcall {
   readonly #connection: Connection;
   #state: ConnectionState = 'connecting';
   readonly #idleAfter: number;
+  readonly #app: AppOptions;
   readonly #listeners = new Map<keyof Events, Set<Listener<never>>>();
   #page: AbortController | undefined;
   /** Moves the client's `pagehide` listener behind those of the app. */
@@ -119,7 +121,9 @@ export class Rollcall {
   /** Creates a client. It does nothing until `connect()` is called. */
   constructor(options: Options) {
     this.#idleAfter = options.idleAfter ?? 5 * 60_000;
+    this.#app = options;
     this.#connection = new Connection(options, {
+      defaultDevice: options.AppState ? 'mobile' : 'unknown',
       rooms: () => this.#rooms.ids(),
       welcome: (frame, hasNewToken) => this.#welcome(frame, hasNewToken),
       frame: (frame) => this.#receive(frame),
@@ -156,6 +160,7 @@ export class Rollcall {
       'close',
       'suspend',
       'resume',
+      'networkChanged',
       'refreshToken',
       'on',
       'watch',
@@ -176,11 +181,12 @@ export class Rollcall {
   /** Connects, and reconnects until `close()` is called. */
   connect(): void {
     if (this.#page) return;
-    this.#page = new AbortController();
+    const { signal } = (this.#page = new AbortController());
     this.#connection.resume ??= takeResume();
     this.#meta.onPageShow();
-    this.#listenLast = observePage(this.#idleAfter, this.#pageEvents, this.#page.signal);
+    this.#listenLast = observePage(this.#idleAfter, this.#pageEvents, signal);
     this.#connection.open();
+    observeApp(this.#app, this, signal);
   }
 
   /** Ends the session. The user goes offline immediately, unless they have another session. */
@@ -201,14 +207,16 @@ export class Rollcall {
     await this.#suspension?.done;
   }
 
-  /**
-   * Reconnects immediately after `suspend()`, and restores the activity. A client that is not suspended checks its
-   * connection or skips its backoff, which is useful after a network change.
-   */
+  /** Reconnects immediately after `suspend()`, and restores the activity. */
   resume(): void {
     this.#endSuspension();
     this.#connection.restore();
     this.#sendActivity();
+  }
+
+  /** Checks the connection, or skips the backoff. Browsers and the `NetInfo` option report changes automatically. */
+  networkChanged(): void {
+    this.#connection.wake();
   }
 
   /**

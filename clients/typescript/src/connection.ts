@@ -57,7 +57,7 @@ export interface ConnectionOptions {
    * All tokens must be for the same user until `close()`.
    */
   getToken: (request: TokenRequest) => string | Promise<string>;
-  /** The device type that watchers see, such as `web` or `mobile`. Default: `web` in a browser, otherwise `unknown`. */
+  /** The device type that watchers see, such as `web` or `mobile`. Default: `web` in a browser, `mobile` with `AppState`, otherwise `unknown`. */
   device?: string;
   /**
    * The ping interval to request, in milliseconds. A longer one saves battery, but both sides take that long to notice a
@@ -76,6 +76,8 @@ export interface HttpRequest {
 
 /** The callbacks of a connection. */
 export interface ConnectionOwner {
+  /** The device type outside a browser, unless the options have one. */
+  readonly defaultDevice: string;
   /** The rooms to request a token for. */
   rooms(): string[];
   /** `hasNewToken`: the token was fetched for this connection. */
@@ -124,6 +126,7 @@ export class Connection {
   #attempt: object | undefined;
   #socket: WebSocketLike | undefined;
   #pingMs = 0;
+  #welcomedAt = 0;
   /** Whether this server has rejected `ping_ms`. The next one may be newer. */
   #omitsPingMs = false;
   /** Whether the friends have arrived on this connection. */
@@ -302,7 +305,7 @@ export class Connection {
   #address(): string {
     const pingMs = this.#requestedPingMs();
     return endpointUrl('ws', this.#baseUrl(), '/v1/connect', {
-      device: this.#options.device ?? (runtime.document ? 'web' : 'unknown'),
+      device: this.#options.device ?? (runtime.document ? 'web' : this.#owner.defaultDevice),
       ...(this.resume && { resume: this.resume }),
       ...(!this.legacy && { watch: 'none', setting: 'true' }),
       ...(pingMs && { ping_ms: String(pingMs) }),
@@ -317,6 +320,7 @@ export class Connection {
       // The check or a listener has closed the client.
       if (!this.#socket) return;
       this.#pingMs = Math.min(frame.ping_ms, this.#options.pingMs ? TIMER_MAX_MS : SILENCE_MS);
+      this.#welcomedAt = Date.now();
     }
     this.#pinged = false;
     this.#schedulePing();
@@ -349,8 +353,10 @@ export class Connection {
 
   /** A long interval applies only while no response is due, so that a request does not wait for minutes on a dead connection. */
   #schedulePing(): void {
-    const isIdle = this.#isComplete && !this.#requests.size;
-    this.#setTimer(isIdle ? this.#pingMs : Math.min(this.#pingMs, SILENCE_MS), () => this.#ping());
+    const isLong = this.#pingMs > SILENCE_MS && this.#isComplete && !this.#requests.size;
+    // Scripts cannot see the server's pings. Pinging at the same time wakes the radio once for both.
+    const untilServerPing = this.#pingMs - (Math.abs(Date.now() - this.#welcomedAt) % this.#pingMs);
+    this.#setTimer(isLong ? untilServerPing : Math.min(this.#pingMs, SILENCE_MS), () => this.#ping());
   }
 
   #ping(): void {
@@ -425,7 +431,10 @@ export class Connection {
     this.#pingMs = 0;
     clearTimeout(this.#timer);
     this.tokens.onLost();
-    socket?.close(code);
+    if (!socket) return;
+    // React Native on Android ignores `close()` during the handshake. The socket would open, and keep the user online.
+    socket.onmessage = () => socket.close(code);
+    socket.close(code);
   }
 }
 

@@ -62,8 +62,10 @@ export class Identity {
 
 /** The unverified claims of a JWT. Empty if they cannot be read. */
 export function claimsOf(token: string): Claims {
+  const base64 = (token.split('.')[1] ?? '').replace(/-/g, '+').replace(/_/g, '/');
   try {
-    return { ...(JSON.parse(atob((token.split('.')[1] ?? '').replace(/-/g, '+').replace(/_/g, '/'))) as Claims) };
+    // The `atob` of React Native 0.74.0 requires padding.
+    return { ...(JSON.parse(atob(base64.padEnd(Math.ceil(base64.length / 4) * 4, '='))) as Claims) };
   } catch {
     return {};
   }

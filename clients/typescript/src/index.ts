@@ -8,4 +8,5 @@ export type { Group, GroupStatus, MemberPage, PageOptions } from './group.js';
 export type { Member, Room, RoomOptions, RoomStatus } from './room.js';
 export type { MyStatus, Presence, SettableStatus, Status } from './presence.js';
 export type { Profile } from './profiles.js';
+export type { AppStateLike, NetInfoLike } from './react-native.js';
 export type { TokenRequest } from './tokens.js';

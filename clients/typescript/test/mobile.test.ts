@@ -1,5 +1,9 @@
-// Long ping intervals and suspension, on a fake clock.
+// Long ping intervals, suspension and React Native, on a fake clock.
+import { EventEmitter } from 'node:events';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { endpointUrl } from '../src/address.js';
+import { claimsOf } from '../src/identity.js';
+import type { AppStateLike, NetInfoLike } from '../src/index.js';
 import { connected, pass, soon } from './support/client.js';
 import { Mock } from './support/mock.js';
 
@@ -10,14 +14,16 @@ beforeEach(() => {
   vi.useFakeTimers();
   server = new Mock();
 });
-afterEach(() => void vi.useRealTimers());
+afterEach(() => void vi.useRealTimers().unstubAllGlobals());
 
 const activities = () => server.session.sent('activity').map(({ state }) => state);
 
-test('pingMs makes an idle client ping at the interval that the server grants', async () => {
+test('pingMs makes an idle client ping when the server does', async () => {
   await connected(server, { pingMs: 299_999.5 });
   expect(server.session.url.searchParams.get('ping_ms')).toBe('300000');
-  await pass(61_000);
+  await pass(10_000);
+  server.session.push({ type: 'presence', presences: [] });
+  await pass(50_000);
   expect(server.session.sent('ping')).toHaveLength(3);
 });
 
@@ -94,4 +100,74 @@ test.each([true, false])('only connect() opens a closed client (suspended: %s)',
   await soon();
   expect(rollcall.connectionState).toBe('connected');
   expect(activities()).not.toContain('idle');
+});
+
+async function app(currentState: string) {
+  const device = new EventEmitter();
+  const AppState: AppStateLike = {
+    currentState,
+    addEventListener(type, listener) {
+      device.on(type, listener);
+      return { remove: () => device.off(type, listener) };
+    },
+  };
+  const NetInfo: NetInfoLike = {
+    addEventListener(listener) {
+      device.on('network', listener);
+      return () => device.off('network', listener);
+    },
+  };
+  const emit = (type: string, value: unknown) => {
+    device.emit(type, value);
+    return soon();
+  };
+  return { device, emit, ...(await connected(server, { AppState, NetInfo, pingMs: 300_000 })) };
+}
+
+test('an app is connected only in the foreground', async () => {
+  const { rollcall, device, emit } = await app('background');
+  await emit('network', { type: 'wifi', isConnected: true });
+  expect(server.sessions).toHaveLength(0);
+  await emit('change', 'active');
+  await emit('change', 'inactive');
+  expect([server.session.url.searchParams.get('device'), server.session.closed]).toEqual(['mobile', undefined]);
+  await emit('change', 'background');
+  expect(server.session.closed).toBe(4900);
+  rollcall.close();
+  expect(device.eventNames()).toEqual([]);
+});
+
+test('a new network or address causes a ping, and a new signal strength does not', async () => {
+  const { emit } = await app('active');
+  const pings = [];
+  for (const details of [{ ipAddress: 'a' }, { ipAddress: 'a', strength: 50 }, { ipAddress: 'b' }]) {
+    await emit('network', { type: 'wifi', isConnected: true, details });
+    pings.push(server.session.sent('ping').length);
+  }
+  expect(pings).toEqual([1, 1, 2]);
+});
+
+test('a socket that ignored close() during its handshake is closed when it opens', async () => {
+  server.silent = true;
+  const { rollcall } = await connected(server);
+  vi.spyOn(server.session, 'close').mockImplementationOnce(() => {});
+  await rollcall.suspend();
+  server.silent = false;
+  server.session.push({ type: 'welcome' });
+  expect(server.session.closed).toBe(4900);
+});
+
+test.each([
+  ['https://one.test:443', 'wss://one.test/'],
+  ['http://one.test:80/a', 'ws://one.test/a/'],
+  ['http://one.test:443', 'ws://one.test:443/'],
+  ['http://one.test:8080', 'ws://one.test:8080/'],
+])('only a default port is dropped from %s', (base, expected) => {
+  expect(endpointUrl('ws', base, '/', {})).toBe(`${expected}?`);
+});
+
+test('claims are read with an atob that requires padding', () => {
+  const lenient = atob;
+  vi.stubGlobal('atob', (text: string) => lenient(text.length % 4 ? '!' : text));
+  expect(claimsOf(`e30.${Buffer.from('{"sub":"a"}').toString('base64url')}.c2ln`)).toEqual({ sub: 'a' });
 });

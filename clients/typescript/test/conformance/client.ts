@@ -43,6 +43,7 @@ export function clientOperations({ urls, token_file, ping_ms }: Request): Operat
     },
     suspend: () => void client.suspend(),
     resume: () => client.resume(),
+    network_changed: () => client.networkChanged(),
     close: () => client.close(),
   };
 }
