@@ -2,7 +2,7 @@
 //!
 //! Owns the cursor. After a reconnect, the server sends what has changed since. See `docs/reference/sse.md`.
 
-use crate::{Answer, Backoff, Client, ClientError, Presence, PresenceUpdate, backoff::fraction};
+use crate::{Answer, Backoff, Client, ClientError, Presence, PresenceUpdate, backoff::fraction, http::Failure};
 use futures::{StreamExt as _, future::BoxFuture};
 use reqwest::{Body, Response};
 use serde::Deserialize;
@@ -10,6 +10,8 @@ use serde_json::value::RawValue;
 use sse_stream::{Sse, SseStream};
 use std::{collections::VecDeque, time::Duration};
 use tokio::time::{Instant, sleep_until};
+
+const FROM_START: &str = "/v1/events?watch=all&from=start";
 
 /// An event of the change feed.
 #[derive(Debug, PartialEq, Eq)]
@@ -37,13 +39,14 @@ enum StreamState {
         until: Instant,
     },
     /// Stored here so that the attempt survives a canceled call of `recv`.
-    Connecting(BoxFuture<'static, Result<Response, ClientError>>),
+    Connecting(BoxFuture<'static, Result<Response, Failure>>),
     Closed,
 }
 
 /// A consumer of the change feed, which delivers each change of a public presence. Requires a token with the `service` scope.
 pub struct Everybody {
-    client: Client,
+    /// One for each node, with the current one first.
+    clients: Vec<Client>,
     path: &'static str,
     /// The cursor after all received events.
     received: Option<String>,
@@ -64,7 +67,7 @@ impl Everybody {
 
     /// Delivers all users that are not offline, then the changes. The first connection is not retried.
     pub fn from_start(client: Client) -> Answer<'static, Self> {
-        Self::start(client, "/v1/events?watch=all&from=start", None)
+        Self::start(client, FROM_START, None)
     }
 
     /// Resumes the feed from a [`cursor`](Self::cursor). The first connection is not retried.
@@ -74,7 +77,7 @@ impl Everybody {
 
     fn start(client: Client, path: &'static str, cursor: Option<String>) -> Answer<'static, Self> {
         let mut feed = Self {
-            client,
+            clients: vec![client],
             path,
             received: cursor.clone(),
             handled: cursor,
@@ -84,10 +87,17 @@ impl Everybody {
             retry: None,
         };
         Box::pin(async move {
-            let response = feed.open().await?;
+            let response = feed.open().await.map_err(|failure| failure.error)?;
             feed.attach(response);
             Ok(feed)
         })
+    }
+
+    /// Adds clients for other nodes of the same cluster, to fail over to when the connection is lost.
+    #[must_use]
+    pub fn or_at(mut self, others: impl IntoIterator<Item = Client>) -> Self {
+        self.clients.extend(others);
+        self
     }
 
     /// The position to resume from after a restart. It covers all events before the last one that [`recv`](Self::recv) returned,
@@ -126,19 +136,22 @@ impl Everybody {
                         self.attach(response);
                         self.queue.push_back(Queued::Event(EverybodyEvent::Back));
                     }
-                    Err(error) if is_permanent(&error) => {
+                    Err(Failure { error, .. }) if is_permanent(&error) => {
                         self.state = StreamState::Closed;
                         return Err(error);
                     }
-                    Err(_) => self.handle_disconnect(),
+                    Err(Failure { retry_after, .. }) => {
+                        self.retry = retry_after.map(|after| after + Duration::from_secs_f64(fraction()));
+                        self.handle_disconnect();
+                    }
                 },
                 StreamState::Closed => std::future::pending().await,
             }
         }
     }
 
-    fn open(&self) -> Answer<'static, Response> {
-        self.client.open_events(self.path, self.received.as_deref())
+    fn open(&self) -> Answer<'static, Response, Failure> {
+        self.clients[0].open_events(self.path, self.received.as_deref())
     }
 
     fn attach(&mut self, response: Response) {
@@ -149,6 +162,7 @@ impl Everybody {
 
     fn handle_disconnect(&mut self) {
         let wait = self.retry.take().unwrap_or_else(|| self.backoff.next(fraction()));
+        self.clients.rotate_left(1);
         self.state = StreamState::Down { until: Instant::now() + wait };
         self.queue.push_back(Queued::Event(EverybodyEvent::Lost(wait)));
     }
@@ -174,7 +188,10 @@ impl Everybody {
             // Event types of newer servers.
             _ => {}
         }
-        if let Some(id) = event.id {
+        // A reset can follow the snapshot with the same id. Resuming from the snapshot would skip that reset.
+        let may_reset =
+            event.event.as_deref() == Some("snapshot") && (self.path == FROM_START || self.received.is_some());
+        if let Some(id) = event.id.filter(|_| !may_reset) {
             self.received = Some(id.clone());
             self.queue.push_back(Queued::Cursor(id));
         }
@@ -204,7 +221,7 @@ mod tests {
         let client = Client::new(Server::at("http://rollcall.example").unwrap(), "t".to_owned()).unwrap();
         let state = StreamState::Closed;
         let mut feed = Everybody {
-            client,
+            clients: vec![client],
             path: "",
             received: None,
             handled: None,

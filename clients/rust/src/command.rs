@@ -2,11 +2,11 @@
 //!
 //! The frames are specified in `docs/reference/websocket.md`. A frame with an id gets exactly one response, with the same id.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 /// The status that a user may choose.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Choice {
     /// Automatic: online while a session is active, away while all are idle.

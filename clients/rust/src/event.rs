@@ -1,6 +1,6 @@
 //! What a follower delivers to its caller.
 
-use crate::Presence;
+use crate::{Choice, Presence};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::time::Duration;
@@ -45,6 +45,33 @@ pub enum Update {
     Roster(Box<RosterChange>),
     /// The user is no longer a member of this group, so it is no longer followed.
     Unfollowed(String),
+    /// The user's manual status, for a stream that was opened with [`setting`](crate::StreamOptions::setting).
+    ManualStatus(Box<ManualStatus>),
+}
+
+/// The status that the user has chosen, on any device.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ManualStatus {
+    /// The status.
+    pub status: Choice,
+    /// The status text.
+    pub text: Option<String>,
+    /// Application-defined metadata.
+    #[serde(default)]
+    pub meta: Map<String, Value>,
+    /// When it is cleared, Unix ms.
+    pub expires_at: Option<u64>,
+}
+
+impl ManualStatus {
+    pub(crate) fn from_frame(text: &str) -> Option<Box<Self>> {
+        #[derive(Deserialize)]
+        struct SettingFrame {
+            setting: Box<ManualStatus>,
+        }
+        serde_json::from_str(text).ok().map(|frame: SettingFrame| frame.setting)
+    }
 }
 
 /// Why a follower has stopped.

@@ -2,6 +2,8 @@
 //!
 //! Owns the resume token and the backoff, as `docs/reference/websocket.md` requires of clients.
 
+mod lifecycle;
+
 use crate::{
     Answer, Backoff, ClientError, Ending, Event, Frame, Room, Roster, Server, SessionUpdate, Socket, SocketError,
     SocketEvent, SocketOptions, TokenSource, Update, Welcome,
@@ -24,8 +26,10 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// The delay before retrying a failed token fetch. Most tokens remain valid for longer than this at that point.
 pub(crate) const TOKEN_RETRY_DELAY: Duration = Duration::from_secs(60);
-/// The connection is considered dead after twice the ping interval plus this much silence.
+/// The connection is considered dead once a ping is late by its interval plus this much.
 const SILENCE_SLACK: Duration = Duration::from_secs(5);
+/// Of a longer interval, only this much counts toward that lateness. It is the server's default interval.
+const PING_LATE_MAX: Duration = Duration::from_secs(20);
 
 /// The options of a [`Follower`]: which users to watch, and whether to go online.
 pub struct Following {
@@ -36,19 +40,20 @@ pub struct Following {
     device: Option<String>,
     /// The users to watch. `None` means the contacts.
     watched: Option<Vec<String>>,
+    ping_interval: Option<Duration>,
 }
 
 impl Following {
     /// Watches the contacts of the token's user, including later changes to the contact list.
     #[must_use]
     pub fn contacts(server: Server, tokens: impl TokenSource + 'static) -> Self {
-        Self { servers: vec![server], tokens: Arc::new(tokens), device: None, watched: None }
+        Self { servers: vec![server], tokens: Arc::new(tokens), device: None, watched: None, ping_interval: None }
     }
 
     /// Watches these users.
     #[must_use]
     pub fn users(server: Server, tokens: impl TokenSource + 'static, users: Vec<String>) -> Self {
-        Self { servers: vec![server], tokens: Arc::new(tokens), device: None, watched: Some(users) }
+        Self { watched: Some(users), ..Self::contacts(server, tokens) }
     }
 
     /// Adds nodes of the same cluster to fail over to when the connection is lost.
@@ -62,6 +67,14 @@ impl Following {
     #[must_use]
     pub fn online_on(mut self, device: &str) -> Self {
         self.device = Some(device.to_owned());
+        self
+    }
+
+    /// Requests fewer pings, which saves battery. Both sides then take that much longer to notice a silent loss of the connection.
+    /// The server clamps the interval, by default to between 20 seconds and 5 minutes. A server before 0.2.0 keeps its own.
+    #[must_use]
+    pub fn ping_interval(mut self, interval: Duration) -> Self {
+        self.ping_interval = Some(interval);
         self
     }
 }
@@ -81,7 +94,13 @@ pub struct Follower {
     session: SessionUpdate,
     /// Whether this connection has yet to send it.
     is_session_due: bool,
+    /// Whether the next connection is the first since `suspend`.
+    was_suspended: bool,
+    /// Whether the server has yet to respond to the known versions of the contacts.
+    awaits_contacts: bool,
     backoff: Backoff,
+    /// Whether the server has requested the current wait, which must then not be skipped.
+    is_wait_requested: bool,
     goodbye: Option<(String, bool, Option<u64>)>,
 }
 
@@ -97,6 +116,7 @@ enum FollowerState {
     },
     /// Stored here so that the attempt survives a canceled call of `recv`.
     Connecting(BoxFuture<'static, Result<Connected, SocketError>>),
+    Suspended,
     Closed,
 }
 
@@ -140,7 +160,10 @@ impl Follower {
             resume: None,
             session: SessionUpdate::default(),
             is_session_due: false,
+            was_suspended: false,
+            awaits_contacts: false,
             backoff: Backoff::default(),
+            is_wait_requested: false,
             goodbye: None,
         }
     }
@@ -222,7 +245,7 @@ impl Follower {
             self.send_due().await;
             match &mut self.state {
                 FollowerState::Up { socket, .. } => socket.send(frame).await.is_ok(),
-                FollowerState::Down { .. } | FollowerState::Connecting(_) | FollowerState::Closed => false,
+                _ => false,
             }
         })
     }
@@ -311,7 +334,7 @@ impl Follower {
                         Err(_) => self.handle_disconnect(),
                     }
                 }
-                FollowerState::Closed => std::future::pending().await,
+                FollowerState::Suspended | FollowerState::Closed => std::future::pending().await,
             }
         }
     }
@@ -327,12 +350,13 @@ impl Follower {
 
     /// Connects, and sends the users to watch. The attempt needs nothing of this follower, so it can be kept in its state.
     fn connect(&self) -> BoxFuture<'static, Result<Connected, SocketError>> {
-        let Following { servers, tokens, device, watched } = &self.following;
+        let Following { servers, tokens, device, watched, ping_interval } = &self.following;
         let server = servers[self.tried % servers.len()].clone();
-        let (tokens, device) = (Arc::clone(tokens), device.clone());
-        let (resume, contacts) = (self.resume.clone(), watched.is_none());
+        let (tokens, device, ping_interval) = (Arc::clone(tokens), device.clone(), *ping_interval);
+        let (resume, contacts) = (self.resume.clone(), watched.is_none() && !self.was_suspended);
+        let mut frames = if watched.is_none() && !contacts { self.view.watch_contacts() } else { Vec::new() };
         let watched = watched.as_deref().unwrap_or_default();
-        let frames: Vec<String> = watched.chunks(WATCH_FRAME_MAX_IDS).map(|users| self.view.watch(1, users)).collect();
+        frames.extend(watched.chunks(WATCH_FRAME_MAX_IDS).map(|users| self.view.watch(1, users)));
         let earlier = self.identity.clone();
         Box::pin(async move {
             let token = fetch(&*tokens).await?;
@@ -348,7 +372,7 @@ impl Follower {
                 session: device.is_some(),
                 resume: resume.as_deref(),
             };
-            let (mut socket, welcome, user) = Socket::open_with_user(&options).await?;
+            let (mut socket, welcome, user) = Socket::open_with_user(&options, ping_interval).await?;
             if earlier.is_some_and(|earlier| earlier.user != user) {
                 socket.close().await;
                 return Err(SocketError::Refused(UserChanged.into()));
@@ -364,10 +388,15 @@ impl Follower {
     fn attach(&mut self, connected: Connected) -> bool {
         let Connected { socket, welcome, identity, renew_at } = connected;
         self.identity = Some(identity);
-        let idle_timeout = Duration::from_millis(welcome.ping_ms) * 2 + SILENCE_SLACK;
+        let ping_interval = Duration::from_millis(welcome.ping_ms);
+        let idle_timeout = ping_interval + ping_interval.min(PING_LATE_MAX) + SILENCE_SLACK;
         self.state =
             FollowerState::Up { socket: Box::new(socket), idle_timeout, last_received: Instant::now(), renew_at };
         self.view.reconnected();
+        self.awaits_contacts = std::mem::take(&mut self.was_suspended) && self.following.watched.is_none();
+        if self.awaits_contacts {
+            self.view.expect_only_changes();
+        }
         self.is_session_due = self.session != SessionUpdate::default();
         self.resume = welcome.resume;
         self.backoff.reset();
@@ -377,6 +406,8 @@ impl Follower {
 
     /// Handles a lost connection: ends, or waits, as the server's goodbye says. Without a goodbye the wait is random.
     fn handle_disconnect(&mut self) {
+        self.is_wait_requested =
+            matches!(self.goodbye, Some((_, _, Some(_)))) || self.view.not_before.is_some_and(|at| at > Instant::now());
         let wait = match self.goodbye.take() {
             Some((reason, false, _)) => {
                 self.state = FollowerState::Closed;
@@ -425,7 +456,15 @@ impl Follower {
             Ok(frame) if frame.kind == "goodbye" => {
                 self.goodbye = Some((frame.reason.unwrap_or_default(), frame.reconnect.unwrap_or(true), frame.after_ms))
             }
-            Ok(frame) => self.view.apply(frame, text),
+            Ok(frame) if self.awaits_contacts && frame.kind == "error" && frame.id.is_none() => {
+                // The contacts may not be watched now. The next connection requests all of them.
+                self.goodbye = Some((String::new(), true, frame.after_ms));
+                self.handle_disconnect();
+            }
+            Ok(frame) => {
+                self.awaits_contacts &= frame.kind != "snapshot" || frame.id.is_some();
+                self.view.apply(frame, text);
+            }
             Err(_) => {}
         }
     }

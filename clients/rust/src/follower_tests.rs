@@ -319,3 +319,45 @@ async fn rooms_that_change_during_a_reconnect_are_joined_as_they_are_afterwards(
     assert_eq!((&first["room"], &first["state"]), (&json!("recent"), &json!({"typing": true})));
     assert_eq!(event, Event::Back(true));
 }
+
+async fn next_json(peer: &mut Peer) -> Value {
+    serde_json::from_str(peer.next().await.unwrap().unwrap().to_text().unwrap()).unwrap()
+}
+
+#[tokio::test]
+async fn resume_sends_the_known_versions_and_requests_all_contacts_if_they_are_rejected() {
+    let (listener, mut follower, mut silent) = in_a_room("alice").await;
+    show(&mut follower, 5, false);
+    assert_eq!(both(next_json(&mut silent), follower.suspend()).await.0["state"], "idle");
+    assert!(matches!(silent.next().await, Some(Ok(Message::Close(Some(close)))) if u16::from(close.code) == 4900));
+
+    follower.resume();
+    let frames = [welcome(true), json!({"type": "error", "code": "unavailable", "after_ms": 0})];
+    let ((query, mut peer), _) = both(serve(&listener, &frames), follower.recv()).await;
+    assert!(query.contains("watch=none"), "{query}");
+    assert_eq!(next_json(&mut peer).await["contacts"], json!({"bob": 5}));
+    assert_eq!(next_json(&mut peer).await["state"], "active");
+    assert_eq!(follower.recv().await, Event::Lost(Duration::ZERO));
+    let ((query, _), _) = both(serve(&listener, &[welcome(true)]), follower.recv()).await;
+    assert!(query.contains("watch=contacts"), "{query}");
+}
+
+#[tokio::test]
+async fn a_session_that_is_revoked_during_suspend_is_not_resumed() {
+    let (_listener, mut follower, mut peer) = in_a_room("alice").await;
+    peer.send(Message::text(r#"{"type":"goodbye","reason":"revoked","reconnect":false}"#)).await.unwrap();
+    follower.suspend().await;
+    follower.resume();
+    assert_eq!(follower.recv().await, Event::Ended(Ending::Goodbye("revoked".into())));
+}
+
+#[test]
+fn a_network_change_skips_the_backoff_but_not_a_requested_wait() {
+    for after_ms in [None, Some(60_000)] {
+        let mut follower = follower();
+        follower.goodbye = Some((String::new(), true, after_ms));
+        follower.handle_disconnect();
+        follower.network_changed();
+        assert_eq!(matches!(follower.state, FollowerState::Connecting(_)), after_ms.is_none());
+    }
+}

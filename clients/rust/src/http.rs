@@ -3,8 +3,11 @@
 //! Owns the typed calls, and the parsing of problem responses. Any other endpoint of the API can be called by its path.
 
 use crate::{Answer, Presence, Server, Setting, TokenError, TokenSource, server::tls_error, token::fetch};
-use futures::future::ready;
-use reqwest::{Method, Response, StatusCode};
+use futures::{TryFutureExt as _, future::ready};
+use reqwest::{
+    Method, Response, StatusCode,
+    header::{HeaderMap, RETRY_AFTER},
+};
 use rollcall_presence::limits::{LIST_CHANGE_MAX_IDS, QUERY_MAX_IDS};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -214,8 +217,8 @@ impl Client {
     }
 
     /// Opens an event stream, after the event with this id if there is one.
-    pub(crate) fn open_events(&self, path: &str, last_event_id: Option<&str>) -> Answer<'static, Response> {
-        self.send_request(Request { path, timeout: Some(STREAM_TIMEOUT), last_event_id, ..Request::default() })
+    pub(crate) fn open_events(&self, path: &str, last_event_id: Option<&str>) -> Answer<'static, Response, Failure> {
+        self.attempt(Request { path, timeout: Some(STREAM_TIMEOUT), last_event_id, ..Request::default() })
     }
 
     /// Parses a JSON response body.
@@ -245,6 +248,10 @@ impl Client {
 
     /// Sends a request with a token. A status other than 2xx is an error.
     fn send_request(&self, request: Request<'_>) -> Answer<'static, Response> {
+        Box::pin(self.attempt(request).map_err(|failure| failure.error))
+    }
+
+    fn attempt(&self, request: Request<'_>) -> Answer<'static, Response, Failure> {
         let Self { http, server, tokens } = self.clone();
         let address = format!("{}{}", server.url().trim_end_matches('/'), request.path);
         let mut builder = http.request(request.method, address);
@@ -265,9 +272,22 @@ impl Client {
             if status.is_success() {
                 return Ok(response);
             }
+            let retry_after = retry_after(response.headers());
             let text = response.text().await.map_err(|e| transport_error(url(), e))?;
-            Err(status_error(server.url(), status.as_u16(), &text))
+            Err(Failure { error: status_error(server.url(), status.as_u16(), &text), retry_after })
         })
+    }
+}
+
+/// A failed request, with the delay that the server has requested before the next.
+pub(crate) struct Failure {
+    pub(crate) error: ClientError,
+    pub(crate) retry_after: Option<Duration>,
+}
+
+impl From<ClientError> for Failure {
+    fn from(error: ClientError) -> Self {
+        Self { error, retry_after: None }
     }
 }
 
@@ -288,6 +308,11 @@ type Content = (&'static str, Vec<u8>);
 #[derive(Serialize)]
 struct Users<'a> {
     users: &'a [&'a str],
+}
+
+/// The `Retry-After` header, if it is a whole number of seconds.
+pub(crate) fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+    headers.get(RETRY_AFTER)?.to_str().ok()?.parse().ok().map(|seconds: u32| Duration::from_secs(seconds.into()))
 }
 
 fn transport_error(url: String, source: reqwest::Error) -> ClientError {

@@ -27,6 +27,8 @@
 //! A follower can also join rooms and follow groups: see [`Follower::join`] and [`Follower::follow_group`]. [`Everybody`] consumes the
 //! change feed of all users, for backends. A [`Gateway`] carries the sessions of many users on one connection.
 //!
+//! On a phone, use [`Following::ping_interval`], [`Follower::suspend`] and [`Follower::network_changed`].
+//!
 //! [`Socket`] is the low-level WebSocket connection, for applications that handle frames and reconnects themselves.
 //!
 //! Asynchronous calls return boxed futures, so that they are compiled once in this crate and not in each crate that awaits them.
@@ -55,7 +57,7 @@ mod view;
 pub use backoff::{Backoff, fraction};
 pub use change_feed::{Everybody, EverybodyEvent};
 pub use command::{Choice, Setting};
-pub use event::{Ending, Event, Member, PresenceUpdate, RoomChange, RosterChange, Update};
+pub use event::{Ending, Event, ManualStatus, Member, PresenceUpdate, RoomChange, RosterChange, Update};
 pub use follower::{Follower, Following};
 pub use frame::{Frame, Presence, Status, UnreadableFrame};
 pub use gateway::{Gateway, GatewayError, GatewayOptions, Stream, StreamOptions};

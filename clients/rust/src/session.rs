@@ -37,6 +37,10 @@ impl SessionUpdate {
         self.0.extend(later.0);
     }
 
+    pub(crate) fn is_idle(&self) -> Option<bool> {
+        self.0.get("state").map(|state| state == "idle")
+    }
+
     /// The `activity` frame, without an id.
     pub(crate) fn frame(&self) -> Value {
         self.clone().with("type", "activity").0.into()

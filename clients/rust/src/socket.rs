@@ -5,7 +5,7 @@
 
 use crate::{
     Answer, ClientError, Frame, Server, UnreadableFrame,
-    http::{CONNECT_TIMEOUT, proxy_hint, status_error},
+    http::{CONNECT_TIMEOUT, proxy_hint, retry_after, status_error},
     server::tls_error,
 };
 use futures::{
@@ -30,7 +30,7 @@ use tokio_tungstenite::{
     tungstenite::{
         self, Message, Utf8Bytes,
         client::IntoClientRequest as _,
-        http::header::{AUTHORIZATION, HeaderMap, HeaderValue, RETRY_AFTER},
+        http::header::{AUTHORIZATION, HeaderValue},
         protocol::{CloseFrame, WebSocketConfig, frame::coding::CloseCode},
     },
 };
@@ -141,15 +141,29 @@ pub struct Socket {
 impl Socket {
     /// Connects, and waits for the server's welcome.
     pub fn open<'a>(options: &'a SocketOptions<'a>) -> Answer<'a, (Self, Welcome), SocketError> {
-        Box::pin(async move { Self::open_with_user(options).await.map(|(socket, welcome, _)| (socket, welcome)) })
+        Box::pin(async move { Self::open_with_user(options, None).await.map(|(socket, welcome, _)| (socket, welcome)) })
     }
 
     /// Like [`open`](Self::open), and also returns the user that the server has welcomed.
-    pub(crate) async fn open_with_user(options: &SocketOptions<'_>) -> Result<(Self, Welcome, String), SocketError> {
+    pub(crate) async fn open_with_user(
+        options: &SocketOptions<'_>,
+        ping_interval: Option<Duration>,
+    ) -> Result<(Self, Welcome, String), SocketError> {
         let config = WebSocketConfig::default()
             .read_buffer_size(READ_BUFFER_BYTES)
             .max_write_buffer_size(WRITE_BUFFER_MAX_BYTES);
-        Self::open_url(options.server, options.token, connect_url(options), config).await
+        let mut ping_ms = ping_interval.map(|interval| u32::try_from(interval.as_millis()).unwrap_or(u32::MAX));
+        loop {
+            let mut url = connect_url(options);
+            url.query_pairs_mut().extend_pairs(ping_ms.map(|ms| ("ping_ms", ms.to_string())));
+            match Self::open_url(options.server, options.token, url, config).await {
+                // An older node does not know the parameter.
+                Err(SocketError::Refused(ClientError::Refused { status: 400, .. })) if ping_ms.is_some() => {
+                    ping_ms = None
+                }
+                result => return result,
+            }
+        }
     }
 
     /// Connects as a gateway with a service token, and waits for the server's welcome. [`Gateway`](crate::Gateway) is easier to use.
@@ -255,11 +269,16 @@ impl Socket {
 
     /// Ends the session: closes with 1000 and waits until the server has closed too. Returns the code of the server's
     /// close frame: 1000 if it acknowledges the close, another code if the server closed first.
-    pub fn close(mut self) -> BoxFuture<'static, Option<u16>> {
-        let normal = CloseFrame { code: CloseCode::Normal, reason: Utf8Bytes::default() };
+    pub fn close(self) -> BoxFuture<'static, Option<u16>> {
+        self.close_with(CloseCode::Normal.into())
+    }
+
+    /// Like [`close`](Self::close). Any code but 1000 keeps the session for its grace period.
+    pub(crate) fn close_with(mut self, code: u16) -> BoxFuture<'static, Option<u16>> {
+        let frame = CloseFrame { code: code.into(), reason: Utf8Bytes::default() };
         Box::pin(async move {
             let closed = async {
-                if self.stream.send(Message::Close(Some(normal))).await.is_err() {
+                if self.stream.send(Message::Close(Some(frame))).await.is_err() {
                     return None;
                 }
                 loop {
@@ -337,11 +356,6 @@ fn connect_url(options: &SocketOptions<'_>) -> Url {
         }
     }
     url
-}
-
-/// The `Retry-After` header, if it is a whole number of seconds.
-fn retry_after(headers: &HeaderMap) -> Option<Duration> {
-    headers.get(RETRY_AFTER)?.to_str().ok()?.parse().ok().map(Duration::from_secs)
 }
 
 /// The error for a rejected upgrade. Without problem details in the body, it has only the status.

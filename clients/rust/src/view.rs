@@ -2,7 +2,9 @@
 //!
 //! Reports each change once: a known version is reported again only if it is 0 or its `stale` flag has changed.
 
-use crate::{Event, Frame, Presence, PresenceUpdate, Update, command, rooms::Rooms, rosters::Rosters};
+use crate::{Event, Frame, ManualStatus, Presence, PresenceUpdate, Update, command, rooms::Rooms, rosters::Rosters};
+use rollcall_presence::limits::WATCH_FRAME_MAX_IDS;
+use serde_json::json;
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     time::Duration,
@@ -53,6 +55,11 @@ impl View {
         self.not_before = None;
     }
 
+    /// The snapshot after [`watch_contacts`](Self::watch_contacts) lacks the unchanged contacts, and `unwatched` names the removed ones.
+    pub(crate) fn expect_only_changes(&mut self) {
+        self.unconfirmed.clear();
+    }
+
     /// When the next join or follow is due.
     pub(crate) fn next_due(&self) -> Option<Instant> {
         self.rooms.next_retry().into_iter().chain(self.rosters.next_due()).min()
@@ -65,6 +72,7 @@ impl View {
             "unwatched" => self.forget(frame.users),
             "members" | "room" | "removed" => self.pending.extend(self.rooms.handle_frame(text).map(Update::Event)),
             "roster" | "group" | "unfollowed" => self.pending.extend(self.rosters.handle_frame(text)),
+            "setting" => self.pending.extend(ManualStatus::from_frame(text).map(Update::ManualStatus)),
             "error" => {
                 let after = frame.after_ms.map(Duration::from_millis);
                 let (code, detail) = (frame.code.unwrap_or_default(), frame.detail.unwrap_or_default());
@@ -112,6 +120,18 @@ impl View {
         // report that it is no longer stale.
         let known: BTreeMap<&str, u64> = users.iter().map(|user| (user.as_str(), self.known(user))).collect();
         command::watch(id, &known)
+    }
+
+    /// The frames that watch the contacts from their known versions.
+    pub(crate) fn watch_contacts(&self) -> Vec<String> {
+        let mut users = self.versions.keys().filter(|user| !self.named.contains(*user)).peekable();
+        let mut frames = Vec::new();
+        while frames.is_empty() || users.peek().is_some() {
+            let known: BTreeMap<_, _> =
+                users.by_ref().take(WATCH_FRAME_MAX_IDS).map(|user| (user, self.known(user))).collect();
+            frames.push(json!({"type": "watch", "contacts": known, "more": users.peek().is_some()}).to_string());
+        }
+        frames
     }
 
     /// Reports that these users are no longer watched.

@@ -43,11 +43,22 @@ pub struct StreamOptions {
     pub(super) device: Option<String>,
     pub(super) rooms: Vec<String>,
     pub(super) watches_contacts: bool,
+    pub(super) is_idle: Option<bool>,
+    pub(super) watches_setting: bool,
+    pub(super) id: Option<u64>,
 }
 
 impl From<&str> for StreamOptions {
     fn from(user: &str) -> Self {
-        Self { user: user.to_owned(), device: None, rooms: Vec::new(), watches_contacts: true }
+        Self {
+            user: user.to_owned(),
+            device: None,
+            rooms: Vec::new(),
+            watches_contacts: true,
+            is_idle: None,
+            watches_setting: false,
+            id: None,
+        }
     }
 }
 
@@ -65,5 +76,22 @@ impl StreamOptions {
     /// Sets whether the user's contacts are watched. By default they are.
     pub fn contacts(self, watches_contacts: bool) -> Self {
         Self { watches_contacts, ..self }
+    }
+
+    /// Sets the session's initial activity. By default a new session is active, and one that is taken over keeps its activity.
+    #[doc(alias = "activity")]
+    pub fn idle(self, is_idle: bool) -> Self {
+        Self { is_idle: Some(is_idle), ..self }
+    }
+
+    /// Sets whether [`Update::ManualStatus`](crate::Update::ManualStatus) is delivered: at first, after each change and after a reconnect.
+    pub fn setting(self, watches_setting: bool) -> Self {
+        Self { watches_setting, ..self }
+    }
+
+    /// Takes over this user's session from the [resumed](GatewayOptions::resume) process, where its stream had this [`id`](crate::Stream::id).
+    /// Never use an id for another user. Opening fails with `conflict` until an earlier stream with the id is closed and dropped.
+    pub fn id(self, id: u64) -> Self {
+        Self { id: Some(id), ..self }
     }
 }

@@ -88,10 +88,15 @@ impl StreamState {
     }
 
     pub(super) fn open_entry(&self, number: u64) -> String {
-        let StreamOptions { user, device, rooms, watches_contacts } = &self.options;
+        let StreamOptions { user, device, rooms, watches_contacts, is_idle, watches_setting, id: _ } = &self.options;
         let mut entry = json!({"stream": number, "user": user, "rooms": rooms, "watch": if *watches_contacts { "contacts" } else { "none" }});
         device.iter().for_each(|device| entry["device"] = json!(device));
-        self.session.frame().get("state").into_iter().for_each(|activity| entry["activity"] = activity.clone());
+        if let Some(is_idle) = self.session.is_idle().or(*is_idle) {
+            entry["activity"] = if is_idle { "idle" } else { "active" }.into();
+        }
+        if *watches_setting {
+            entry["setting"] = true.into();
+        }
         entry.to_string()
     }
 
@@ -208,6 +213,24 @@ mod tests {
         let mut state = StreamState::new("alice".into(), oneshot::channel().0);
         state.handle_opened(true);
         state
+    }
+
+    #[test]
+    fn the_initial_activity_applies_until_an_update_replaces_it() {
+        let mut state = StreamState::new(StreamOptions::from("alice").idle(true), oneshot::channel().0);
+        assert!(state.open_entry(1).contains(r#""activity":"idle""#));
+        state.session.merge(SessionUpdate::default().idle(false));
+        assert!(state.open_entry(1).contains(r#""activity":"active""#));
+    }
+
+    #[test]
+    fn the_manual_status_is_requested_and_delivered() {
+        let mut state = StreamState::new(StreamOptions::from("alice").setting(true), oneshot::channel().0);
+        assert!(state.open_entry(1).contains(r#""setting":true"#));
+        state.handle_opened(true);
+        let setting = json!({"status": "invisible", "text": null, "meta": {}, "expires_at": 5});
+        state.handle_frame(&json!({"type": "setting", "setting": setting}).to_string());
+        assert!(matches!(&state.view.pending[0], crate::Update::ManualStatus(status) if json!(status) == setting));
     }
 
     #[test]

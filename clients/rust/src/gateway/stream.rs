@@ -42,11 +42,17 @@ fn closed() -> GatewayError {
 impl Stream {
     pub(super) async fn open(shared: Arc<Shared>, options: StreamOptions) -> Result<Self, GatewayError> {
         let (reply, opened) = oneshot::channel();
-        let state = StreamState::new(options, reply);
+        let (id, state) = (options.id, StreamState::new(options, reply));
         check_size(&state.open_entry(0))?;
-        let (readable, number) = (state.readable.clone(), shared.lock().insert(state)?);
+        let (readable, number) = (state.readable.clone(), shared.lock().insert(id, state)?);
         let stream = Self { shared, readable, number };
         stream.wait(opened).await.map(|()| stream)
+    }
+
+    /// The stream's number on its gateway, for [`StreamOptions::id`].
+    #[must_use]
+    pub fn id(&self) -> u64 {
+        self.number
     }
 
     /// Waits for the next update. A caller that falls far behind gets only the latest states. Cancel safe.
@@ -177,7 +183,7 @@ impl Stream {
 
 impl Drop for Stream {
     fn drop(&mut self) {
-        self.shared.lock().close(self.number, true, None);
+        self.shared.lock().release(self.number);
         self.shared.writable.notify_one();
     }
 }

@@ -20,6 +20,8 @@ const OPEN_FRAMES_MAX: usize = 4;
 pub(super) const ENTRY_MAX_BYTES: usize = 128 << 10;
 /// A batch of this many bytes gets no further entry, which keeps it below the server's limit of 1 MiB.
 const BATCH_BYTES: usize = 512 << 10;
+/// The largest integer that is exact in every JSON parser. A number that the server cannot read would fail the whole batch.
+const ID_MAX: u64 = (1 << 53) - 1;
 
 /// What the handles share with the task of the connection.
 #[derive(Default)]
@@ -80,6 +82,8 @@ pub(super) struct Table {
     pub(super) sync_at: Option<Instant>,
     /// Streams that may have a frame to send.
     pub(super) dirty: BTreeSet<u64>,
+    /// Closed streams whose handles still exist, and would act on a new stream with their number.
+    unreleased: BTreeSet<u64>,
     to_open: BTreeSet<u64>,
     to_close: Vec<Closing>,
     /// Unanswered frames, by id.
@@ -88,20 +92,42 @@ pub(super) struct Table {
     timers: BTreeSet<(Instant, u64)>,
     last_id: u64,
     last_number: Option<u64>,
-    /// The last stream that existed when this connection began. `synced` does not wait for later ones.
+    /// The highest number of a stream when this connection began. `synced` does not wait for higher ones.
     last_restored: u64,
     ended: Option<GatewayError>,
 }
 
 impl Table {
-    pub(super) fn insert(&mut self, state: StreamState) -> Result<u64, GatewayError> {
+    pub(super) fn insert(&mut self, id: Option<u64>, state: StreamState) -> Result<u64, GatewayError> {
         self.ended.clone().map_or(Ok(()), Err)?;
-        // A random start keeps a restarted process away from the numbers of the sessions that it resumes.
-        let number = self.last_number.unwrap_or_else(|| getrandom::u64().unwrap_or_default() >> 12) + 1;
-        self.last_number = Some(number);
+        if id > Some(ID_MAX) {
+            return Err(GatewayError::Rejected {
+                code: "invalid_request".into(),
+                detail: format!("id: must be at most {ID_MAX}"),
+            });
+        }
+        let mut closing = self.to_close.iter().chain(self.closing.values().flatten());
+        if let Some(id) = id.filter(|id| self.has_handle(*id) || closing.any(|closing| closing.number == *id)) {
+            let detail = format!("stream {id} is in use: close and drop it first, or omit the id");
+            return Err(GatewayError::Rejected { code: "conflict".into(), detail });
+        }
+        let number = id.unwrap_or_else(|| self.next_number());
         self.streams.insert(number, state);
         self.to_open.insert(number);
         Ok(number)
+    }
+
+    fn has_handle(&self, number: u64) -> bool {
+        self.streams.contains_key(&number) || self.unreleased.contains(&number)
+    }
+
+    fn next_number(&mut self) -> u64 {
+        // A random start keeps a restarted process away from the numbers of the sessions that it resumes.
+        let mut number = self.last_number.unwrap_or_else(|| getrandom::u64().unwrap_or_default() >> 12) + 1;
+        while self.has_handle(number) {
+            number += 1;
+        }
+        *self.last_number.insert(number)
     }
 
     pub(super) fn reopen(&mut self, number: u64) {
@@ -114,8 +140,15 @@ impl Table {
     pub(super) fn close(&mut self, number: u64, grace: bool, done: Option<Reply>) {
         let Some(state) = self.streams.remove(&number) else { return };
         state.readable.notify_waiters();
+        self.unreleased.insert(number);
         self.to_open.remove(&number);
         self.to_close.extend(self.ended.is_none().then_some(Closing { number, grace, _done: done }));
+    }
+
+    /// Handles the drop of a stream's handle.
+    pub(super) fn release(&mut self, number: u64) {
+        self.close(number, true, None);
+        self.unreleased.remove(&number);
     }
 
     /// Returns the `close` frames that were still due.
@@ -138,7 +171,7 @@ impl Table {
         self.to_close.extend(self.closing.drain().flat_map(|(_, batch)| batch));
         Vec::from_iter(self.streams.keys().copied()).into_iter().for_each(|number| self.reopen(number));
         self.sync_at.get_or_insert_with(Instant::now);
-        self.last_restored = self.last_number.unwrap_or_default();
+        self.last_restored = self.streams.keys().copied().max().unwrap_or_default();
     }
 
     /// When a frame becomes due that was not at `now`.
@@ -272,4 +305,44 @@ fn batch(mut next: impl FnMut() -> Option<String>) -> Option<String> {
         count += 1;
     }
     Some(entries)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn open(table: &mut Table, id: Option<u64>) -> Option<u64> {
+        table.insert(id, StreamState::new("alice".into(), tokio::sync::oneshot::channel().0)).ok()
+    }
+
+    fn acknowledge_close(table: &mut Table) {
+        table.next_close().unwrap();
+        table.handle_frame(GatewayFrame { kind: "ok", id: Some(table.last_id), ..GatewayFrame::default() });
+    }
+
+    #[test]
+    fn an_id_is_in_use_until_its_close_is_acknowledged_and_its_handle_dropped() {
+        let mut table = Table { last_number: Some(6), ..Table::default() };
+        assert_eq!([Some(7), Some(7), None].map(|id| open(&mut table, id)), [Some(7), None, Some(8)]);
+        table.close(7, false, None);
+        acknowledge_close(&mut table);
+        table.release(8);
+        assert_eq!([7, 8].map(|id| open(&mut table, Some(id))), [None, None]);
+        table.release(7);
+        acknowledge_close(&mut table);
+        assert_eq!([7, 8].map(|id| open(&mut table, Some(id))), [Some(7), Some(8)]);
+    }
+
+    #[test]
+    fn an_id_that_is_too_large_is_rejected() {
+        assert_eq!(open(&mut Table::default(), Some(u64::MAX)), None);
+    }
+
+    #[test]
+    fn synced_waits_for_a_stream_with_a_chosen_id() {
+        let mut table = Table::default();
+        open(&mut table, Some(7));
+        table.reconnected(true);
+        assert_eq!(table.next_synced(Instant::now()), None);
+    }
 }
