@@ -1,0 +1,142 @@
+//! A backend: its gateway with the streams, and its change feed.
+
+use crate::request::{Outcome, Request, error_code};
+use rollcall_client::{
+    Client, ClientError, Event, Everybody, EverybodyEvent, Gateway, GatewayError, GatewayOptions, PresenceUpdate,
+    Stream, StreamOptions, Update,
+};
+use serde::Serialize;
+use serde_json::{Map, Value, json};
+use std::{collections::HashMap, sync::Arc};
+use tokio::{
+    sync::{Mutex, mpsc::UnboundedReceiver, oneshot},
+    task::JoinSet,
+};
+
+/// What a stream or the feed has delivered.
+#[derive(Default, Serialize)]
+struct View {
+    presences: Map<String, Value>,
+    resets: u32,
+    error: Option<String>,
+    /// A join or follow, whose outcome arrives as an update.
+    #[serde(skip)]
+    waiting: Option<(String, oneshot::Sender<Outcome<()>>)>,
+}
+
+impl View {
+    fn show(&mut self, update: PresenceUpdate) {
+        self.presences.insert(update.presence.user.into(), update.json.parse().unwrap_or_default());
+    }
+
+    fn settle(&mut self, outcome: Result<String, String>) {
+        if let Some((_, reply)) = self.waiting.take_if(|(id, _)| outcome.as_ref().map_or(true, |updated| updated == id))
+        {
+            let _ = reply.send(outcome.map(drop).map_err(Into::into)); // the adapter may be exiting
+        }
+    }
+}
+
+type SharedView = Arc<Mutex<View>>;
+
+#[derive(Default)]
+struct Backend {
+    /// The request that created the instance.
+    options: Request,
+    gateway: Mutex<Option<Gateway>>,
+    streams: Mutex<HashMap<String, (Arc<Stream>, SharedView)>>,
+    feed: SharedView,
+    readers: Mutex<JoinSet<()>>,
+}
+
+pub(crate) async fn serve(mut requests: UnboundedReceiver<Request>) {
+    let Some(options) = requests.recv().await else { return };
+    options.respond(Ok(Value::Null));
+    let backend = Arc::new(Backend { options, ..Backend::default() });
+    while let Some(request) = requests.recv().await {
+        let backend = backend.clone();
+        tokio::spawn(async move { request.respond(backend.handle(&request).await) });
+    }
+}
+
+impl Backend {
+    async fn handle(&self, request: &Request) -> Outcome {
+        let ((first, others), tokens) = (self.options.servers()?, self.options.tokens());
+        let stream = self.streams.lock().await.get(&request.user).cloned();
+        match (request.op.as_str(), stream) {
+            ("feed", _) => {
+                let others: Result<Vec<_>, _> =
+                    others.into_iter().map(|other| Client::new(other, self.options.tokens())).collect();
+                let feed = Everybody::from_start(Client::new(first, tokens)?).await?.or_at(others?);
+                self.readers.lock().await.spawn(read_feed(feed, self.feed.clone()));
+            }
+            ("feed_view", _) => return Ok(json!(*self.feed.lock().await)),
+            ("gateway", _) => {
+                let gateway = Gateway::connect(GatewayOptions::new(first, tokens).or_at(others)).await?;
+                *self.gateway.lock().await = Some(gateway);
+            }
+            ("stream_open", _) => {
+                let rooms: Vec<_> = request.rooms.iter().map(String::as_str).collect();
+                let options = StreamOptions::from(request.user.as_str()).rooms(&rooms);
+                let opening = self.gateway.lock().await.as_ref().ok_or("closed")?.open(options);
+                let (stream, view) = (Arc::new(opening.await?), SharedView::default());
+                self.readers.lock().await.spawn(read_stream(stream.clone(), view.clone()));
+                self.streams.lock().await.insert(request.user.clone(), (stream, view));
+            }
+            ("stream_update", Some((stream, _))) => stream.update(request.session_update()).await?,
+            ("stream_watch", Some((stream, _))) => stream.watch(request.users.clone()).await?,
+            ("stream_follow", Some((stream, view))) => {
+                settled(&view, &request.group, stream.follow_group(&request.group)).await?
+            }
+            ("stream_join", Some((stream, view))) => {
+                settled(&view, &request.room, stream.join(&request.room, Some(request.state.clone()))).await?
+            }
+            ("stream_close", Some((stream, _))) => stream.close().await,
+            ("stream_view", Some((_, view))) => return Ok(json!(*view.lock().await)),
+            ("close", _) => {
+                self.readers.lock().await.abort_all();
+                if let Some(gateway) = self.gateway.lock().await.take() {
+                    gateway.close().await;
+                }
+            }
+            (other, _) => return Err(format!("unknown op {other}, or no such stream").into()),
+        }
+        Ok(Value::Null)
+    }
+}
+
+/// Makes a call, and waits for the first update of the room or group `id`, or for a rejection.
+async fn settled(view: &SharedView, id: &str, call: impl Future<Output = Result<(), GatewayError>>) -> Outcome<()> {
+    let (reply, outcome) = oneshot::channel();
+    view.lock().await.waiting = Some((id.to_owned(), reply));
+    call.await?;
+    outcome.await?
+}
+
+async fn read_stream(stream: Arc<Stream>, view: SharedView) {
+    loop {
+        match (stream.recv().await, &mut *view.lock().await) {
+            (Ok(Update::Event(Event::Presence(update))), view) => view.show(*update),
+            (Ok(Update::Event(Event::Unwatched(users))), view) => {
+                view.presences.retain(|user, _| !users.contains(user))
+            }
+            (Ok(Update::Event(Event::Room(change))), view) => view.settle(Ok(change.room)),
+            (Ok(Update::Roster(change)), view) => view.settle(Ok(change.group)),
+            (Ok(Update::Event(Event::Refused(code, _))), view) => view.settle(Err(code)),
+            (Ok(_), _) => {}
+            (Err(error), view) => return view.error = Some(error_code(&error)),
+        }
+    }
+}
+
+async fn read_feed(mut feed: Everybody, view: SharedView) {
+    loop {
+        match (feed.recv().await, &mut *view.lock().await) {
+            (Ok(EverybodyEvent::Presence(update)), view) => view.show(*update),
+            (Ok(EverybodyEvent::Reset), view) => *view = View { resets: view.resets + 1, ..View::default() },
+            (Ok(EverybodyEvent::Lost(_) | EverybodyEvent::Back), _) => {}
+            (Err(ClientError::Unauthenticated { .. }), view) => return view.error = Some("unauthenticated".into()),
+            (Err(error), view) => return view.error = Some(error.to_string()),
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! The runner's requests, and the responses to them.
+
+use rollcall_client::{Choice, GatewayError, Server, SessionUpdate, TokenError, TokenSource};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+pub(crate) type Outcome<T = Value> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+/// `op` determines which fields apply.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Request {
+    id: u64,
+    pub(crate) client: String,
+    pub(crate) op: String,
+    urls: Vec<String>,
+    token_file: String,
+    pub(crate) ping_ms: Option<u64>,
+    activity: Option<String>,
+    meta: Option<Map<String, Value>>,
+    pub(crate) status: Choice,
+    pub(crate) text: Option<String>,
+    pub(crate) room: String,
+    pub(crate) rooms: Vec<String>,
+    pub(crate) state: Map<String, Value>,
+    pub(crate) group: String,
+    pub(crate) user: String,
+    pub(crate) users: Vec<String>,
+}
+
+impl Request {
+    /// The first server, and those to fail over to.
+    pub(crate) fn servers(&self) -> Outcome<(Server, Vec<Server>)> {
+        let mut servers = self.urls.iter().map(|url| Server::at(url));
+        Ok((servers.next().ok_or("urls is empty")??, servers.collect::<Result<_, _>>()?))
+    }
+
+    pub(crate) fn tokens(&self) -> impl TokenSource + use<> {
+        let path = self.token_file.clone();
+        move || std::future::ready(std::fs::read_to_string(&path).map_err(TokenError::from))
+    }
+
+    pub(crate) fn session_update(&self) -> SessionUpdate {
+        let mut update = SessionUpdate::default();
+        if let Some(activity) = &self.activity {
+            update = update.idle(activity == "idle");
+        }
+        if let Some(meta) = &self.meta {
+            update = update.meta(meta.clone());
+        }
+        update
+    }
+
+    #[expect(clippy::print_stdout, reason = "the runner reads the responses from stdout")]
+    pub(crate) fn respond(&self, outcome: Outcome) {
+        let response = match outcome {
+            Ok(result) => json!({"id": self.id, "result": result}),
+            Err(error) => {
+                json!({"id": self.id, "error": error.downcast_ref().map_or_else(|| error.to_string(), error_code)})
+            }
+        };
+        println!("{response}");
+    }
+}
+
+pub(crate) fn error_code(error: &GatewayError) -> String {
+    match error {
+        GatewayError::Rejected { code, .. } | GatewayError::Closed(code) => code.clone(),
+        other => other.to_string(),
+    }
+}

@@ -1,0 +1,112 @@
+//! A user's client: a `Follower`, and what an app would show of it.
+
+use crate::request::{Outcome, Request};
+use rollcall_client::{Event, Follower, Following, Setting, Status, command};
+use serde_json::{Map, Value, json};
+use std::time::Duration;
+use tokio::sync::mpsc::UnboundedReceiver;
+
+#[derive(Default)]
+struct App {
+    follower: Option<Follower>,
+    state: &'static str,
+    error: Option<String>,
+    presences: Map<String, Value>,
+    rooms: Vec<String>,
+    groups: Vec<String>,
+}
+
+pub(crate) async fn serve(mut requests: UnboundedReceiver<Request>) {
+    let mut app = App::default();
+    loop {
+        tokio::select! {
+            Some(event) = async { Some(app.follower.as_mut()?.recv().await) } => app.show(event),
+            Some(request) = requests.recv() => request.respond(app.handle(&request).await),
+            else => return,
+        }
+    }
+}
+
+impl App {
+    fn show(&mut self, event: Event) {
+        match event {
+            Event::Presence(update) => {
+                self.presences.insert(update.presence.user.into(), update.json.parse().unwrap_or_default());
+            }
+            Event::Unwatched(users) => self.presences.retain(|user, _| !users.contains(user)),
+            Event::Refused(code, _) => self.error = Some(code),
+            Event::Lost(_) => self.state = "reconnecting",
+            Event::Back(_) => self.state = "connected",
+            Event::Ended(ending) => {
+                (self.state, self.error) = ("closed", Some(ending.to_string()));
+                self.presences.clear();
+            }
+            Event::Room(_) | Event::Removed(_) => {}
+        }
+    }
+
+    fn follower(&mut self) -> Outcome<&mut Follower> {
+        Ok(self.follower.as_mut().ok_or("closed")?)
+    }
+
+    async fn handle(&mut self, request: &Request) -> Outcome {
+        let Request { room, state, group, .. } = request;
+        match request.op.as_str() {
+            "connect" => {
+                let (first, others) = request.servers()?;
+                let mut following = Following::contacts(first, request.tokens()).or_at(others).online_on("desktop");
+                if let Some(ms) = request.ping_ms {
+                    following = following.ping_interval(Duration::from_millis(ms));
+                }
+                (self.follower, self.state) = (Some(Follower::start(following).await?), "connected");
+            }
+            "view" => return Ok(self.view()),
+            "set_activity" | "set_meta" => self.follower()?.update_session(request.session_update()).await,
+            "set_status" => {
+                let setting = Setting { text: request.text.as_deref(), ..request.status.into() };
+                self.follower()?.send(command::set_status(2, &setting)).await;
+            }
+            "join" => {
+                self.rooms.push(room.clone());
+                self.follower()?.join(room, Some(state.clone())).await;
+            }
+            "set_state" => return Ok(self.follower()?.set_room_state(room, state.clone()).await.into()),
+            "leave" => return Ok(self.follower()?.leave_room(room).await.into()),
+            "follow" => {
+                self.groups.push(group.clone());
+                self.follower()?.follow_group(group).await;
+            }
+            "suspend" => {
+                self.follower()?.suspend().await;
+                self.state = "suspended";
+            }
+            "resume" => self.follower()?.resume(),
+            "network_changed" => self.follower()?.network_changed(),
+            "close" => {
+                self.state = "closed";
+                if let Some(follower) = self.follower.take() {
+                    follower.leave().await;
+                }
+            }
+            other => return Err(format!("unknown op {other}").into()),
+        }
+        Ok(Value::Null)
+    }
+
+    fn view(&self) -> Value {
+        let rooms = self.rooms.iter().filter_map(|id| {
+            let members = self.follower.as_ref()?.room(id)?.members.values();
+            Some((id, members.map(|member| (&member.user, member.state.clone())).collect::<Value>()))
+        });
+        let rosters = self.groups.iter().filter_map(|id| {
+            let presences = self.follower.as_ref()?.roster(id)?.presences.iter();
+            Some((id, presences.map(|(user, presence)| (user, name(presence.status))).collect::<Value>()))
+        });
+        let (rooms, rosters): (Value, Value) = (rooms.collect(), rosters.collect());
+        json!({"state": self.state, "error": self.error, "presences": self.presences, "rooms": rooms, "rosters": rosters})
+    }
+}
+
+fn name(status: Status) -> String {
+    format!("{status:?}").to_lowercase()
+}
