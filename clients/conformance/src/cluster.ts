@@ -48,11 +48,19 @@ export class Cluster {
     const directory = mkdtempSync(join(tmpdir(), 'rollcall-conformance-'));
     const args = ['dev', '--nodes', '3', '--port', '0', '--data-dir', directory];
     const child = spawn(binary, args, { env: { ...process.env, ...SETTINGS }, detached: true });
+    let output = '';
     process.once('exit', () => {
-      if (child.pid && child.exitCode === null) process.kill(-child.pid, 'SIGKILL');
+      child.kill('SIGTERM');
+      // Each node has a process group of its own.
+      for (const [, pid] of output.matchAll(/, process (\d+)/g)) {
+        try {
+          process.kill(Number(pid), 'SIGKILL');
+        } catch {
+          // A scenario has killed it.
+        }
+      }
       rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
     });
-    let output = '';
     for (const stream of [child.stdout, child.stderr]) stream.on('data', (data: Buffer) => (output += String(data)));
     await until(() => output.includes('Ctrl-C') || child.exitCode !== null || output);
     const lines = [...output.matchAll(/listening on (http:\S+), process (\d+)/g)];
