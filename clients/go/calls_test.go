@@ -1,0 +1,96 @@
+package rollcall_test
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"example.com/rollcall"
+)
+
+func names(prefix string, n int) (all []string) {
+	for i := range n {
+		all = append(all, fmt.Sprintf("%s-%06d", prefix, i))
+	}
+	return all
+}
+
+func testUsers(t fixture, c *rollcall.Client) {
+	const user = "auth0|a+b@c"
+	session := must(c.Sessions.Open(t.ctx, user, rollcall.SessionOptions{Device: "bot", Meta: rollcall.Meta{"a": 1}})).Session
+	t.ok(c.Sessions.Heartbeat(t.ctx, user, session, rollcall.SessionUpdate{Meta: rollcall.Meta{}}))
+	t.equal(must(c.Presences.Get(t.ctx, user)).Meta, rollcall.Meta{})
+	must(c.Status.Set(t.ctx, user, rollcall.StatusUpdate{Status: rollcall.ManualAway, ExpiresIn: time.Hour}))
+	t.equal(must(c.Status.Get(t.ctx, user)).Setting.ExpiresAt != nil, true)
+	t.until(func() bool {
+		away := collect(c.Presences.List(t.ctx, rollcall.StatusAway, rollcall.StatusDND))
+		return slices.ContainsFunc(away, func(p rollcall.Presence) bool { return p.User == user })
+	})
+	t.equal(must(c.Status.Clear(t.ctx, user)).Setting.Status, rollcall.ManualOnline)
+
+	must(c.Profiles.Set(t.ctx, user, rollcall.ProfileUpdate{Name: "Ada"}))
+	t.fails(c.Sessions.End(t.ctx, user, ".."), rollcall.ErrInvalidRequest)
+	t.fails(c.Users.Delete(t.ctx, "me"), rollcall.ErrInvalidRequest)
+	t.equal(*must(c.Profiles.Query(t.ctx, "nobody", user))[1].Name, "Ada")
+	t.ok(c.Profiles.Delete(t.ctx, user))
+	t.equal(must(c.Profiles.Get(t.ctx, user)).Name, (*string)(nil))
+	t.ok(c.Sessions.End(t.ctx, user, session))
+	t.fails(c.Sessions.Heartbeat(t.ctx, user, session, rollcall.SessionUpdate{}), rollcall.ErrUnknownSession)
+}
+
+func testLists(t fixture, c *rollcall.Client) {
+	users := names("contact", 1001)
+	t.equal(must(c.Contacts.Update(t.ctx, "lister", rollcall.Changes{Add: users})), 1001)
+	t.equal(collect(c.Contacts.List(t.ctx, "lister"))[1000].User, users[1000])
+	t.equal(must(c.Presences.Query(t.ctx, users...))[1000].User, users[1000])
+	t.fails(errorOf(c.Contacts.Update(t.ctx, "lister", rollcall.Changes{Add: users[:1], Remove: users})), rollcall.ErrInvalidRequest)
+	t.equal(must(c.Contacts.Update(t.ctx, "lister", rollcall.Changes{})), 1001)
+	t.equal(must(c.Blocks.Update(t.ctx, "lister", rollcall.Changes{Add: []string{"x", "x"}})), 1)
+	t.equal(collect(c.Blocks.List(t.ctx, "lister"))[0].User, "x")
+}
+
+func testGroups(t fixture, c *rollcall.Client) {
+	group, users := rollcall.EscapeGroup("/Café ~1"), names("member", 3)
+	t.equal(group, "~2FCaf~C3~A9~20~7E1")
+	t.ok(c.Groups.Update(t.ctx, group, rollcall.Changes{Add: users[:2]}))
+	t.equal(must(c.Groups.Sync(t.ctx, group, users[1:])), rollcall.Changes{Add: users[2:], Remove: users[:1]})
+	t.equal(collect(c.Groups.ListForUser(t.ctx, users[2]))[0].Group, group)
+	t.equal(must(c.Groups.Get(t.ctx, group)).Members, int64(2))
+	t.ok(c.Groups.Delete(t.ctx, group))
+	t.equal(len(collect(c.Groups.Members(t.ctx, group))), 0)
+}
+
+func testHeldSession(t fixture, c *rollcall.Client) {
+	sessions := func() []rollcall.Session { return must(c.Sessions.List(t.ctx, "held")) }
+	held := must(c.Sessions.Hold(t.ctx, "held", rollcall.SessionOptions{}))
+	meta := rollcall.Meta{"job": "sent"}
+	t.ok(held.Update(t.ctx, rollcall.SessionUpdate{Meta: meta}))
+	meta["job"] = "never sent"
+	t.ok(c.Sessions.End(t.ctx, "held", sessions()[0].Session))
+	t.until(func() bool { return len(sessions()) == 1 })
+	t.equal(sessions()[0].Meta, rollcall.Meta{"job": "sent"})
+	t.ok(held.Close())
+	t.equal(len(sessions()), 0)
+
+	held = must(c.Sessions.Hold(t.ctx, "held", rollcall.SessionOptions{}))
+	t.ok(c.Users.Delete(t.ctx, "held"))
+	t.until(held.UserDeleted)
+	t.ok(held.Update(t.ctx, rollcall.SessionUpdate{Activity: rollcall.ActivityIdle}))
+	t.equal(len(sessions()), 0)
+	t.ok(held.Close())
+}
+
+func testFeed(t fixture, c *rollcall.Client) {
+	var position string
+	for event, err := range c.Presences.Follow(t.ctx, rollcall.FeedOptions{FromNow: true}) {
+		position = must(event, err).ID
+		break
+	}
+	must(c.Sessions.Open(t.ctx, "fed", rollcall.SessionOptions{}))
+	for event, err := range c.Presences.Follow(t.ctx, rollcall.FeedOptions{After: position}) {
+		t.equal(must(event, err).Reset, false)
+		if slices.ContainsFunc(event.Presences, func(p rollcall.Presence) bool { return p.User == "fed" }) {
+			break
+		}
+	}
+}

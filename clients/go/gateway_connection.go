@@ -1,0 +1,230 @@
+package rollcall
+
+// This file keeps a gateway's WebSocket open: it reconnects, resumes, pings and renews the token.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/coder/websocket"
+	"github.com/golang-jwt/jwt/v5"
+)
+
+const (
+	// Seconds of silence before a ping, and before giving up. That leaves time to resume within the grace period.
+	pingAfterSeconds = 4
+	lostAfterSeconds = 8
+	// For the same reason, attempts to reconnect are frequent and brief. Gateways are too few to cause a storm.
+	maxReconnectDelay = 1500 * time.Millisecond
+	reconnectTimeout  = 6 * time.Second
+)
+
+// connection is one WebSocket, with all state that ends with it.
+type connection struct {
+	socket  *websocket.Conn
+	base    string
+	token   string
+	welcome Welcome
+	silence atomic.Int32  // in seconds
+	wake    chan struct{} // signals that there may be something to write
+
+	control        []*gatewayFrame // pings and tokens, which go first
+	toOpen, toSend []*Stream
+	opens          int // unanswered open frames
+	syncDue        bool
+	lastID         int64
+	replies        map[int64]func(*serverFrame)
+}
+
+func (g *Gateway) run(ctx context.Context, conn *connection) {
+	defer close(g.done)
+	defer g.stop()
+	for conn != nil {
+		err := g.serve(ctx, conn)
+		g.detach()
+		conn = g.reconnect(ctx, conn.base, err)
+	}
+}
+
+// reconnect replaces the connection to base, which failed with err. It returns nil once the gateway has ended.
+func (g *Gateway) reconnect(ctx context.Context, base string, err error) *connection {
+	for failures := 0; g.Err() == nil; failures++ {
+		if errors.Is(err, ErrReplaced) || errors.Is(err, ErrRevoked) {
+			g.c.log.Warn("the gateway has ended", "error", err)
+			g.end(err, closeWithGrace)
+			break
+		}
+		g.c.log.Warn("the gateway is reconnecting", "error", err)
+		g.c.failOver(base)
+		if !sleep(ctx, min(retryDelay(failures, err), maxReconnectDelay)) {
+			break
+		}
+		base = g.c.baseURL()
+		attempt, cancel := context.WithTimeout(ctx, min(g.c.timeout, reconnectTimeout))
+		var conn *connection
+		conn, err = g.dial(attempt, base)
+		cancel()
+		if err == nil {
+			g.attach(conn)
+			return conn
+		}
+	}
+	return nil
+}
+
+// dial connects and waits for the welcome.
+func (g *Gateway) dial(ctx context.Context, base string) (*connection, error) {
+	header, id, err := g.c.header(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r := route{path: "/gateway"}.with("name", g.options.Name).with("resume", g.options.Resume)
+	socket, response, err := websocket.Dial(ctx, r.url(base), &websocket.DialOptions{HTTPClient: g.c.http, HTTPHeader: header})
+	if err != nil {
+		if response != nil {
+			return nil, responseError(response, id)
+		}
+		return nil, networkError(err, id)
+	}
+	socket.SetReadLimit(maxMessageBytes)
+	conn := &connection{
+		socket:  socket,
+		base:    base,
+		token:   strings.TrimPrefix(header.Get("Authorization"), "Bearer "),
+		wake:    make(chan struct{}, 1),
+		replies: map[int64]func(*serverFrame){},
+	}
+	for conn.welcome.Type == "" {
+		if _, err := conn.receive(ctx); err != nil {
+			socket.CloseNow()
+			return nil, err
+		}
+	}
+	g.options.Resume = conn.welcome.Resume
+	if g.options.OnConnect != nil {
+		g.options.OnConnect(conn.welcome)
+	}
+	return conn, nil
+}
+
+// receive returns the next frame, or the reason for the connection's end.
+func (c *connection) receive(ctx context.Context) (*serverFrame, error) {
+	_, data, err := c.socket.Read(ctx)
+	if err != nil {
+		return nil, networkError(cmp.Or(context.Cause(ctx), err), "")
+	}
+	c.silence.Store(0)
+	frame := new(serverFrame)
+	switch err := frame.parse(data); {
+	case err != nil:
+		return nil, err
+	case frame.Type == "welcome":
+		return frame, decode(data, &c.welcome)
+	case frame.Type == "goodbye":
+		return nil, frame.goodbye.err()
+	case frame.Type == "error" && frame.ID == 0:
+		// It is unknown what was rejected, so everything is sent again on a new connection.
+		return nil, frame.err()
+	}
+	return frame, nil
+}
+
+// serve runs a connection, and returns the reason for its end.
+func (g *Gateway) serve(ctx context.Context, conn *connection) error {
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	defer conn.socket.CloseNow() // a normal close would end all sessions
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	tasks.Go(func() { g.write(ctx, conn) })
+	tasks.Go(func() { g.renewToken(ctx, conn) })
+	tasks.Go(func() { cancel(g.watchSilence(ctx, conn)) })
+	for {
+		frame, err := conn.receive(ctx)
+		if err != nil {
+			return err
+		}
+		g.dispatch(frame)
+	}
+}
+
+// write leaves it to the reader to report a failure, because a goodbye may still be buffered.
+func (g *Gateway) write(ctx context.Context, conn *connection) {
+	for {
+		g.mu.Lock()
+		frame, closeCode := g.nextFrame(), g.closeCode
+		if frame != nil && frame.onReply != nil {
+			conn.lastID++
+			frame.ID = conn.lastID
+			conn.replies[frame.ID] = frame.onReply
+		}
+		g.mu.Unlock()
+		switch {
+		case frame != nil:
+			if conn.socket.Write(ctx, websocket.MessageText, encode(frame)) != nil {
+				return
+			}
+		case closeCode != 0:
+			conn.socket.Close(closeCode, "")
+			return
+		case wait(ctx, conn.wake) != nil:
+			return
+		}
+	}
+}
+
+func (g *Gateway) sendControl(conn *connection, frame *gatewayFrame) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	conn.control = append(conn.control, frame)
+	g.wake()
+}
+
+// watchSilence counts ticks. Unlike reading a clock, that does not mistake a paused process for a silent server.
+func (g *Gateway) watchSilence(ctx context.Context, conn *connection) error {
+	for sleep(ctx, time.Second) {
+		switch conn.silence.Add(1) {
+		case pingAfterSeconds:
+			g.sendControl(conn, &gatewayFrame{Type: "ping"})
+		case lostAfterSeconds:
+			return context.DeadlineExceeded
+		}
+	}
+	return nil
+}
+
+func (g *Gateway) renewToken(ctx context.Context, conn *connection) {
+	for accepted := conn.token; sleep(ctx, renewalDelay(accepted)); {
+		limited, cancel := context.WithTimeout(ctx, g.c.timeout)
+		token, err := g.c.ServiceToken(limited)
+		cancel()
+		if err == nil && token != accepted {
+			result := make(chan error, 1)
+			g.sendControl(conn, &gatewayFrame{Type: "token", Token: token, onReply: func(f *serverFrame) { result <- f.err() }})
+			select {
+			case err = <-result:
+			case <-ctx.Done():
+				return
+			}
+		}
+		if err != nil {
+			g.c.log.Warn("cannot renew the gateway's token", "error", err)
+			continue
+		}
+		accepted = token
+	}
+}
+
+// renewalDelay is half of the token's remaining lifetime, between a second and a minute.
+func renewalDelay(token string) time.Duration {
+	var claims jwt.RegisteredClaims
+	if _, _, err := jwt.NewParser().ParseUnverified(token, &claims); err != nil || claims.ExpiresAt == nil {
+		return time.Minute
+	}
+	return min(max(time.Until(claims.ExpiresAt.Time)/2, time.Second), time.Minute)
+}

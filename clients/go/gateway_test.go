@@ -1,0 +1,175 @@
+package rollcall_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"example.com/rollcall"
+	"github.com/coder/websocket"
+	"github.com/coder/websocket/wsjson"
+)
+
+func (t fixture) gateway(c *rollcall.Client, options rollcall.GatewayOptions) *rollcall.Gateway {
+	g := must(c.ConnectGateway(t.ctx, options))
+	t.Cleanup(g.Close)
+	return g
+}
+
+// next skips to the stream's next event of a type.
+func next[T any](t fixture, s *rollcall.Stream) T {
+	for event, err := range s.Events(t.ctx) {
+		if frame, ok := must(must(event, err).Decode()).(T); ok {
+			return frame
+		}
+	}
+	panic("the stream is closed")
+}
+
+func testStream(t fixture, c *rollcall.Client) {
+	t.ok(c.Groups.Update(t.ctx, "team", rollcall.Changes{Add: []string{"player"}}))
+	s := must(t.gateway(c, rollcall.GatewayOptions{}).Open("player", rollcall.StreamOptions{Rooms: []string{"m-*"}, Setting: true}))
+	t.ok(s.SetStatus(t.ctx, rollcall.StatusUpdate{Status: rollcall.ManualDND}))
+	t.until(func() bool { return next[rollcall.SettingFrame](t, s).Setting.Status == rollcall.ManualDND })
+	t.ok(s.ClearStatus(t.ctx))
+	t.ok(s.Watch(t.ctx, names("watched", 501)...))
+	t.ok(s.Unwatch(t.ctx, names("watched", 501)...))
+	t.ok(s.Follow(t.ctx, "team"))
+	t.equal(next[rollcall.RosterFrame](t, s).Group, "team")
+	t.ok(s.Unfollow(t.ctx, "team"))
+
+	t.ok(s.Join(t.ctx, "m-1", rollcall.JoinOptions{Unlisted: true}))
+	t.equal(len(next[rollcall.MembersFrame](t, s).Members), 0)
+	t.ok(s.Leave(t.ctx, "m-1"))
+	t.ok(s.Join(t.ctx, "m-2", rollcall.JoinOptions{}))
+	t.ok(s.SetState(t.ctx, "m-2", nil))
+	t.ok(s.SetState(t.ctx, "m-2", rollcall.Meta{"typing": true}))
+	t.equal(must(c.Rooms.Get(t.ctx, "m-2", rollcall.RoomOptions{Invisible: true})).Members[0].State["typing"], true)
+	t.equal(must(c.Rooms.Query(t.ctx, "m-2"))[0].Total, int64(1))
+	t.until(func() bool { return len(collect(c.Rooms.List(t.ctx))) == 1 })
+	t.ok(c.Rooms.RemoveUser(t.ctx, "m-2", "player"))
+	t.equal(next[rollcall.RemovedFrame](t, s).Room, "m-2")
+
+	t.ok(s.CloseWithGrace(t.ctx))
+	t.equal(len(collect(s.Events(t.ctx))), 0)
+	t.fails(s.ClearStatus(t.ctx), rollcall.ErrClosed)
+	t.equal(len(must(c.Sessions.List(t.ctx, "player"))), 1)
+}
+
+// One stream's bad input affects neither its later calls nor other streams.
+func testBadStream(t fixture, c *rollcall.Client) {
+	g := t.gateway(c, rollcall.GatewayOptions{})
+	bad, s := must(g.Open("bad", rollcall.StreamOptions{Activity: "asleep"})), must(g.Open("good", rollcall.StreamOptions{}))
+	t.fails(bad.WaitOpened(t.ctx), rollcall.ErrInvalidRequest)
+	deep := rollcall.Meta{}
+	for range 200 {
+		deep = rollcall.Meta{"a": deep}
+	}
+	t.fails(s.Update(t.ctx, rollcall.SessionUpdate{Meta: deep}), rollcall.ErrInvalidRequest)
+	t.fails(s.Update(t.ctx, rollcall.SessionUpdate{Text: strings.Repeat("x", 1<<17)}), rollcall.ErrPayloadTooLarge)
+	t.fails(s.Join(t.ctx, "private", rollcall.JoinOptions{}), rollcall.ErrForbidden)
+	t.ok(s.Update(t.ctx, rollcall.SessionUpdate{Status: rollcall.SessionDND, Text: "\xff"}))
+}
+
+func testTakeover(t fixture, c *rollcall.Client) {
+	welcomes := make(chan rollcall.Welcome, 100)
+	options := rollcall.GatewayOptions{ResumeWindow: 10 * time.Minute, OnConnect: func(w rollcall.Welcome) { welcomes <- w }}
+	first := t.gateway(c, options)
+	s := must(first.Open("mover", rollcall.StreamOptions{}))
+	t.ok(s.WaitOpened(t.ctx))
+	sessions := func() []rollcall.Session { return must(c.Sessions.List(t.ctx, "mover")) }
+	before := sessions()[0].Session
+	first.CloseWithGrace()
+	t.fails(errorOf(first.Open("late", rollcall.StreamOptions{})), rollcall.ErrClosed)
+
+	options.Resume = (<-welcomes).Resume
+	second := t.gateway(c, options)
+	t.ok(must(second.Open("mover", rollcall.StreamOptions{ID: s.ID()})).WaitOpened(t.ctx))
+	t.equal([]any{len(sessions()), sessions()[0].Session}, []any{1, before})
+
+	options.Resume, options.ResumeWindow = (<-welcomes).Resume, time.Millisecond
+	t.gateway(c, options)
+	t.until(func() bool { return errors.Is(second.Err(), rollcall.ErrReplaced) && len(sessions()) == 0 })
+	<-second.Done()
+}
+
+func testConcurrency(t fixture, c *rollcall.Client) {
+	g, users, results := t.gateway(c, rollcall.GatewayOptions{}), names("crowd", 50), make(chan error, 50)
+	for i, user := range users {
+		go func() {
+			s, err := g.Open(user, rollcall.StreamOptions{})
+			if err == nil {
+				err = s.Update(t.ctx, rollcall.SessionUpdate{Activity: rollcall.ActivityIdle})
+			}
+			if err == nil && i%2 == 0 {
+				err = s.Close(t.ctx)
+			}
+			results <- err
+		}()
+	}
+	for range users {
+		t.ok(<-results)
+	}
+	g.Close()
+	t.until(func() bool {
+		return !slices.ContainsFunc(must(c.Presences.Query(t.ctx, users...)), func(p rollcall.Presence) bool {
+			return p.Status != rollcall.StatusOffline
+		})
+	})
+}
+
+// scriptedStream opens stream 1 on a server that responds to each open or send frame with the next reply, in which
+// $id stands for the frame's ID.
+func (t fixture) scriptedStream(replies ...string) *rollcall.Stream {
+	url := t.mock(func(w http.ResponseWriter, r *http.Request) {
+		socket, ctx, replies := must(websocket.Accept(w, r, nil)), context.Background(), replies
+		defer socket.CloseNow()
+		for reply := `{"type":"welcome"}`; socket.Write(ctx, websocket.MessageText, []byte(reply)) == nil; {
+			var frame struct {
+				Type string
+				ID   int
+			}
+			if wsjson.Read(ctx, socket, &frame) != nil {
+				return
+			}
+			if reply = `{"type":"pong"}`; len(replies) > 0 && (frame.Type == "open" || frame.Type == "send") {
+				reply, replies = strings.ReplaceAll(replies[0], "$id", fmt.Sprint(frame.ID)), replies[1:]
+			}
+		}
+	})
+	return must(t.gateway(t.client(rollcall.Config{}, url), rollcall.GatewayOptions{}).Open("ada", rollcall.StreamOptions{ID: 1}))
+}
+
+const opened = `{"type":"opened","id":$id}`
+
+func deliver(times int, frame string) string {
+	return `{"type":"deliver","frames":[{"to":[1` + strings.Repeat(",1", times-1) + `],"frame":` + frame + `}]}`
+}
+
+func TestStreamRetriesAndReportsWhatItCannotRestore(parent *testing.T) {
+	t := setUp(parent)
+	s := t.scriptedStream(
+		`{"type":"opened","id":$id,"failed":[{"stream":1,"code":"unavailable"}]}`, opened,
+		deliver(1, `{"type":"error","id":1,"code":"rate_limited"}`), deliver(1, `{"type":"members","id":2}`),
+		`{"type":"closed","streams":[1],"reason":"error"}`, opened,
+		deliver(1, `{"type":"error","id":4,"code":"forbidden"}`), deliver(1, `{"type":"ok","id":5}`))
+	t.ok(s.Join(t.ctx, "lobby", rollcall.JoinOptions{}))
+	t.ok(s.ClearStatus(t.ctx))
+	t.equal(next[rollcall.RemovedFrame](t, s).Room, "lobby")
+}
+
+func TestStreamLimits(parent *testing.T) {
+	t := setUp(parent)
+	t.fails(t.scriptedStream(opened, deliver(10_001, `{"type":"newer","room":1}`)).ClearStatus(t.ctx), rollcall.ErrSlow)
+
+	s, results := t.scriptedStream(), make(chan error, 101)
+	for range cap(results) {
+		go func() { results <- s.ClearStatus(t.ctx) }()
+	}
+	t.fails(<-results, rollcall.ErrLimitExceeded)
+}

@@ -1,0 +1,198 @@
+// Adapter connects the SDK to the suite in clients/conformance, whose README describes the protocol.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"sync"
+	"sync/atomic"
+
+	"example.com/rollcall"
+)
+
+type request struct {
+	ID                                                     int
+	Client, Op, User, Text, Key, Body, Secret, Group, Room string
+	TokenFile                                              string `json:"token_file"`
+	URLs, Rooms, Users                                     []string
+	Headers                                                map[string]string
+	Status                                                 rollcall.ManualStatus
+	Activity                                               rollcall.Activity
+	Meta, State                                            rollcall.Meta
+}
+
+func main() {
+	instances := map[string]*instance{}
+	for input := json.NewDecoder(os.Stdin); input.More(); {
+		var r request
+		if err := input.Decode(&r); err != nil {
+			panic(err)
+		}
+		in := instances[r.Client]
+		if in == nil {
+			in = new(instance)
+			in.ctx, in.cancel = context.WithCancel(context.Background())
+			instances[r.Client] = in
+		}
+		go func() {
+			result, err := in.handle(r)
+			response := map[string]any{"id": r.ID, "result": result}
+			if err != nil {
+				response = map[string]any{"id": r.ID, "error": code(err)}
+			}
+			if err := json.NewEncoder(os.Stdout).Encode(response); err != nil {
+				panic(err)
+			}
+		}()
+	}
+}
+
+func code(err error) string {
+	if e, ok := errors.AsType[*rollcall.Error](err); ok {
+		return string(e.Code)
+	}
+	return err.Error()
+}
+
+type instance struct {
+	ctx     context.Context
+	cancel  context.CancelFunc
+	client  atomic.Pointer[rollcall.Client]
+	gateway atomic.Pointer[rollcall.Gateway]
+	feed    view
+	streams sync.Map // by user
+}
+
+func (in *instance) handle(r request) (any, error) {
+	ctx, client := in.ctx, in.client.Load()
+	switch r.Op {
+	case "hello":
+	case "close":
+		in.cancel()
+		if gateway := in.gateway.Load(); gateway != nil {
+			gateway.Close()
+		}
+	case "sdk":
+		client, err := rollcall.New(rollcall.Config{URLs: r.URLs, Token: func(context.Context) (string, error) {
+			token, err := os.ReadFile(r.TokenFile)
+			return string(token), err
+		}})
+		in.client.Store(client)
+		return nil, err
+	case "get_presence":
+		return client.Presences.Get(ctx, r.User)
+	case "put_status":
+		return client.Status.Set(ctx, r.User, rollcall.StatusUpdate{Status: r.Status, Text: r.Text})
+	case "create_token":
+		signer, err := rollcall.New(rollcall.Config{URLs: []string{"http://unused.invalid"}, Key: []byte(r.Key)})
+		if err != nil {
+			return nil, err
+		}
+		return signer.CreateToken(r.User, rollcall.TokenOptions{Rooms: r.Rooms})
+	case "verify_webhook":
+		header := http.Header{}
+		for name, value := range r.Headers {
+			header.Set(name, value)
+		}
+		return rollcall.VerifyWebhook([]byte(r.Body), header, r.Secret)
+	case "feed":
+		go func() {
+			for event, err := range client.Presences.Follow(ctx, rollcall.FeedOptions{}) {
+				in.feed.apply(event.Reset, event.Presences, err)
+			}
+		}()
+	case "feed_view":
+		return in.feed.snapshot(), nil
+	case "gateway":
+		gateway, err := client.ConnectGateway(ctx, rollcall.GatewayOptions{})
+		in.gateway.Store(gateway)
+		return nil, err
+	case "stream_open":
+		opened, err := in.gateway.Load().Open(r.User, rollcall.StreamOptions{Rooms: r.Rooms})
+		if err != nil {
+			return nil, err
+		}
+		s := &stream{Stream: opened}
+		in.streams.Store(r.User, s)
+		go s.read(ctx)
+		return nil, s.WaitOpened(ctx)
+	default:
+		if s, ok := in.streams.Load(r.User); ok {
+			return s.(*stream).handle(ctx, r)
+		}
+		return nil, fmt.Errorf("unknown op %q, or no stream for %q", r.Op, r.User)
+	}
+	return nil, nil
+}
+
+type stream struct {
+	*rollcall.Stream
+	view
+}
+
+func (s *stream) handle(ctx context.Context, r request) (any, error) {
+	switch r.Op {
+	case "stream_update":
+		return nil, s.Update(ctx, rollcall.SessionUpdate{Activity: r.Activity, Meta: r.Meta})
+	case "stream_watch":
+		return nil, s.Watch(ctx, r.Users...)
+	case "stream_follow":
+		return nil, s.Follow(ctx, r.Group)
+	case "stream_join":
+		return nil, s.Join(ctx, r.Room, rollcall.JoinOptions{State: r.State})
+	case "stream_close":
+		return nil, s.Close(ctx)
+	case "stream_view":
+		return s.snapshot(), nil
+	}
+	return nil, fmt.Errorf("unknown op %q", r.Op)
+}
+
+func (s *stream) read(ctx context.Context) {
+	for event, err := range s.Events(ctx) {
+		frame, decodeErr := event.Decode()
+		var presences []rollcall.Presence
+		switch frame := frame.(type) {
+		case rollcall.SnapshotFrame:
+			presences = frame.Presences
+		case rollcall.PresenceFrame:
+			presences = frame.Presences
+		}
+		s.apply(event.Type == "reset", presences, errors.Join(err, decodeErr))
+	}
+}
+
+// view is what a feed or a stream has delivered.
+type view struct {
+	mu        sync.Mutex
+	presences []rollcall.Presence
+	resets    int
+	code      *string
+}
+
+func (v *view) apply(reset bool, presences []rollcall.Presence, err error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if reset {
+		v.presences = nil
+		v.resets++
+	}
+	v.presences = append(v.presences, presences...)
+	if err != nil && !errors.Is(err, context.Canceled) {
+		v.code = new(code(err))
+	}
+}
+
+func (v *view) snapshot() any {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	latest := map[string]rollcall.Presence{}
+	for _, presence := range v.presences {
+		latest[presence.User] = presence
+	}
+	return map[string]any{"presences": latest, "resets": v.resets, "error": v.code}
+}

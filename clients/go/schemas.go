@@ -1,0 +1,369 @@
+// Code generated from docs/reference/openapi.json by go generate. DO NOT EDIT.
+
+package rollcall
+
+// Activity: Whether the device is in use.
+type Activity string
+
+// Values of [Activity]. A newer server may have more.
+const (
+	ActivityActive Activity = "active"
+	ActivityIdle   Activity = "idle"
+)
+
+// Block: A blocked user.
+type Block struct {
+	User string `json:"user"`
+	// When the user was added, in Unix milliseconds.
+	Added int64 `json:"added"`
+}
+
+// Code: The error code.
+type Code string
+
+// Values of [Code]. A newer server may have more.
+const (
+	ErrNotFound             Code = "not_found"
+	ErrMethodNotAllowed     Code = "method_not_allowed"
+	ErrUnauthenticated      Code = "unauthenticated"
+	ErrForbidden            Code = "forbidden"
+	ErrUnsupportedMediaType Code = "unsupported_media_type"
+	ErrPayloadTooLarge      Code = "payload_too_large"
+	ErrInvalidRequest       Code = "invalid_request"
+	ErrUnknownSession       Code = "unknown_session"
+	ErrConflict             Code = "conflict"
+	ErrLimitExceeded        Code = "limit_exceeded"
+	ErrRateLimited          Code = "rate_limited"
+	ErrInternal             Code = "internal"
+	ErrUnavailable          Code = "unavailable"
+)
+
+// Contact: A user who is allowed to see this user's presence.
+type Contact struct {
+	User string `json:"user"`
+	// When the user was added, in Unix milliseconds.
+	Added int64 `json:"added"`
+}
+
+// GroupFrame: Changes of a roster.
+type GroupFrame struct {
+	Type      string     `json:"type"`
+	Group     string     `json:"group"`
+	Presences []Presence `json:"presences"`
+	Gone      []string   `json:"gone"`
+	// The number of members who are not offline.
+	Online int64 `json:"online"`
+}
+
+// GroupSize: The size of a group.
+type GroupSize struct {
+	// The group.
+	Group string `json:"group"`
+	// The number of members.
+	Members int64 `json:"members"`
+	// The number of members who are not offline. Invisible members are offline.
+	Online int64 `json:"online"`
+}
+
+// ManualStatus: A user's manual status. `online` means automatic: the presence follows the user's sessions.
+type ManualStatus string
+
+// Values of [ManualStatus]. A newer server may have more.
+const (
+	ManualOnline    ManualStatus = "online"
+	ManualAway      ManualStatus = "away"
+	ManualDND       ManualStatus = "dnd"
+	ManualInvisible ManualStatus = "invisible"
+)
+
+// Member: A session in a room.
+type Member struct {
+	Member string `json:"member"`
+	User   string `json:"user"`
+	Device string `json:"device"`
+	// Application data for this member, such as a typing indicator or a cursor position.
+	State Meta `json:"state"`
+	// When the member joined, in Unix milliseconds.
+	Since int64 `json:"since"`
+	// Whether the user is invisible. Present only in a read with `invisible=true`.
+	Invisible bool `json:"invisible,omitzero"`
+}
+
+// MemberState: The new state of a member.
+type MemberState struct {
+	Member string `json:"member"`
+	// The complete new state.
+	State Meta `json:"state"`
+}
+
+// MembersFrame: All listed members of a room. Replaces the client's member list.
+type MembersFrame struct {
+	Type string `json:"type"`
+	// The ID of the client frame that this frame responds to.
+	ID   *int64 `json:"id"`
+	Room string `json:"room"`
+	// This connection's member ID, or null if it is not listed.
+	Me      *string  `json:"me"`
+	Members []Member `json:"members"`
+	// The number of sessions in the room, including counted members.
+	Total int64 `json:"total"`
+	// Whether more frames of this list follow.
+	More bool `json:"more"`
+}
+
+// Meta: Application-defined data. The server does not interpret it.
+type Meta = map[string]any
+
+// OpenedSession: The session that was opened. It ends if no heartbeat arrives within ttl_ms.
+type OpenedSession struct {
+	Session string `json:"session"`
+	// The heartbeat interval, in milliseconds.
+	HeartbeatMS int64 `json:"heartbeat_ms"`
+	// How long the session survives without a heartbeat, in milliseconds.
+	TTLMS int64 `json:"ttl_ms"`
+}
+
+// Presence: A user's presence as others see it.
+type Presence struct {
+	User   string         `json:"user"`
+	Status PresenceStatus `json:"status"`
+	// The metadata of the manual status and of the live sessions. It is empty while the user is offline.
+	Meta    Meta     `json:"meta"`
+	Devices []string `json:"devices"`
+	// Increases with every change. Keep the presence with the higher version. An equal version replaces the stored
+	// presence, and version 0 always does.
+	Version int64 `json:"version"`
+	// True if this node cannot currently confirm the presence with the user's home.
+	Stale bool `json:"stale"`
+	// When an offline user was last seen, in Unix milliseconds.
+	LastSeen *int64 `json:"last_seen"`
+	// When this status began, in Unix milliseconds.
+	Since *int64 `json:"since"`
+	// The status text. It is null while the user is offline.
+	Text *string `json:"text"`
+}
+
+// PresenceFrame: Presence changes of watched users, with at most one entry per user.
+type PresenceFrame struct {
+	Type      string     `json:"type"`
+	Presences []Presence `json:"presences"`
+}
+
+// PresenceStatus: The status that others see. dnd means do not disturb.
+type PresenceStatus string
+
+// Values of [PresenceStatus]. A newer server may have more.
+const (
+	StatusOnline  PresenceStatus = "online"
+	StatusAway    PresenceStatus = "away"
+	StatusDND     PresenceStatus = "dnd"
+	StatusOffline PresenceStatus = "offline"
+)
+
+// Profile: A user's profile.
+type Profile struct {
+	Meta Meta `json:"meta"`
+	// The display name.
+	Name *string `json:"name"`
+}
+
+// ProfileUpdate: The new profile. Replaces all fields of the previous one.
+type ProfileUpdate struct {
+	// Up to 4096 bytes of compact JSON, with a maximum nesting depth of 100.
+	Meta Meta `json:"meta,omitzero"`
+	// Up to 128 bytes of UTF-8, without control characters. An empty string is treated as null.
+	Name string `json:"name,omitzero"`
+}
+
+// RemovedFrame: The connection was removed from a room, either by a service or because its new token does not
+// allow the room.
+type RemovedFrame struct {
+	Type string `json:"type"`
+	Room string `json:"room"`
+}
+
+// RoomFrame: The changes in a room since its previous frame.
+type RoomFrame struct {
+	Type    string        `json:"type"`
+	Room    string        `json:"room"`
+	Joined  []Member      `json:"joined"`
+	Changed []MemberState `json:"changed"`
+	Left    []string      `json:"left"`
+	// The number of sessions in the room, including counted members.
+	Total int64 `json:"total"`
+}
+
+// RoomTotal: A room and its size.
+type RoomTotal struct {
+	// The room.
+	Room string `json:"room"`
+	// The number of sessions in the room. Group members by `user` to count users.
+	Total int64 `json:"total"`
+	// True while members may be missing, such as during the grace period after a node was lost or restarted.
+	// If false, no user within their grace period is missing.
+	Stale bool `json:"stale"`
+}
+
+// RosterFrame: The members of a group who are not offline and are visible to the user. It replaces the client's
+// list.
+type RosterFrame struct {
+	Type string `json:"type"`
+	// The ID of the client frame that this frame responds to.
+	ID        *int64     `json:"id"`
+	Group     string     `json:"group"`
+	Presences []Presence `json:"presences"`
+	// The number of members who are not offline.
+	Online int64 `json:"online"`
+	// If false, too many members are online to list them.
+	Complete bool `json:"complete"`
+	// Whether more frames of this roster follow.
+	More bool `json:"more"`
+}
+
+// Session: A live session.
+type Session struct {
+	Session  string        `json:"session"`
+	Device   string        `json:"device"`
+	Activity Activity      `json:"activity"`
+	Status   SessionStatus `json:"status"`
+	// What the session adds to the `meta` of the presence.
+	Meta Meta        `json:"meta"`
+	Kind SessionKind `json:"kind"`
+	// When the session was opened, in Unix milliseconds.
+	Opened int64 `json:"opened"`
+	// When the session was last known to be alive, in Unix milliseconds.
+	LastHeartbeat int64 `json:"last_heartbeat"`
+	// Shown with the session's dnd status if the manual status has no text.
+	Text *string `json:"text"`
+}
+
+// SessionKind: How the session is kept alive: by heartbeats, a WebSocket or a gateway.
+type SessionKind string
+
+// Values of [SessionKind]. A newer server may have more.
+const (
+	SessionKindHTTP      SessionKind = "http"
+	SessionKindWebSocket SessionKind = "websocket"
+	SessionKindGateway   SessionKind = "gateway"
+)
+
+// SessionOptions: The session to open. All fields are optional. With the status dnd, the user is shown as dnd
+// for the lifetime of the session, unless a manual status overrides it.
+type SessionOptions struct {
+	// The activity of the device.
+	Activity Activity `json:"activity,omitzero"`
+	// The kind of device.
+	Device string `json:"device,omitzero"`
+	// Up to 1024 bytes of compact JSON, with a maximum nesting depth of 100.
+	Meta Meta `json:"meta,omitzero"`
+	// The session status. Its `text` is shown only with dnd.
+	Status SessionStatus `json:"status,omitzero"`
+	// Up to 512 bytes of UTF-8, without control characters. An empty string is treated as null.
+	Text string `json:"text,omitzero"`
+}
+
+// SessionStatus: A session status. `online` means that the session has no status of its own.
+type SessionStatus string
+
+// Values of [SessionStatus]. A newer server may have more.
+const (
+	SessionOnline SessionStatus = "online"
+	SessionDND    SessionStatus = "dnd"
+)
+
+// SessionUpdate: A heartbeat, optionally with a new activity. If `status` is present, it replaces the session's
+// status and text. Otherwise both are unchanged.
+type SessionUpdate struct {
+	// The activity of the device.
+	Activity Activity `json:"activity,omitzero"`
+	// Up to 1024 bytes of compact JSON, with a maximum nesting depth of 100.
+	Meta Meta `json:"meta,omitzero"`
+	// The session status. Its `text` is shown only with dnd.
+	Status SessionStatus `json:"status,omitzero"`
+	// Up to 512 bytes of UTF-8, without control characters. An empty string is treated as null.
+	Text string `json:"text,omitzero"`
+}
+
+// SettingFrame: The user's manual status. With setting=true, it is sent after the welcome and after every
+// change.
+type SettingFrame struct {
+	Type    string        `json:"type"`
+	Setting StatusSetting `json:"setting"`
+}
+
+// SnapshotFrame: The current presences of newly watched users.
+type SnapshotFrame struct {
+	Type string `json:"type"`
+	// The ID of the client frame that this frame responds to.
+	ID        *int64     `json:"id"`
+	Presences []Presence `json:"presences"`
+	// Whether more frames of this snapshot follow.
+	More bool `json:"more"`
+}
+
+// Status: The user's manual status, and the presence that others see.
+type Status struct {
+	Setting  StatusSetting `json:"setting"`
+	Presence Presence      `json:"presence"`
+}
+
+// StatusSetting: The user's manual status.
+type StatusSetting struct {
+	Status ManualStatus `json:"status"`
+	// Shown while the user is not offline.
+	Meta Meta `json:"meta"`
+	// When the manual status expires, in Unix milliseconds.
+	ExpiresAt *int64 `json:"expires_at"`
+	// Shown while the user is not offline.
+	Text *string `json:"text"`
+}
+
+// UnfollowedFrame: The user is no longer a member of the group.
+type UnfollowedFrame struct {
+	Type  string `json:"type"`
+	Group string `json:"group"`
+}
+
+// UnwatchedFrame: Users who were removed from the contacts and are no longer watched.
+type UnwatchedFrame struct {
+	Type  string   `json:"type"`
+	Users []string `json:"users"`
+}
+
+// UserGroup: A group that the user is a member of.
+type UserGroup struct {
+	Group string `json:"group"`
+	// When the user was added, in Unix milliseconds.
+	Added int64 `json:"added"`
+}
+
+// UserProfile: A user's profile, with the user's ID.
+type UserProfile struct {
+	User string `json:"user"`
+	Meta Meta   `json:"meta"`
+	// The display name.
+	Name *string `json:"name"`
+}
+
+// Watch: Whether a connection watches the user's contacts from the start.
+type Watch string
+
+// Values of [Watch]. A newer server may have more.
+const (
+	WatchContacts Watch = "contacts"
+	WatchNone     Watch = "none"
+)
+
+// Welcome: The first frame to a gateway.
+type Welcome struct {
+	Type string `json:"type"`
+	// The gateway's ID.
+	Gateway string `json:"gateway"`
+	// Whether the sessions of an earlier connection were kept.
+	Resumed bool   `json:"resumed"`
+	Node    string `json:"node"`
+	// The server's ping interval, in milliseconds.
+	PingMS int64 `json:"ping_ms"`
+	// The token that resumes this gateway.
+	Resume string `json:"resume"`
+}

@@ -1,0 +1,188 @@
+package rollcall
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"slices"
+)
+
+// StreamOptions are the options of [Gateway.Open].
+type StreamOptions struct {
+	// Device is the device type that watchers see. The default is "unknown".
+	Device string `json:"device,omitzero"`
+	// Activity defaults to [ActivityActive].
+	Activity Activity `json:"activity,omitzero"`
+	// Watch defaults to [WatchContacts].
+	Watch Watch `json:"watch,omitzero"`
+	// Setting makes the stream receive the user's manual status.
+	Setting bool `json:"setting,omitzero"`
+	// Rooms are the rooms that the user may join: IDs, or patterns such as "match-*".
+	Rooms []string `json:"rooms,omitzero"`
+	// ID is that of this user's stream in the previous process, to take over its session. By default, it is generated.
+	ID int64 `json:"stream"`
+}
+
+// JoinOptions are the options of [Stream.Join].
+type JoinOptions struct {
+	State    Meta
+	Unlisted bool // the member is only counted
+}
+
+// Stream is a user's session on a gateway, with that user's permissions.
+//
+// Calls take effect in order, and return once the server has confirmed them. They wait for a connection, and are
+// retried after transient errors. If the context ends during a call, the call returns but is not withdrawn.
+type Stream struct {
+	g     *Gateway
+	entry openEntry
+	streamState
+}
+
+// ID returns the value for [StreamOptions] with which the next process takes over the session.
+func (s *Stream) ID() int64 { return s.entry.ID }
+
+// User returns the user's ID.
+func (s *Stream) User() string { return s.entry.User }
+
+// Events iterates over the unread events, and waits for more. The loop ends without an error if the app closes the
+// stream or the gateway. Leaving the loop keeps the stream open. With over 10,000 unread events, it ends with [ErrSlow].
+func (s *Stream) Events(ctx context.Context) iter.Seq2[Event, error] {
+	return func(yield func(Event, error) bool) {
+		for {
+			var event Event
+			err := s.until(ctx, func() bool {
+				if len(s.events) == 0 {
+					return false
+				}
+				event = *shift(&s.events)
+				return true
+			})
+			if errors.Is(err, ErrClosed) || !yield(event, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+// WaitOpened waits until the session is durable. It fails if the stream has ended.
+func (s *Stream) WaitOpened(ctx context.Context) error {
+	return s.until(ctx, func() bool { return s.phase == phaseOpen })
+}
+
+// Update changes the session. Zero fields stay, but Status also replaces Text. An empty, non-nil Meta clears it.
+func (s *Stream) Update(ctx context.Context, update SessionUpdate) error {
+	return s.call(ctx, activityFrame(update))
+}
+
+// SetStatus replaces the manual status on all of the user's devices. Call it only for the user's own choice.
+func (s *Stream) SetStatus(ctx context.Context, status StatusUpdate) error {
+	return s.call(ctx, streamFrame{Type: "status", statusFields: status.fields()})
+}
+
+// ClearStatus returns to the automatic status.
+func (s *Stream) ClearStatus(ctx context.Context) error {
+	return s.call(ctx, streamFrame{Type: "clear_status"})
+}
+
+// Watch watches any number of users. Their presences arrive as events.
+func (s *Stream) Watch(ctx context.Context, users ...string) error {
+	return s.callInParts(ctx, "watch", users)
+}
+
+// Unwatch stops watching users. After a [Reset], all contacts are watched again.
+func (s *Stream) Unwatch(ctx context.Context, users ...string) error {
+	return s.callInParts(ctx, "unwatch", users)
+}
+
+// Follow subscribes to the roster of one of the user's groups.
+func (s *Stream) Follow(ctx context.Context, group string) error {
+	return s.call(ctx, streamFrame{Type: "follow", Group: group})
+}
+
+// Unfollow unsubscribes from a roster.
+func (s *Stream) Unfollow(ctx context.Context, group string) error {
+	return s.call(ctx, streamFrame{Type: "unfollow", Group: group})
+}
+
+// Join joins a room that the stream's Rooms permit.
+func (s *Stream) Join(ctx context.Context, room string, options JoinOptions) error {
+	return s.call(ctx, streamFrame{Type: "join", Room: room, State: options.State, Listed: new(!options.Unlisted)})
+}
+
+// SetState replaces the member's state. Consecutive calls for a room are coalesced while they wait.
+func (s *Stream) SetState(ctx context.Context, room string, state Meta) error {
+	if state == nil {
+		state = Meta{}
+	}
+	return s.call(ctx, streamFrame{Type: "state", Room: room, State: state})
+}
+
+// Leave leaves a room.
+func (s *Stream) Leave(ctx context.Context, room string) error {
+	return s.call(ctx, streamFrame{Type: "leave", Room: room})
+}
+
+// Close ends the session, even if ctx has ended. Pending calls fail with [ErrClosed]. It waits for the server's
+// confirmation only while there is a connection, and otherwise takes effect after the reconnect.
+func (s *Stream) Close(ctx context.Context) error { return s.close(ctx, false) }
+
+// CloseWithGrace is like Close, but the session stays for the grace period, so that a user who reconnects to any
+// gateway does not appear offline.
+func (s *Stream) CloseWithGrace(ctx context.Context) error { return s.close(ctx, true) }
+
+func (s *Stream) close(ctx context.Context, grace bool) error {
+	s.g.mu.Lock()
+	settled := s.g.closeStream(s, grace, errClosed)
+	s.g.mu.Unlock()
+	if settled == nil {
+		return nil
+	}
+	return wait(ctx, settled)
+}
+
+func (s *Stream) call(ctx context.Context, frame streamFrame) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	frame, err := clone(frame)
+	if err != nil {
+		return err
+	}
+	s.g.mu.Lock()
+	r, err := s.enqueue(frame)
+	s.g.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	if err := wait(ctx, r.done); err != nil {
+		return err
+	}
+	return r.err
+}
+
+func (s *Stream) callInParts(ctx context.Context, kind string, users []string) error {
+	for part := range slices.Chunk(users, maxEntries) {
+		if err := s.call(ctx, streamFrame{Type: kind, Users: part}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// until waits for a condition, which it checks with the lock held, or for the stream's end.
+func (s *Stream) until(ctx context.Context, condition func() bool) error {
+	for ctx.Err() == nil {
+		s.g.mu.Lock()
+		if err := s.err; err != nil || condition() {
+			s.g.mu.Unlock()
+			return err
+		}
+		changed := s.changed.next()
+		s.g.mu.Unlock()
+		if err := wait(ctx, changed); err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
+}

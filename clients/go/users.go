@@ -1,0 +1,83 @@
+package rollcall
+
+import (
+	"context"
+	"iter"
+	"net/http"
+	"strings"
+)
+
+// PresenceService reads presences.
+type PresenceService struct{ c *Client }
+
+// Get returns one user's presence. An unknown user is offline.
+func (s PresenceService) Get(ctx context.Context, user string) (Presence, error) {
+	return call[Presence](ctx, s.c, http.MethodGet, userRoute(user).join("presence"), nil)
+}
+
+// Query returns the presences of any number of users, in the same order.
+func (s PresenceService) Query(ctx context.Context, users ...string) ([]Presence, error) {
+	return query[Presence](ctx, s.c, "/presence/query", "users", "presences", users)
+}
+
+// List iterates over the users with one of these statuses, by default all who are not offline, in no particular order.
+func (s PresenceService) List(ctx context.Context, statuses ...PresenceStatus) iter.Seq2[Presence, error] {
+	return s.list(ctx, route{path: "/users"}, statuses)
+}
+
+func (s PresenceService) list(ctx context.Context, r route, statuses []PresenceStatus) iter.Seq2[Presence, error] {
+	var names []string
+	for _, status := range statuses {
+		names = append(names, string(status))
+	}
+	return items[Presence](ctx, s.c, r.with("status", strings.Join(names, ",")), "presences")
+}
+
+// StatusService manages manual statuses.
+type StatusService struct{ c *Client }
+
+// Get returns the user's manual status and the resulting presence.
+func (s StatusService) Get(ctx context.Context, user string) (Status, error) {
+	return call[Status](ctx, s.c, http.MethodGet, userRoute(user).join("status"), nil)
+}
+
+// Set replaces the manual status. It does not bring the user online.
+func (s StatusService) Set(ctx context.Context, user string, status StatusUpdate) (Status, error) {
+	return call[Status](ctx, s.c, http.MethodPut, userRoute(user).join("status"), status.fields())
+}
+
+// Clear returns to the automatic status.
+func (s StatusService) Clear(ctx context.Context, user string) (Status, error) {
+	return call[Status](ctx, s.c, http.MethodDelete, userRoute(user).join("status"), nil)
+}
+
+// ProfileService manages profiles.
+type ProfileService struct{ c *Client }
+
+// Get returns one user's profile. That of an unknown user is empty.
+func (s ProfileService) Get(ctx context.Context, user string) (Profile, error) {
+	return call[Profile](ctx, s.c, http.MethodGet, userRoute(user).join("profile"), nil)
+}
+
+// Query returns the profiles of any number of users, in the same order.
+func (s ProfileService) Query(ctx context.Context, users ...string) ([]UserProfile, error) {
+	return query[UserProfile](ctx, s.c, "/profiles/query", "users", "profiles", users)
+}
+
+// Set replaces the whole profile.
+func (s ProfileService) Set(ctx context.Context, user string, profile ProfileUpdate) (Profile, error) {
+	return call[Profile](ctx, s.c, http.MethodPut, userRoute(user).join("profile"), profile)
+}
+
+// Delete empties the profile.
+func (s ProfileService) Delete(ctx context.Context, user string) error {
+	return s.c.do(ctx, http.MethodDelete, userRoute(user).join("profile"), nil, nil)
+}
+
+// UserService manages users.
+type UserService struct{ c *Client }
+
+// Delete ends the user's sessions and deletes their data.
+func (s UserService) Delete(ctx context.Context, user string) error {
+	return s.c.do(ctx, http.MethodDelete, userRoute(user), nil, nil)
+}
