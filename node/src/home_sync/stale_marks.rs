@@ -7,26 +7,30 @@ use crate::{
     subscriptions::subject::Subject,
 };
 use rollcall_presence::PartitionId;
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::VecDeque, sync::Arc};
 
 #[derive(Default)]
 pub(super) struct StaleMarks {
-    /// For each partition, the mark and the users that have yet to get it.
-    pending: BTreeMap<PartitionId, (bool, Vec<Arc<Subject>>)>,
+    /// Partitions in the order of their turns, each with its mark and the users that have yet to get it.
+    pending: VecDeque<(PartitionId, bool, Vec<Arc<Subject>>)>,
     /// The work done since the last tick.
     steps: usize,
 }
 
 impl StaleMarks {
-    /// Replaces the pending marks of a partition.
+    /// Replaces the pending marks of a partition. A repeated mark neither loses its turn nor restarts the work in progress.
     pub(super) fn begin(&mut self, partition: PartitionId, stale: bool, subjects: Vec<Arc<Subject>>) {
-        self.pending.insert(partition, (stale, subjects));
+        self.pending.retain(|(of, mark, _)| *of != partition || *mark == stale);
+        match self.pending.iter_mut().skip(1).find(|(of, ..)| *of == partition) {
+            Some((.., waiting)) => *waiting = subjects,
+            None => self.pending.push_back((partition, stale, subjects)),
+        }
         self.advance();
     }
 
     /// Marks no further users of a partition as fresh, because its home is lost again.
     pub(super) fn cancel_fresh(&mut self, partition: PartitionId) {
-        self.pending.retain(|of, (stale, _)| *stale || *of != partition);
+        self.pending.retain(|(of, stale, _)| *stale || *of != partition);
     }
 
     pub(super) fn tick(&mut self) {
@@ -35,7 +39,7 @@ impl StaleMarks {
     }
 
     fn advance(&mut self) {
-        self.pending.retain(|_, (stale, subjects)| {
+        self.pending.retain_mut(|(_, stale, subjects)| {
             while let Some(subject) = subjects.pop_if(|_| self.steps < STALE_STEPS_PER_TICK) {
                 self.steps += 1 + STALE_STEPS_PER_WATCHER * subject.set_stale(*stale);
             }
@@ -69,6 +73,7 @@ mod tests {
         let mut marks = StaleMarks::default();
         marks.begin(partition, true, all.clone());
         assert_eq!(stale(), per_tick);
+        marks.begin(partition, true, Vec::new());
         marks.cancel_fresh(partition);
         marks.tick();
         assert_eq!(stale(), all.len());
