@@ -15,13 +15,16 @@ impl Controller {
         let (capacity, mut ticks, mut before) =
             (&replicas.context().capacity, aligned_interval(interval), Pressure::Normal);
         loop {
-            let (own, placement) = (capacity.own(before), self.current_placement());
+            let placement = self.current_placement();
+            // Nodes of the previous release would hand leaderships back, and cannot read a rejection.
+            let is_supported = placement.protocol_version > OLDEST_PEER_PROTOCOL || placement.members.len() == 1;
+            let own = if is_supported { capacity.own(before) } else { Pressure::Normal };
             capacity.record(self.me(), own);
             replicas.context().resident.set_ceiling(capacity.memory().resident_ceiling());
             for (partition, assignment) in replicas.partitions().iter().zip(&placement.partitions) {
                 *partition.pressure.lock() = (own, capacity.of_majority(&assignment.voters));
             }
-            if own.max(before) > Pressure::Normal && placement.protocol_version > OLDEST_PEER_PROTOCOL {
+            if own.max(before) > Pressure::Normal {
                 let others = placement.members.keys().filter(|node| *node != self.me());
                 join_all(
                     others.map(|node| {
@@ -42,8 +45,7 @@ impl Controller {
         let (assigned, majority) =
             (assignment.leader.as_ref().filter(may_lead)?, capacity.of_majority(&assignment.voters));
         let has_room = |node: &&NodeName| !capacity.of(node).stands_out_from(majority);
-        // Without reports, the other nodes would hand the leadership back.
-        if has_room(&assigned) || placement.protocol_version <= OLDEST_PEER_PROTOCOL {
+        if has_room(&assigned) {
             return Some(assigned);
         }
         assignment.voters.iter().filter(may_lead).filter(has_room).cycle().nth(id.0.into()).or(Some(assigned))

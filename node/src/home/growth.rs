@@ -3,7 +3,7 @@
 use super::partition::HomePartition;
 use rollcall_cluster::Pressure;
 use rollcall_presence::{
-    Intent, ListChanges, ListKind, UserId, UserRecord,
+    Intent, ListChanges, ListKind, ManualStatus, UserId, UserRecord,
     gateway::{LeaseCommand, StreamCommand},
 };
 
@@ -12,7 +12,7 @@ impl HomePartition {
         match self.group.write_pressure() {
             Pressure::Normal | Pressure::High => true,
             Pressure::Full => !self.is_growth(user, record, intent),
-            Pressure::Exhausted => is_removal(intent),
+            Pressure::Exhausted => !self.is_growth(user, record, intent) && !is_dispensable(intent),
         }
     }
 
@@ -34,9 +34,9 @@ impl HomePartition {
                 add.len() > add.iter().chain(remove).filter(is_listed).count()
             }
             Intent::ChangeGroups { add, .. } => !add.is_empty(),
-            Intent::SetGroups { groups, .. } => groups.len() > record.groups as usize,
             Intent::PutProfile(_) | Intent::ClaimProfile(_) => !record.has_profile,
-            Intent::PutStatus { .. } | Intent::PutPrivacy(_) | Intent::UseGroups { .. } => {
+            // Rejecting the groups of a token would fail every request of a connected user.
+            Intent::PutStatus { .. } | Intent::PutPrivacy(_) | Intent::SetGroups { .. } | Intent::UseGroups { .. } => {
                 matches!(self.group.read(|view| view.resident_record(user)), Ok(Ok(None)))
             }
             _ => false,
@@ -44,20 +44,19 @@ impl HomePartition {
     }
 }
 
-/// Whether it ends or deletes something, or records that a webhook was told so.
-fn is_removal(intent: &Intent) -> bool {
+/// The frequent writes that neither keep a session nor protect a user. Their history would take the last space of a disk.
+fn is_dispensable(intent: &Intent) -> bool {
     match intent {
-        Intent::EndSession { .. }
-        | Intent::EndByConnection { .. }
-        | Intent::ExpireStatus { .. }
-        | Intent::DeleteUser
-        | Intent::DeleteProfile
-        | Intent::DropExpired
-        | Intent::SaveWebhookProgress { .. }
-        | Intent::UpdateWebhook { .. } => true,
-        Intent::Stream(_, command) => matches!(**command, StreamCommand::End | StreamCommand::Release),
-        Intent::ChangeList(changes) => changes.add.is_empty(),
-        Intent::ChangeGroups { add, .. } => add.is_empty(),
+        Intent::SetActivity { .. }
+        | Intent::SetSessionStatus { .. }
+        | Intent::UpdateSession(..)
+        | Intent::PutProfile(_)
+        | Intent::ClaimProfile(_) => true,
+        Intent::PutStatus { status, .. } => *status != ManualStatus::Invisible,
+        Intent::Stream(_, command) => match &**command {
+            StreamCommand::PutStatus(status, ..) => *status != ManualStatus::Invisible,
+            other => matches!(other, StreamCommand::Update(_)),
+        },
         _ => false,
     }
 }

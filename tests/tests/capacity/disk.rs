@@ -150,6 +150,21 @@ async fn a_lone_full_node_stops_leading_then_replicating_and_catches_up_later() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_last_space_is_for_resumes_and_privacy() {
+    let Some(disk) = SmallDisk::mount() else { return not_run("needs root to mount a tmpfs") };
+    let node = Server::launch().start_on(&disk.data()).unwrap();
+    let mut connected = Connected::to(&node).await;
+    eventually("statuses are rejected", async || {
+        disk.leave(1 << 20);
+        (connected.alice.put("/v1/users/me/status", json!({"status": "away"})).await.status == 503).then_some(())
+    })
+    .await;
+    connected.must_resume().await;
+    connected.alice.set_status(json!({"status": "invisible"})).await;
+    let _ = connected.alice.put_bare("/v1/users/me/blocks/mallory").await.must(204);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_any_space_a_command_says_how_much_to_free() {
     let Some(disk) = SmallDisk::mount() else { return not_run("needs root to mount a tmpfs") };
     Server::launch().start_on(&disk.data()).unwrap().kill9();
