@@ -102,8 +102,8 @@ internal class Connection(
     private var missedPong = false
     private var lastError: String? = null
 
-    /** The server may still complete such a handshake, which then takes the session from a newer socket. */
-    private var abandonedResume = false
+    /** Resumes without a `welcome`. The server may still complete each, which then takes the session from a newer socket. */
+    private var unansweredResumes = 0
 
     suspend fun run() = suspended.collectLatest { isSuspended ->
         if (isSuspended) {
@@ -196,7 +196,9 @@ internal class Connection(
         }
         val socket = Socket(http, handshake.build())
         try {
+            if (resume != null) unansweredResumes++
             val welcome = awaitWelcome(socket)
+            if (resume != null) unansweredResumes--
             tokens.onWelcome(welcome.user)
             resume = welcome.resume
             link.value = Link(socket, welcome.resumed, tokenSerial)
@@ -212,13 +214,7 @@ internal class Connection(
 
     private suspend fun awaitWelcome(socket: Socket): Frame.Welcome {
         val timeout = if (slowHandshakes < urls.size) HANDSHAKE_TIMEOUT else SLOW_TIMEOUT
-        val welcome = withTimeoutOrNull(timeout) {
-            try {
-                frames(socket).filterIsInstance<Frame.Welcome>().first()
-            } finally {
-                if (!isActive && resume != null) abandonedResume = true
-            }
-        }
+        val welcome = withTimeoutOrNull(timeout) { frames(socket).filterIsInstance<Frame.Welcome>().first() }
         if (welcome != null) return welcome
         slowHandshakes++
         onFailure(unreachable(urls[urlIndex]))
@@ -253,8 +249,8 @@ internal class Connection(
 
     private fun onGoodbye(goodbye: Frame.Goodbye): Nothing {
         if (goodbye.reason == "token_expired") tokens.onRejected()
-        if (goodbye.reason == "replaced" && abandonedResume) {
-            abandonedResume = false
+        if (goodbye.reason == "replaced" && unansweredResumes > 0) {
+            unansweredResumes--
         } else if (!goodbye.reconnect) {
             val message = "The server has ended the session (${goodbye.reason}). Create a new client to open another one."
             listener.onEnded(RollcallException(goodbye.reason, message))

@@ -83,6 +83,8 @@ internal class Presences(private val connection: Connection) {
         hasAllContacts = false
         explicit.clear()
         silenced.clear()
+        // The server would not send a contact at version 0 that the next `watch` names.
+        contacts.retainAll(known.keys)
         unconfirmed += known.keys
         friends.update { list -> list.map { it.copy(stale = true) } }
         publish(watched.ids)

@@ -5,6 +5,7 @@ import kotlinx.coroutines.channels.Channel
 import kotlinx.coroutines.channels.trySendBlocking
 import kotlinx.coroutines.flow.MutableStateFlow
 import kotlinx.coroutines.withTimeoutOrNull
+import kotlinx.serialization.SerializationException
 import kotlinx.serialization.json.JsonObject
 import kotlinx.serialization.json.JsonPrimitive
 import okhttp3.Request
@@ -52,7 +53,11 @@ internal class Socket(factory: WebSocket.Factory, handshake: Request) {
 
     /** Sends a frame without an ID. If the server rejects it, the client reconnects. */
     fun send(frame: JsonObject) {
-        val text = frame.toString()
+        val text = try {
+            json.encodeToString(frame)
+        } catch (e: SerializationException) {
+            throw RollcallException("invalid_request", "The ${frame["type"]} request must have only finite numbers.", cause = e)
+        }
         if (text.utf8Size() > FRAME_MAX_BYTES) {
             throw RollcallException("invalid_request", "The ${frame["type"]} request exceeds 128 KiB. Send less data.")
         }

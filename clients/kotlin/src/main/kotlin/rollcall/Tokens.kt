@@ -138,10 +138,12 @@ internal class Tokens(
     }
 
     private fun checkUser(claims: Claims) {
+        // What the app has set before the first connection belongs to the user of the first token.
+        if (user == null && userClaims.sub == null) userClaims = claims
         val sub = userClaims.sub ?: return
         // The server can add a prefix that depends on the issuer, or take the ID from another claim. Then only it can tell.
-        val isComparable = claims.sub != null && claims.iss == userClaims.iss && user.orEmpty().endsWith(sub)
-        if (isComparable && claims.sub != sub) userChanged()
+        val isComparable = user?.let { claims.iss == userClaims.iss && it.endsWith(sub) } ?: true
+        if (isComparable && claims.sub != null && claims.sub != sub) userChanged()
     }
 
     private fun userChanged(): Nothing {

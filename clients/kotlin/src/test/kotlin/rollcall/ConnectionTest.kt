@@ -3,6 +3,9 @@ package rollcall
 import kotlinx.coroutines.async
 import kotlinx.coroutines.awaitCancellation
 import kotlinx.coroutines.launch
+import kotlinx.serialization.json.buildJsonObject
+import kotlinx.serialization.json.put
+import java.io.IOException
 import kotlin.test.Test
 import kotlin.test.assertEquals
 import kotlin.test.assertFailsWith
@@ -86,17 +89,23 @@ class ConnectionTest {
     }
 
     @Test
-    fun `being replaced by its own abandoned handshake does not close the client`() = scripted {
+    fun `being replaced by its own abandoned handshakes does not close the client`() = scripted {
         welcome()
         client.networkChanged()
         advance()
+        client.networkChanged()
+        advance()
+        socket.listener.onFailure(socket, IOException(), null)
+        advance()
         reconnect()
-        push("goodbye", "'reason':'replaced','reconnect':false,'after_ms':0")
-        welcome()
+        repeat(2) {
+            push("goodbye", "'reason':'replaced','reconnect':false,'after_ms':0")
+            welcome()
+        }
         assertEquals(ConnectionState.CONNECTED, client.connectionState.value)
         push("goodbye", "'reason':'replaced','reconnect':false,'after_ms':0")
         assertEquals("replaced", client.closeCause?.code)
-        assertEquals(4, sockets.size)
+        assertEquals(6, sockets.size)
     }
 
     @Test
@@ -120,6 +129,22 @@ class ConnectionTest {
         assertEquals(1000, socket.closeCode)
         assertEquals(emptyList(), client.friends.value)
         assertNull(bob.value)
+    }
+
+    @Test
+    fun `an account switch before the first welcome closes the client`() = scripted {
+        getToken = { tokenOf(if (tokenRequests.size == 1) "'sub':'alice'" else "'sub':'carol'") }
+        advance(1.minutes)
+        assertEquals("user_changed", client.closeCause?.code)
+        assertEquals(1, sockets.size)
+    }
+
+    @Test
+    fun `a number that JSON cannot represent is reported and not sent`() = scripted {
+        welcome()
+        client.setSessionMeta(buildJsonObject { put("progress", Double.NaN) })
+        assertEquals(emptyList(), take("activity"))
+        assertEquals(listOf("invalid_request"), errors)
     }
 
     @Test

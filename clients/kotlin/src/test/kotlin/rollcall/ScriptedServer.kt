@@ -27,6 +27,8 @@ fun scripted(pingInterval: Duration? = null, test: suspend ScriptedServer.() -> 
 
 fun jsonOf(fields: String) = Json.parseToJsonElement("{$fields}".replace('\'', '"')).jsonObject
 
+fun tokenOf(claims: String) = "header.${jsonOf(claims).toString().encodeUtf8().base64Url().trimEnd('=')}.signature"
+
 fun presenceOf(user: String, version: Int = 1) = "{'user':'$user','status':'online','version':$version}"
 
 /** The far end of the sockets of one [client]. JSON is written with single quotes. */
@@ -36,8 +38,7 @@ class ScriptedServer(private val test: TestScope, pingInterval: Duration?) : OkH
     val socket get() = sockets.last()
     val errors = mutableListOf<String>()
     val tokenRequests = mutableListOf<TokenRequest>()
-    private val claims = jsonOf("'sub':'alice','exp':9e9").toString().encodeUtf8().base64Url().trimEnd('=')
-    var getToken: suspend () -> String = { "header.$claims.signature" }
+    var getToken: suspend () -> String = { tokenOf("'sub':'alice','exp':9e9") }
     private val virtualTime = StandardTestDispatcher(test.testScheduler)
     val client = Rollcall("ws://127.0.0.1", pingInterval = pingInterval, httpClient = this, dispatcher = virtualTime) {
         tokenRequests += it

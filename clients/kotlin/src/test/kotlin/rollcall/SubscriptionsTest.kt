@@ -24,6 +24,13 @@ class SubscriptionsTest {
     }
 
     @Test
+    fun `a contact whose presence was lost with the connection is not sent as known`() = scripted {
+        welcome(listOf("bob"))
+        push("contacts", "'added':['carol'],'removed':[]")
+        assertEquals(jsonOf("'bob':1"), reconnect().single()["contacts"])
+    }
+
+    @Test
     fun `a user who becomes a friend during an unwatch is watched again`() = scripted {
         welcome()
         val bob = client.presence("bob", screen)
