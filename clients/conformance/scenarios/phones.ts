@@ -14,9 +14,11 @@ const status = async (t: Context) => (await t.cluster.presence(t.alice)).status;
 scenario(['requests ping_ms, and is silent while idle', 'ping_ms'], async (t) => {
   await connect(t, { ping_ms: PING_MS });
   assert.equal(t.proxy.link.welcome?.ping_ms, PING_MS);
+  // A client also pings while it waits for a slow snapshot.
+  const earlier = t.proxy.link.sentOf('ping');
   // Longer than the silence that clients tolerate without the option.
   assert.equal(await attemptsWithin(t, 12_000), 0);
-  assert.deepEqual(t.proxy.link.sentOf('ping'), []);
+  assert.deepEqual(t.proxy.link.sentOf('ping'), earlier);
 });
 
 scenario(['drops only ping_ms when an older node responds 400', 'ping_ms'], async (t) => {
