@@ -449,6 +449,8 @@ export class Rollcall {
       return;
     }
     this.#trackContacts();
+    // The server would not send a contact at version 0 that the frame names.
+    for (const friend of this.#friends) if (!this.#presences.has(friend)) this.#friends.delete(friend);
     const friends = [...this.#friends];
     do {
       const contacts = this.#versions(friends.splice(0, FRAME_MAX_USERS));

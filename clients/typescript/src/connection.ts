@@ -115,6 +115,8 @@ export class Connection {
   #failures = 0;
   /** The handshakes that have timed out since the last complete connection. */
   #slowHandshakes = 0;
+  /** Resumes without a `welcome`. The server may still complete each, which then takes the session from a newer socket. */
+  #unansweredResumes = 0;
   /** Whether the last ping has timed out. */
   #missedPong = false;
   /** Whether no frame has arrived since the last ping. */
@@ -193,9 +195,10 @@ export class Connection {
   wake(): void {
     if (this.state === 'connected') {
       if (!this.#pinged) this.#ping();
-    } else if (this.#canSkipWait && runtime.navigator?.onLine !== false) {
+    } else if (runtime.navigator?.onLine !== false) {
+      // An attempt in progress may still be on the old network.
       this.#failures = 0;
-      this.#connectIn(0);
+      if (this.#canSkipWait) this.#connectIn(0);
     }
   }
 
@@ -272,6 +275,7 @@ export class Connection {
       }
       const socket = new WebSocket(address, ['rollcall.v1', `bearer.${this.tokens.current}`]);
       this.#socket = socket;
+      if (this.resume) this.#unansweredResumes++;
       this.#expectFrame(this.#slowHandshakes < this.#urls.length ? HANDSHAKE_MAX_MS : SLOW_MAX_MS, () => {
         this.#slowHandshakes++;
         this.#reconnect(unreachable(address), null, WAIT_AFTER_TIMEOUT_MS);
@@ -325,6 +329,7 @@ export class Connection {
     this.#pinged = false;
     this.#schedulePing();
     if (frame.type === 'welcome') {
+      this.#unansweredResumes = frame.resumed ? this.#unansweredResumes - 1 : 0;
       this.resume = frame.resume;
       this.#omitsPingMs = false;
       this.tokens.onConnected();
@@ -388,7 +393,9 @@ export class Connection {
   /** Handles the end of a connection that the server announces. */
   #onGoodbye({ reason, reconnect, after_ms }: Goodbye): void {
     if (reason === 'token_expired') this.tokens.discard();
-    if (reconnect) return this.#reconnect(undefined, after_ms);
+    const isOwnResume = reason === 'replaced' && this.#unansweredResumes > 0;
+    if (isOwnResume) this.#unansweredResumes--;
+    if (reconnect || isOwnResume) return this.#reconnect(undefined, after_ms);
     this.close(CLOSE_LOST);
     if (reason === 'revoked') {
       this.report(

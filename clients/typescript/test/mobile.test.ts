@@ -5,7 +5,7 @@ import { endpointUrl } from '../src/address.js';
 import { claimsOf } from '../src/identity.js';
 import type { AppStateLike, NetInfoLike } from '../src/index.js';
 import { connected, pass, soon } from './support/client.js';
-import { Mock } from './support/mock.js';
+import { Mock, presence } from './support/mock.js';
 
 const HOUR = 3_600_000;
 let server: Mock;
@@ -14,7 +14,7 @@ beforeEach(() => {
   vi.useFakeTimers();
   server = new Mock();
 });
-afterEach(() => void vi.useRealTimers().unstubAllGlobals());
+afterEach(() => void vi.useRealTimers().unstubAllGlobals().restoreAllMocks());
 
 const activities = () => server.session.sent('activity').map(({ state }) => state);
 
@@ -155,6 +155,46 @@ test('a socket that ignored close() during its handshake is closed when it opens
   server.silent = false;
   server.session.push({ type: 'welcome' });
   expect(server.session.closed).toBe(4900);
+});
+
+test('a client takes its session back from each handshake that it has abandoned', async () => {
+  const { rollcall } = await connected(server);
+  for (const isSlow of [true, true, false]) {
+    await rollcall.suspend();
+    if (isSlow) server.frozen.add('one.test');
+    else server.frozen.clear();
+    rollcall.resume();
+    await soon();
+  }
+  for (const expected of ['connected', 'connected', 'disconnected']) {
+    server.session.push({ type: 'goodbye', reason: 'replaced', reconnect: false, after_ms: 0 });
+    await soon();
+    expect(rollcall.connectionState).toBe(expected);
+  }
+});
+
+test('a new network during a handshake resets the backoff', async () => {
+  vi.spyOn(Math, 'random').mockReturnValue(0.99);
+  server.down.add('one.test');
+  const { rollcall } = await connected(server);
+  await pass(HOUR);
+  server.down.clear();
+  server.silent = true;
+  while (server.session.closed) await pass(1_000);
+  server.silent = false;
+  rollcall.networkChanged();
+  await pass(7_000);
+  expect(rollcall.connectionState).toBe('connected');
+});
+
+test('a contact at version 0 that was added just before suspend() appears afterward', async () => {
+  const { rollcall } = await connected(server);
+  server.contacts.set('bob', presence('bob'));
+  server.session.push({ type: 'contacts', added: ['bob'], removed: [] });
+  await rollcall.suspend();
+  rollcall.resume();
+  await soon();
+  expect(rollcall.friends()).toMatchObject([{ user: 'bob' }]);
 });
 
 test.each([

@@ -3,7 +3,7 @@ import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 
 /** The current sizes, rounded up, so that growth is a decision. */
-const MAX_BYTES = { index: 11_800, react: 13_000 };
+const MAX_BYTES = { index: 11_900, react: 13_100 };
 
 test.each(['index', 'react'] as const)('%s is small in an app that is built for production', async (entry) => {
   const { outputFiles } = await build({
