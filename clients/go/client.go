@@ -139,7 +139,8 @@ func baseURLs(texts []string) ([]string, error) {
 			strings.ContainsAny(text, "?#") {
 			return nil, errors.New("rollcall: each URL must start with http:// or https://, and have no credentials or query")
 		}
-		if text = strings.TrimRight(text, "/"); !slices.Contains(urls, text) {
+		// If any part of a path lacks escapes, net/url encodes all of it again, which turns an ID's %2F into a slash.
+		if text = strings.TrimRight(u.String(), "/"); !slices.Contains(urls, text) {
 			urls = append(urls, text)
 		}
 	}

@@ -106,3 +106,45 @@ func TestWebhookEvents(parent *testing.T) {
 	t.fails(errorOf(verify(`[]`)), rollcall.ErrInvalidRequest)
 	t.fails(errorOf(rollcall.VerifyWebhook(nil, nil, "whsec_b2xk")), rollcall.ErrInvalidSignature)
 }
+
+func TestIDsStayEscapedBelowAnyBasePath(parent *testing.T) {
+	t, paths := setUp(parent), make(chan string, 1)
+	url := t.mock(func(w http.ResponseWriter, r *http.Request) {
+		paths <- r.RequestURI
+		w.WriteHeader(http.StatusNoContent)
+	})
+	for base, want := range map[string]string{"": "", "/a%2Fb/": "/a%2Fb", "/présence": "/pr%C3%A9sence"} {
+		t.ok(t.client(rollcall.Config{}, url+base).Users.Delete(t.ctx, "ada/profile?"))
+		t.equal(<-paths, want+"/v1/users/ada%2Fprofile%3F")
+	}
+}
+
+func TestCanceledUpdateLeavesNoSession(parent *testing.T) {
+	t := setUp(parent)
+	ctx, cancel := context.WithCancel(t.ctx)
+	defer cancel()
+	var opens atomic.Int32
+	returned, ended := make(chan struct{}), make(chan string, 1)
+	c := t.client(rollcall.Config{}, t.mock(func(w http.ResponseWriter, r *http.Request) {
+		switch r.Method {
+		case http.MethodPost:
+			n := opens.Add(1)
+			if n == 2 {
+				cancel()
+				<-returned
+			}
+			fmt.Fprintf(w, `{"session":"s%d","heartbeat_ms":600000}`, n)
+		case http.MethodPut:
+			http.Error(w, `{"code":"unknown_session","detail":"ended"}`, http.StatusNotFound)
+		case http.MethodDelete:
+			ended <- r.URL.Path
+			w.WriteHeader(http.StatusNoContent)
+		}
+	}))
+	held := must(c.Sessions.Hold(t.ctx, "bot", rollcall.SessionOptions{}))
+	err := held.Update(ctx, rollcall.SessionUpdate{Activity: rollcall.ActivityIdle})
+	close(returned)
+	t.ok(held.Close())
+	t.fails(err, context.Canceled)
+	t.equal(<-ended, "/v1/users/bot/sessions/s2")
+}

@@ -37,6 +37,8 @@ func testStream(t fixture, c *rollcall.Client) {
 	t.ok(s.SetStatus(t.ctx, rollcall.StatusUpdate{Status: rollcall.ManualDND}))
 	t.until(func() bool { return next[rollcall.SettingFrame](t, s).Setting.Status == rollcall.ManualDND })
 	t.ok(s.ClearStatus(t.ctx))
+	t.ok(s.Update(t.ctx, rollcall.SessionUpdate{}))
+	t.ok(s.Update(t.ctx, rollcall.SessionUpdate{Text: "ignored without a status"}))
 	t.ok(s.Watch(t.ctx, names("watched", 501)...))
 	t.ok(s.Unwatch(t.ctx, names("watched", 501)...))
 	t.ok(s.Follow(t.ctx, "team"))
@@ -71,7 +73,7 @@ func testBadStream(t fixture, c *rollcall.Client) {
 		deep = rollcall.Meta{"a": deep}
 	}
 	t.fails(s.Update(t.ctx, rollcall.SessionUpdate{Meta: deep}), rollcall.ErrInvalidRequest)
-	t.fails(s.Update(t.ctx, rollcall.SessionUpdate{Text: strings.Repeat("x", 1<<17)}), rollcall.ErrPayloadTooLarge)
+	t.fails(s.Update(t.ctx, rollcall.SessionUpdate{Status: rollcall.SessionDND, Text: strings.Repeat("x", 1<<17)}), rollcall.ErrPayloadTooLarge)
 	t.fails(s.Join(t.ctx, "private", rollcall.JoinOptions{}), rollcall.ErrForbidden)
 	t.ok(s.Update(t.ctx, rollcall.SessionUpdate{Status: rollcall.SessionDND, Text: "\xff"}))
 }
@@ -126,16 +128,25 @@ func testConcurrency(t fixture, c *rollcall.Client) {
 // scriptedStream opens stream 1 on a server that responds to each open or send frame with the next reply, in which
 // $id stands for the frame's ID.
 func (t fixture) scriptedStream(replies ...string) *rollcall.Stream {
+	return t.observedStream(func(string) {}, replies...)
+}
+
+// observedStream is like scriptedStream, and calls onSend with the type of each of the stream's frames before replying.
+func (t fixture) observedStream(onSend func(string), replies ...string) *rollcall.Stream {
 	url := t.mock(func(w http.ResponseWriter, r *http.Request) {
 		socket, ctx, replies := must(websocket.Accept(w, r, nil)), context.Background(), replies
 		defer socket.CloseNow()
 		for reply := `{"type":"welcome"}`; socket.Write(ctx, websocket.MessageText, []byte(reply)) == nil; {
 			var frame struct {
-				Type string
-				ID   int
+				Type   string
+				ID     int
+				Frames []struct{ Frame struct{ Type string } }
 			}
 			if wsjson.Read(ctx, socket, &frame) != nil {
 				return
+			}
+			for _, entry := range frame.Frames {
+				onSend(entry.Frame.Type)
 			}
 			if reply = `{"type":"pong"}`; len(replies) > 0 && (frame.Type == "open" || frame.Type == "send") {
 				reply, replies = strings.ReplaceAll(replies[0], "$id", fmt.Sprint(frame.ID)), replies[1:]
@@ -172,4 +183,17 @@ func TestStreamLimits(parent *testing.T) {
 		go func() { results <- s.ClearStatus(t.ctx) }()
 	}
 	t.fails(<-results, rollcall.ErrLimitExceeded)
+}
+
+func TestCanceledCallKeepsAllItsParts(parent *testing.T) {
+	t, sent := setUp(parent), make(chan string, 10)
+	ctx, cancel := context.WithCancel(t.ctx)
+	defer cancel()
+	s := t.observedStream(func(kind string) { cancel(); sent <- kind }, opened,
+		deliver(1, `{"type":"ok","id":1}`), deliver(1, `{"type":"ok","id":2}`), deliver(1, `{"type":"ok","id":3}`))
+	// A call that exceeds the limit sends none of its parts.
+	t.fails(s.Watch(ctx, make([]string, 50_001)...), rollcall.ErrLimitExceeded)
+	s.Unwatch(ctx, names("user", 501)...) // the replies can arrive before it notices the cancellation
+	t.ok(s.ClearStatus(t.ctx))
+	t.equal([]string{<-sent, <-sent}, []string{"unwatch", "unwatch"})
 }

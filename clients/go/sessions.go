@@ -75,9 +75,14 @@ func (h *HeldSession) Update(ctx context.Context, update SessionUpdate) error {
 	result := make(chan error, 1)
 	select {
 	case h.calls <- func() { result <- h.update(ctx, update) }:
-		return <-result
 	case <-h.done:
 		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	select {
+	case err := <-result:
+		return err
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -96,7 +101,6 @@ func (h *HeldSession) UserDeleted() bool { return h.userDeleted.Load() }
 func (h *HeldSession) run(ctx context.Context) {
 	defer close(h.done)
 	defer h.stop()
-	// Canceling a request that reopens the session would leave one that nobody ends.
 	detached := context.WithoutCancel(ctx)
 	interval := func() time.Duration { return time.Duration(h.opened.HeartbeatMS) * time.Millisecond }
 	failures, due := 0, time.After(interval())
@@ -147,7 +151,8 @@ func (h *HeldSession) reopenIfEnded(ctx context.Context, heartbeatErr error, val
 		h.userDeleted.Store(true)
 		return nil
 	}
-	opened, err := h.c.Sessions.Open(ctx, h.user, values)
+	// Canceling this request would leave a session that nobody ends.
+	opened, err := h.c.Sessions.Open(context.WithoutCancel(ctx), h.user, values)
 	if err == nil {
 		h.opened = opened
 	}

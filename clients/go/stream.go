@@ -1,6 +1,7 @@
 package rollcall
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -72,6 +73,9 @@ func (s *Stream) WaitOpened(ctx context.Context) error {
 
 // Update changes the session. Zero fields stay, but Status also replaces Text. An empty, non-nil Meta clears it.
 func (s *Stream) Update(ctx context.Context, update SessionUpdate) error {
+	if update.Activity == "" && update.Status == "" && update.Meta == nil {
+		return s.call(ctx) // the server rejects a frame that changes nothing
+	}
 	return s.call(ctx, activityFrame(update))
 }
 
@@ -85,7 +89,7 @@ func (s *Stream) ClearStatus(ctx context.Context) error {
 	return s.call(ctx, streamFrame{Type: "clear_status"})
 }
 
-// Watch watches any number of users. Their presences arrive as events.
+// Watch watches users. Their presences arrive as events. Every 500 users count as one of at most 100 pending calls.
 func (s *Stream) Watch(ctx context.Context, users ...string) error {
 	return s.callInParts(ctx, "watch", users)
 }
@@ -141,33 +145,34 @@ func (s *Stream) close(ctx context.Context, grace bool) error {
 	return wait(ctx, settled)
 }
 
-func (s *Stream) call(ctx context.Context, frame streamFrame) error {
+// call queues all frames at once, so that neither the end of ctx nor another call comes between them.
+func (s *Stream) call(ctx context.Context, frames ...streamFrame) (err error) {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	frame, err := clone(frame)
-	if err != nil {
-		return err
-	}
-	s.g.mu.Lock()
-	r, err := s.enqueue(frame)
-	s.g.mu.Unlock()
-	if err != nil {
-		return err
-	}
-	if err := wait(ctx, r.done); err != nil {
-		return err
-	}
-	return r.err
-}
-
-func (s *Stream) callInParts(ctx context.Context, kind string, users []string) error {
-	for part := range slices.Chunk(users, maxEntries) {
-		if err := s.call(ctx, streamFrame{Type: kind, Users: part}); err != nil {
+	for i := range frames {
+		if frames[i], err = clone(frames[i]); err != nil {
 			return err
 		}
 	}
-	return nil
+	s.g.mu.Lock()
+	requests, err := s.enqueue(frames)
+	s.g.mu.Unlock()
+	for _, r := range requests {
+		if err := wait(ctx, r.done); err != nil {
+			return err
+		}
+		err = cmp.Or(err, r.err)
+	}
+	return err
+}
+
+func (s *Stream) callInParts(ctx context.Context, kind string, users []string) error {
+	var frames []streamFrame
+	for part := range slices.Chunk(users, maxEntries) {
+		frames = append(frames, streamFrame{Type: kind, Users: part})
+	}
+	return s.call(ctx, frames...)
 }
 
 // until waits for a condition, which it checks with the lock held, or for the stream's end.

@@ -73,26 +73,34 @@ func activityFrame(u SessionUpdate) streamFrame {
 	return frame
 }
 
-func (s *Stream) enqueue(frame streamFrame) (*request, error) {
-	if s.err != nil {
+// enqueue adds all frames of a call, or none.
+func (s *Stream) enqueue(frames []streamFrame) ([]*request, error) {
+	if s.err != nil || len(frames) == 0 {
 		return nil, s.err
 	}
 	n := len(s.requests)
-	if frame.Type == "state" && n > 1 {
+	if frame := frames[0]; frame.Type == "state" && n > 1 {
 		if last := s.requests[n-1]; last.frame.Type == "state" && last.frame.Room == frame.Room {
 			last.frame = frame
-			return last, nil
+			return []*request{last}, nil
 		}
 	}
-	if n >= maxRequests && !s.requests[n-maxRequests].restores() {
-		return nil, &Error{Code: ErrLimitExceeded, Detail: "the stream has too many pending calls: wait for the earlier ones"}
+	pending := len(frames)
+	for _, r := range s.requests {
+		if !r.restores() {
+			pending++
+		}
 	}
-	r := &request{frame: frame, done: make(chan struct{})}
-	s.requests = append(s.requests, r)
+	if pending > maxRequests {
+		return nil, &Error{Code: ErrLimitExceeded, Detail: "the stream has too many pending calls: wait for the earlier ones, or name fewer users"}
+	}
+	for _, frame := range frames {
+		s.requests = append(s.requests, &request{frame: frame, done: make(chan struct{})})
+	}
 	if n == 0 && s.phase == phaseOpen {
 		s.schedule()
 	}
-	return r, nil
+	return slices.Clone(s.requests[n:]), nil
 }
 
 // schedule queues the stream for an open frame, or for a send frame once it is open.
