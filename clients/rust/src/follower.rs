@@ -92,8 +92,10 @@ pub struct Follower {
     view: View,
     /// What was set with `update_session`.
     session: SessionUpdate,
-    /// Whether this connection has yet to send it.
-    is_session_due: bool,
+    /// When this connection has to send it.
+    session_due: Option<Instant>,
+    /// Resumes without a `welcome`. The server may still complete each, which then takes the session from a newer connection.
+    unanswered_resumes: u32,
     /// Whether the next connection is the first since `suspend`.
     was_suspended: bool,
     /// Whether the server has yet to respond to the known versions of the contacts.
@@ -159,7 +161,8 @@ impl Follower {
             identity: None,
             resume: None,
             session: SessionUpdate::default(),
-            is_session_due: false,
+            session_due: None,
+            unanswered_resumes: 0,
             was_suspended: false,
             awaits_contacts: false,
             backoff: Backoff::default(),
@@ -171,7 +174,7 @@ impl Follower {
     /// Changes this session, and any session that replaces it after a reconnect. A rejected update results in [`Event::Refused`].
     pub fn update_session(&mut self, update: SessionUpdate) -> BoxFuture<'_, ()> {
         self.session.merge(update);
-        self.is_session_due = true;
+        self.session_due = Some(Instant::now());
         Box::pin(self.send_due())
     }
 
@@ -269,9 +272,9 @@ impl Follower {
     /// Restores the session's values and its rooms as they are now: the caller may have changed them while the connection was being opened.
     async fn send_due(&mut self) {
         let FollowerState::Up { socket, .. } = &mut self.state else { return };
-        if self.is_session_due {
+        if self.session_due.is_some_and(|at| at <= Instant::now()) {
             let _ = socket.send(self.session.frame().to_string()).await;
-            self.is_session_due = false;
+            self.session_due = None;
         }
         while let Some((room, frame)) = self.view.rooms.due(Instant::now()) {
             // If the socket is broken, the next read finds out.
@@ -294,7 +297,7 @@ impl Follower {
                         continue;
                     }
                     let silent = *last_received + *idle_timeout;
-                    let retry = self.view.next_due().unwrap_or(silent);
+                    let retry = self.view.next_due().into_iter().chain(self.session_due).min().unwrap_or(silent);
                     let received = timeout_at(silent.min(*renew_at).min(retry), socket.recv()).await;
                     if received.is_ok() {
                         *last_received = Instant::now();
@@ -349,7 +352,8 @@ impl Follower {
     }
 
     /// Connects, and sends the users to watch. The attempt needs nothing of this follower, so it can be kept in its state.
-    fn connect(&self) -> BoxFuture<'static, Result<Connected, SocketError>> {
+    fn connect(&mut self) -> BoxFuture<'static, Result<Connected, SocketError>> {
+        self.unanswered_resumes += u32::from(self.resume.is_some());
         let Following { servers, tokens, device, watched, ping_interval } = &self.following;
         let server = servers[self.tried % servers.len()].clone();
         let (tokens, device, ping_interval) = (Arc::clone(tokens), device.clone(), *ping_interval);
@@ -397,7 +401,8 @@ impl Follower {
         if self.awaits_contacts {
             self.view.expect_only_changes();
         }
-        self.is_session_due = self.session != SessionUpdate::default();
+        self.session_due = (self.session != SessionUpdate::default()).then(Instant::now);
+        self.unanswered_resumes = if welcome.resumed { self.unanswered_resumes.saturating_sub(1) } else { 0 };
         self.resume = welcome.resume;
         self.backoff.reset();
         self.goodbye = None;
@@ -453,6 +458,13 @@ impl Follower {
 
     fn handle_frame(&mut self, text: &str) {
         match Frame::read(text) {
+            Ok(frame)
+                if frame.kind == "goodbye"
+                    && frame.reason.as_deref() == Some("replaced")
+                    && self.unanswered_resumes > 0 =>
+            {
+                self.unanswered_resumes -= 1;
+            }
             Ok(frame) if frame.kind == "goodbye" => {
                 self.goodbye = Some((frame.reason.unwrap_or_default(), frame.reconnect.unwrap_or(true), frame.after_ms))
             }
@@ -462,6 +474,14 @@ impl Follower {
                 self.handle_disconnect();
             }
             Ok(frame) => {
+                if frame.kind == "error"
+                    && frame.id.is_none()
+                    && self.session != SessionUpdate::default()
+                    && let Some(ms) = frame.after_ms
+                {
+                    // It may be the response to the session's values.
+                    self.session_due = Instant::now().checked_add(Duration::from_millis(ms));
+                }
                 self.awaits_contacts &= frame.kind != "snapshot" || frame.id.is_some();
                 self.view.apply(frame, text);
             }

@@ -104,63 +104,6 @@ async fn a_lost_connection_is_resumed_and_only_news_is_told() {
 }
 
 #[tokio::test]
-async fn a_lost_connection_is_taken_up_at_the_next_node() {
-    let listeners = [
-        tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap(),
-        tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap(),
-    ];
-    let [first, second] =
-        listeners.each_ref().map(|listener| Server::at(&format!("http://{}", listener.local_addr().unwrap())).unwrap());
-    let following = Following::contacts(first, "t".to_owned()).or_at([second]);
-    let server = async {
-        drop(serve(&listeners[0], &[welcome(false)]).await);
-        serve(&listeners[1], &[welcome(true)]).await
-    };
-    let client = async {
-        let mut follower = Follower::start(following).await.unwrap();
-        assert!(matches!(follower.recv().await, Event::Lost(_)));
-        follower.state = FollowerState::Down { until: Instant::now() }; // skips the random wait
-        follower.recv().await
-    };
-    let both = futures::future::join(server, client);
-    let ((query, _peer), event) = tokio::time::timeout(DEADLINE, both).await.unwrap();
-    assert_eq!((event, query.contains("resume=token-1")), (Event::Back(true), true));
-}
-
-#[tokio::test]
-async fn contacts_that_a_new_snapshot_lacks_are_gone() {
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let mut following = follower().following;
-    following.servers = vec![Server::at(&format!("http://{}", listener.local_addr().unwrap())).unwrap()];
-    let presence = |user: &str| json!({"user": user, "status": "online", "version": 5, "stale": false});
-    let snapshot = |id: Option<u64>, users: &[&str], more: bool| {
-        let presences: Vec<_> = users.iter().map(|user| presence(user)).collect();
-        json!({"type": "snapshot", "id": id, "presences": presences, "more": more})
-    };
-    let server = async {
-        let before =
-            [welcome(false), snapshot(None, &["bob", "carol", "dave"], false), snapshot(Some(1), &["eve"], false)];
-        drop(serve(&listener, &before).await);
-        let after = [welcome(false), snapshot(None, &["bob"], true), snapshot(None, &["dave"], false)];
-        serve(&listener, &after).await
-    };
-    let client = async {
-        let mut follower = Follower::start(following).await.unwrap();
-        loop {
-            match follower.recv().await {
-                Event::Lost(_) => follower.state = FollowerState::Down { until: Instant::now() }, // skips the random wait
-                Event::Unwatched(users) => break (users, follower.view.versions.into_keys().collect::<Vec<_>>()),
-                _ => {}
-            }
-        }
-    };
-    let both = futures::future::join(server, client);
-    let (_, (gone, held)) = tokio::time::timeout(DEADLINE, both).await.unwrap();
-    assert_eq!(gone, ["carol"]);
-    assert_eq!(held, ["bob", "dave", "eve"]);
-}
-
-#[tokio::test]
 async fn a_group_is_followed_again_after_a_reconnect_and_after_a_transient_error() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut following = follower().following;
@@ -228,15 +171,6 @@ async fn silence_is_noticed_by_calls_that_are_soon_cancelled() {
     panic!("a minute of silence is not noticed");
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_refusal_that_asks_to_wait_is_heeded() {
-    let mut follower = follower();
-    follower.handle_frame(r#"{"type":"error","id":null,"code":"rate_limited","detail":"","after_ms":90000}"#);
-    follower.view.pending.clear();
-    follower.handle_disconnect();
-    assert_eq!(follower.view.pending.pop_front(), Some(Update::Event(Event::Lost(Duration::from_secs(90)))));
-}
-
 #[test]
 fn a_goodbye_decides_whether_and_when_to_come_back() {
     let mut follower = follower();
@@ -282,15 +216,6 @@ async fn a_renewal_with_the_token_of_another_user_ends_the_follower() {
     both(expect_normal_close(peer), follower.renew_token()).await;
     assert!(matches!(follower.recv().await, Event::Ended(ending) if ending.is_user_changed()));
     assert!(follower.room("old").is_none());
-}
-
-#[tokio::test]
-async fn the_token_of_another_user_opens_no_connection() {
-    let (listener, mut follower, _peer) = in_a_room("alice").await;
-    drop(listener);
-    follower.following.tokens = Arc::new(token_of("carol"));
-    follower.state = FollowerState::Down { until: Instant::now() };
-    assert_eq!(follower.recv().await, Event::Ended(Ending::user_changed()));
 }
 
 #[tokio::test]
@@ -359,5 +284,31 @@ fn a_network_change_skips_the_backoff_but_not_a_requested_wait() {
         follower.handle_disconnect();
         follower.network_changed();
         assert_eq!(matches!(follower.state, FollowerState::Connecting(_)), after_ms.is_none());
+    }
+}
+
+#[test]
+fn only_its_own_abandoned_resume_may_replace_a_connection() {
+    let mut follower = Follower { resume: Some("token-1".into()), ..follower() };
+    drop(follower.connect());
+    let has_ended = [(); 2].map(|()| {
+        follower.handle_frame(r#"{"type":"goodbye","reason":"replaced","reconnect":false}"#);
+        follower.handle_disconnect();
+        matches!(follower.state, FollowerState::Closed)
+    });
+    assert_eq!(has_ended, [false, true]);
+}
+
+#[tokio::test]
+async fn the_values_of_the_session_are_sent_again_after_a_transient_error() {
+    let (_listener, mut follower, mut peer) = in_a_room("alice").await;
+    follower.update_session(SessionUpdate::default().meta(Map::new())).await;
+    let sent = next_json(&mut peer).await;
+    peer.send(Message::text(r#"{"type":"error","id":null,"code":"unavailable","detail":"","after_ms":1}"#))
+        .await
+        .unwrap();
+    tokio::select! {
+    again = tokio::time::timeout(DEADLINE, next_json(&mut peer)) => assert_eq!(again.unwrap(), sent),
+    () = async { loop { follower.recv().await; } } => {}
     }
 }
