@@ -6,6 +6,9 @@
 //! slow path, even though it aligns all blocks to 16 bytes anyway.
 #![allow(unsafe_code, reason = "an allocator manages raw memory")]
 
+mod data_limit;
+
+use data_limit::{is_mapped, map};
 use libmimalloc_sys::{
     mi_free, mi_malloc, mi_malloc_aligned, mi_realloc, mi_realloc_aligned, mi_zalloc, mi_zalloc_aligned,
 };
@@ -25,6 +28,9 @@ unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         let (size, align) = (layout.size(), layout.align());
+        if is_mapped(size, align) {
+            return map(size);
+        }
         // SAFETY: the alignment of a layout is a power of two.
         unsafe { if is_always_aligned(size, align) { mi_malloc(size) } else { mi_malloc_aligned(size, align) } }.cast()
     }
@@ -32,18 +38,37 @@ unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         let (size, align) = (layout.size(), layout.align());
+        if is_mapped(size, align) {
+            return map(size);
+        }
         // SAFETY: as above.
         unsafe { if is_always_aligned(size, align) { mi_zalloc(size) } else { mi_zalloc_aligned(size, align) } }.cast()
     }
 
     #[inline]
-    unsafe fn dealloc(&self, block: *mut u8, _: Layout) {
+    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        if is_mapped(layout.size(), layout.align()) {
+            // SAFETY: a block of this layout is a mapping of this size.
+            unsafe { libc::munmap(block.cast(), layout.size()) };
+            return;
+        }
         // SAFETY: the caller got the block from this allocator.
         unsafe { mi_free(block.cast()) }
     }
 
     #[inline]
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        if is_mapped(size.max(layout.size()), layout.align()) {
+            // SAFETY: the caller guarantees that the new size is valid for the alignment. Both blocks hold the copied bytes.
+            unsafe {
+                let moved = self.alloc(Layout::from_size_align_unchecked(size, layout.align()));
+                if !moved.is_null() {
+                    moved.copy_from_nonoverlapping(block, size.min(layout.size()));
+                    self.dealloc(block, layout);
+                }
+                return moved;
+            }
+        }
         let (block, align) = (block.cast(), layout.align());
         // SAFETY: as above.
         unsafe {
@@ -56,28 +81,3 @@ unsafe impl GlobalAlloc for Allocator {
         .cast()
     }
 }
-
-/// `RLIMIT_DATA` counts mapped memory, and mimalloc never unmaps its large arenas. Under that limit it maps single pages instead, so that
-/// the kernel's count follows the usage. This must run before the first allocation.
-#[cfg(target_os = "linux")]
-#[used]
-#[unsafe(link_section = ".init_array")]
-static CONFIGURE: extern "C" fn() = {
-    use rustix::process::{Resource, getrlimit};
-    use std::ffi::{c_int, c_long};
-
-    /// `mi_option_arena_reserve` of mimalloc.h, for which the bindings have no constant.
-    const ARENA_RESERVE: c_int = 23;
-
-    unsafe extern "C" {
-        fn mi_option_set(option: c_int, value: c_long);
-    }
-
-    extern "C" fn configure() {
-        if getrlimit(Resource::Data).current.is_some() {
-            // SAFETY: no other thread exists yet.
-            unsafe { mi_option_set(ARENA_RESERVE, 0) };
-        }
-    }
-    configure
-};

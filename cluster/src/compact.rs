@@ -7,6 +7,7 @@ use crate::{
     store::{
         data_dir::{self, OpenedDir},
         layout::{Engines, Layout},
+        reserve,
         rewrite::{Rewrite, RewriteError},
         space::database_bytes,
         start_error::StartError,
@@ -84,6 +85,8 @@ fn rewrite(
     let (target, live) = (target(&opened).inspect_err(|_| opened.disks.close())?, opened.live.unwrap_or_default());
     let (opened, result) = Rewrite::new(RECOVER_CACHE_BYTES).run(data_dir, opened, target, live)?;
     opened.disks.close();
+    // Opening may have released the reserve. If this fails, the next start restores it.
+    let _ = reserve::maintain(&data_dir.join("store"));
     match result {
         Ok(()) => Ok(Compacted { before_bytes, after_bytes: database_bytes(data_dir) }),
         Err(RewriteError::Linked) => Err(CompactError::Linked(data_dir.join("store/db"))),

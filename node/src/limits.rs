@@ -309,5 +309,5 @@ pub const STREAMS_PER_PAGE: usize = 2_000;
 pub const LEASE_POLL_MS: u64 = 250;
 /// Profiles that one query reads concurrently, at about 4 KiB each.
 pub const PROFILE_READ_CONCURRENCY: usize = 64;
-/// Threads for blocking work under `RLIMIT_DATA`, which counts about 6 MB for the stack and the heap pages of each.
+/// Threads for blocking work under `RLIMIT_DATA`, which counts about 4 MB for the stack and the heap pages of each.
 pub const BLOCKING_THREADS_WITH_DATA_LIMIT: usize = 6;

@@ -43,7 +43,7 @@ impl Reserve {
         Ok(Self {
             path,
             held,
-            whole: DISK_RESERVE_MAX_BYTES.min(2 * threshold),
+            whole: DISK_RESERVE_MAX_BYTES.min(space.size_bytes / 4),
             available: space.available_bytes,
             threshold,
         })
@@ -74,9 +74,11 @@ impl Reserve {
     }
 
     fn state(&self) -> DiskState {
+        // Writes may take an eighth of the reserve. The rest is for the checkpoints that they cause, and for starts.
+        let floor = (self.threshold / 2).max(self.held.map_or(0, |held| (self.whole / 8 * 7).saturating_sub(held)));
         let needed_bytes = self.threshold + self.held.map_or(0, |held| self.whole.saturating_sub(held));
         let pressure = match self.available {
-            bytes if bytes < self.threshold / 2 => Pressure::Exhausted,
+            bytes if bytes < floor => Pressure::Exhausted,
             bytes if bytes < needed_bytes => Pressure::Full,
             _ => Pressure::Normal,
         };

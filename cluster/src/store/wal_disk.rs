@@ -8,7 +8,7 @@
 //! the database after all other rows of a checkpoint. So it never claims more than is there, and says which records are old.
 
 use super::{
-    disk::{Batch, Bytes, Disk, Row, Scan, guarded_scan},
+    disk::{Batch, Bytes, Disk, Row, Scan, failure_message, guarded_scan},
     key,
     merged_scan::merged,
     metadata::{BatchRow, MetadataRow},
@@ -407,7 +407,8 @@ impl<F: WalFile> Disk for WalDisk<F> {
         });
         if let Err(error) = stored {
             tracing::warn!(
-                "final checkpoint failed; the next startup replays the last changes from the write-ahead log: {error}"
+                "final checkpoint failed; the next startup replays the last changes from the write-ahead log: {}",
+                failure_message(&error)
             );
         }
         shared.checkpoints.lock().failed.get_or_insert((io::ErrorKind::NotConnected, "the store is closed".into()));

@@ -21,7 +21,7 @@ use crate::{
 use futures::FutureExt as _;
 use parking_lot::Mutex;
 use rollcall_api::service::GoodbyeReason;
-use rollcall_cluster::{Role, panic_text};
+use rollcall_cluster::{Pressure, Role, panic_text};
 use rollcall_presence::{NodeName, PartitionId, UserId};
 use std::{
     collections::HashSet,
@@ -300,7 +300,10 @@ impl HomeSync {
             SyncEffect::Announce(from) => {
                 let this = self.clone();
                 tokio::spawn(async move {
-                    let Ok(_permit) = this.announce_permits.clone().acquire_owned().await else { return };
+                    // With little memory, only one partition has its pages built at a time.
+                    let has_room = this.homes.peers().links().memory().pressure() == Pressure::Normal;
+                    let permits = if has_room { 1 } else { ANNOUNCE_CONCURRENCY as u32 };
+                    let Ok(_permit) = this.announce_permits.acquire_many(permits).await else { return };
                     let announced = catch_panic(partition, this.announce(partition, from)).await.and_then(Result::ok);
                     let Some(announced) = announced else { return this.on(partition, SyncEvent::NotAnnounced) };
                     this.on(partition, announced);

@@ -164,15 +164,18 @@ async fn the_last_space_is_for_resumes_and_privacy() {
     let _ = connected.alice.put_bare("/v1/users/me/blocks/mallory").await.must(204);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_any_space_a_command_says_how_much_to_free() {
-    let Some(disk) = SmallDisk::mount() else { return not_run("needs root to mount a tmpfs") };
-    Server::launch().start_on(&disk.data()).unwrap().kill9();
-    // The first attempt releases the reserve.
-    for command in [&["compact"][..], &["compact"], &["serve", "--http", "127.0.0.1:0", "--peer", "127.0.0.1:0"]] {
+#[test]
+fn without_any_space_a_command_says_how_much_to_free() {
+    let serve = ["serve", "--http", "127.0.0.1:0", "--peer", "127.0.0.1:0"];
+    for (command, has_reserve) in [(&["compact"][..], true), (&["compact"], false), (&serve, false)] {
+        let Some(disk) = SmallDisk::mount() else { return not_run("needs root to mount a tmpfs") };
+        Server::launch().set("cluster.partitions", 32).start_on(&disk.data()).unwrap().kill9();
+        if !has_reserve {
+            File::create(disk.data().join("store/reserve")).unwrap();
+        }
         disk.leave(0);
         let mut run = Piped::start(disk.0.path(), &[command, &["--data-dir", "data"]].concat(), &[]);
-        let (code, said) = (run.finish().code(), run.output.err());
+        let (code, said) = (run.finish().code(), run.output.to_string());
         assert!(code == Some(1) && said.contains("at least") && !said.contains("Os {"), "{said}");
     }
 }
