@@ -123,7 +123,7 @@ const types = {
 
 /** Serves the page and the built client. */
 async function file(path, response) {
-  const name = /^\/(rollcall-client\/)?([a-z]+\.(?:html|css|js))$/.exec(path === '/' ? '/index.html' : path);
+  const name = /^\/(rollcall-client\/)?([a-z-]+\.(?:html|css|js))$/.exec(path === '/' ? '/index.html' : path);
   if (!name) return response.writeHead(404).end();
   const folder = name[1] ? '../../clients/typescript/dist/' : 'page/';
   const content = await readFile(new URL(folder + name[2], import.meta.url));
