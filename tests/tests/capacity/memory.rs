@@ -7,6 +7,11 @@ fn limit_bytes(default_mib: u64) -> u64 {
     std::env::var("MEMORY_LIMIT_MIB").map_or(default_mib, |mib| mib.parse().expect("a number")) << 20
 }
 
+/// Each thread takes memory, so their number must not depend on the machine.
+fn with_two_workers() -> Place {
+    Place { env: vec![("TOKIO_WORKER_THREADS".into(), "2".into())], ..Place::here() }
+}
+
 fn plan(nodes: usize) -> ClusterPlan {
     let plan = ProcessCluster::plan(nodes)
         .set("presence.ping_interval_ms", 3_600_000)
@@ -49,14 +54,14 @@ async fn survives(flood: Flood, plan: ClusterPlan, limit: u64) {
 async fn every_flood_ends_in_a_warning_and_a_rejection() {
     let limit = limit_bytes(40);
     for flood in [Flood::Watches, Flood::Connections, Flood::Rooms, Flood::Streams, Flood::Users] {
-        survives(flood, plan(1).set("limits.memory_bytes", limit), limit).await;
+        survives(flood, plan(1).on(vec![with_two_workers()]).set("limits.memory_bytes", limit), limit).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rlimit_data_is_detected_and_never_exceeded() {
     let limit = limit_bytes(256);
-    let place = Place { within: vec!["prlimit".into(), format!("--data={limit}")], ..Place::here() };
+    let place = Place { within: vec!["prlimit".into(), format!("--data={limit}")], ..with_two_workers() };
     survives(Flood::Watches, plan(1).on(vec![place]), limit).await;
 }
 
