@@ -140,7 +140,7 @@ impl Partition {
         if own == Pressure::Exhausted { own } else { majority }
     }
 
-    /// Whether the disk has room for new entries, or for catching up. If most disks are exhausted, the leader proposes very little.
+    /// Whether the disk has room for new entries, or for catching up. If a majority is exhausted, the leader limits its writes.
     pub(super) fn may_replicate(&self, is_catching_up: bool) -> bool {
         let (own, majority) = *self.pressure.lock();
         own < Pressure::Exhausted || (majority == own && !is_catching_up)
