@@ -47,7 +47,7 @@ spec:
               type: RuntimeDefault
           containers:
             - name: backup
-              image: rollcall:0.2.0
+              image: rollcall:0.3.0
               imagePullPolicy: IfNotPresent
               terminationMessagePolicy: FallbackToLogsOnError
               securityContext:
