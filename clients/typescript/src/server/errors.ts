@@ -8,6 +8,7 @@ import type { ProblemCode } from './schemas.js';
  * - `revoked`: the server ended the change feed or a stream, and does not allow a reconnect.
  * - `replaced`: another process has resumed the gateway.
  * - `closed`: the stream or gateway was closed before or during the call.
+ * - `slow`: the stream has too many unread events.
  * - `invalid_signature`: a webhook could not be verified.
  * - All other codes come from the server.
  */
@@ -19,6 +20,7 @@ export type ErrorCode =
   | 'revoked'
   | 'replaced'
   | 'closed'
+  | 'slow'
   | 'invalid_signature'
   // Servers can send other codes. This form preserves autocompletion for the codes above.
   | (string & {});

@@ -21,6 +21,8 @@ export interface Request {
   body?: object;
   /** Sends one attempt without an idempotency key, for a caller that has its own retry loop. */
   once?: boolean;
+  /** Replaces the configured timeout of an attempt. */
+  timeout?: number;
   signal?: AbortSignal;
 }
 
@@ -125,6 +127,15 @@ export class Transport {
     if (url === current && next !== undefined) this.#urls = [next, ...others, current];
   }
 
+  get urls(): readonly string[] {
+    return this.#urls;
+  }
+
+  moveTo(url: string): void {
+    const at = this.#urls.indexOf(url);
+    this.#urls = [url, ...this.#urls.slice(at + 1), ...this.#urls.slice(0, at)];
+  }
+
   /** Reports an error that no caller receives. */
   report(error: unknown): void {
     try {
@@ -146,7 +157,7 @@ export class Transport {
       const attempt = await this.attempt(request.signal);
       let delay;
       try {
-        return (await this.#send(attempt, attempt.prepare(method, path, request, headers))) as T;
+        return (await this.#send(attempt, attempt.prepare(method, path, request, headers), request.timeout)) as T;
       } catch (error) {
         if (!isTransient(error) || request.signal?.aborted) throw error;
         this.failOver(attempt);
@@ -169,8 +180,8 @@ export class Transport {
     } while (cursor !== undefined);
   }
 
-  async #send(attempt: Attempt, send: () => Promise<Response>): Promise<object | undefined> {
-    const [response, text] = await attempt.within(this.timeout, async () => {
+  async #send(attempt: Attempt, send: () => Promise<Response>, timeout = this.timeout): Promise<object | undefined> {
+    const [response, text] = await attempt.within(timeout, async () => {
       const response = await send();
       return [response, await response.text()] as const;
     });

@@ -66,8 +66,8 @@ test('bad input harms only its stream or call', async () => {
   const deep: unknown = JSON.parse('['.repeat(200) + ']'.repeat(200));
   await expect(good.update({ meta: { deep } })).rejects.toMatchObject({ code: 'invalid_request' });
   const calls = Array.from({ length: 100 }, () => good.unwatch(['bob']));
-  await expect(good.clearStatus()).rejects.toMatchObject({ code: 'limit_exceeded' });
-  await Promise.all(calls);
+  await expect(good.watch(['bob'])).rejects.toMatchObject({ code: 'limit_exceeded' });
+  await Promise.all([...calls, good.clearStatus(), good.update({ activity: 'idle' })]);
 });
 
 test('frames are batched within the limits for entries and bytes', async () => {
@@ -81,7 +81,7 @@ test('frames are batched within the limits for entries and bytes', async () => {
   expect(relay.sent.filter((type) => type === 'open' || type === 'close').length).toBeLessThan(100);
 });
 
-test('a resume restores subscriptions before synced, and only a new session gets the values again', async () => {
+test('a resume restores rooms before synced, and only a new session gets the values again', async () => {
   const relay = await startRelay(server.url);
   const gateway = await connect({ url: relay.url });
   const [user, room, group] = [someone('alice'), someone('room'), someone('group')];
@@ -101,7 +101,7 @@ test('a resume restores subscriptions before synced, and only a new session gets
   relay.cut();
   await until(() => relay.sent.filter((type) => type === 'synced').length).toBeGreaterThan(1);
   expect(await sessionIds(bob)).toHaveLength(1);
-  expect([...new Set(relay.sent)]).toEqual(['close', 'open', 'join', 'watch', 'follow', 'synced']);
+  await until(() => [...new Set(relay.sent)]).toEqual(['close', 'open', 'join', 'synced', 'watch', 'follow']);
   expect([await sessionIds(alice), (await rollcall.rooms.get(room)).members]).toEqual(before);
   expect((await rollcall.rooms.get('left')).members).toEqual([]);
 
@@ -111,6 +111,30 @@ test('a resume restores subscriptions before synced, and only a new session gets
   events.length = 0;
   relay.push({ type: 'closed', streams: [alice.id], reason: 'error' });
   await until(() => events.map(({ type }) => type).join()).toMatch(/stale,reset.*roster/);
+});
+
+test('a slow listener gets fewer, newer events, and leaves turns to the event loop', async () => {
+  const relay = await startRelay(server.url);
+  const gateway = await connect({ url: relay.url });
+  const streams = Array.from({ length: 5 }, () => gateway.open(someone('fan'), { watch: 'none' }));
+  await Promise.all(streams.map(({ opened }) => opened));
+  const events = streams.map(record);
+  let [inTurn, mostInTurn] = [0, 0];
+  for (const stream of streams) {
+    stream.on('event', () => {
+      mostInTurn = Math.max(mostInTurn, ++inTurn);
+      setImmediate(() => (inTurn = 0));
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 15);
+    });
+  }
+  const changes = Array.from({ length: 50 }, (_, version) => ({
+    type: 'presence',
+    presences: [{ user: 'star', version }],
+  }));
+  relay.push({ type: 'deliver', frames: changes.map((frame) => ({ to: streams.map(({ id }) => id), frame })) });
+  await until(() => events.every((each) => latest(each)?.version === 49)).toBe(true);
+  expect(events.flat().length).toBeLessThan(20);
+  expect(mostInTurn).toBeLessThan(3);
 });
 
 test('transient errors are retried in order', async () => {

@@ -1,13 +1,16 @@
 // Keeps a gateway's WebSocket open: it reconnects, resumes, pings and renews the token. It knows nothing about streams.
+import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 import type { WebSocket } from 'ws';
 import { claimsOf } from '../../identity.js';
 import { isTransient, responseError, RollcallError } from '../errors.js';
 import { pause, retryDelay, type Attempt, type Transport } from '../transport.js';
 import { frameError, type GatewayWelcome, type Incoming, type Notice, type Outgoing, type Reply } from './frames.js';
+import { Relocation } from './relocation.js';
 
-/** Seconds of silence before a ping, and before giving up. That leaves time to resume within the default grace period. */
-const PING_AFTER_S = 4;
+/** Pings are sent even while frames arrive, because the server's own pings may wait behind those frames. */
+const PING_EVERY_S = 4;
+/** Seconds of silence before giving up. That leaves time to resume within the default grace period. */
 const LOST_AFTER_S = 8;
 /** For the same reason, attempts to reconnect are frequent and brief. Gateways are too few to cause a storm. */
 const RECONNECT_DELAY_MAX_MS = 1_500;
@@ -15,6 +18,8 @@ const RECONNECT_TIMEOUT_S = 6;
 /** The token is checked after half of its remaining lifetime, within these limits. */
 const RENEWAL_MIN_MS = 1_000;
 const RENEWAL_MAX_MS = 60_000;
+export const CLOSE_NORMAL = 1000;
+export const CLOSE_WITH_GRACE = 4900;
 
 export interface ConnectionOwner {
   welcome(frame: GatewayWelcome): void;
@@ -28,6 +33,9 @@ export interface ConnectionOwner {
 export class Connection {
   readonly #stop = new AbortController();
   readonly #replies = new Map<number, (reply: Reply) => void>();
+  readonly #relocation = new Relocation();
+  /** The current attempt, and how to end it. */
+  #current: { url: string; ended: AbortSignal; fail: (error: Error) => void } | undefined;
   /** Set from the welcome until the connection is lost. */
   #socket: WebSocket | undefined;
   #writing: WebSocket | undefined;
@@ -84,6 +92,38 @@ export class Connection {
     setImmediate(write);
   }
 
+  /** Moves to another node if this one keeps responding with `unavailable`. */
+  async onRejected(): Promise<void> {
+    if (!this.#current) return;
+    const { url, ended, fail } = this.#current;
+    const target = await this.#relocation.onRejected(url, this.transport.urls, (each) => this.#admits(each, ended));
+    if (!target || ended.aborted) return;
+    this.transport.moveTo(target);
+    fail(new RollcallError('unavailable', `${url} keeps rejecting requests, so the gateway moves to ${target}.`));
+  }
+
+  /** Connects an empty gateway. A resume would not tell whether the node has room, because a full node accepts it. */
+  async #admits(url: string, signal: AbortSignal): Promise<boolean> {
+    let socket: WebSocket | undefined;
+    const abandon = () => socket?.terminate();
+    const timer = setTimeout(abandon, RECONNECT_TIMEOUT_S * 1_000);
+    let isOpen = false;
+    try {
+      const [Socket, token] = [await loadWebSocket(), await this.transport.token()];
+      signal.throwIfAborted();
+      timer.refresh();
+      socket = new Socket(endpoint(url), { headers: { authorization: `Bearer ${token}` } }).on('error', () => {});
+      await once(socket, 'open', { signal });
+      isOpen = true;
+      socket.close(CLOSE_NORMAL);
+      await once(socket, 'close', { signal });
+    } catch {
+      abandon();
+    }
+    clearTimeout(timer);
+    return isOpen;
+  }
+
   #send({ frame, onReply }: Outgoing, written?: () => void): void {
     if (onReply) this.#replies.set(++this.#lastId, onReply);
     this.#socket?.send(JSON.stringify({ ...frame, id: onReply && this.#lastId }), written);
@@ -93,7 +133,7 @@ export class Connection {
   async #serve({ url, token, requestId }: Attempt): Promise<void> {
     const Socket = await loadWebSocket();
     this.#stop.signal.throwIfAborted();
-    const address = new URL(`${url.replace('http', 'ws')}/v1/gateway`);
+    const address = endpoint(url);
     for (const [name, value] of Object.entries(this.query)) if (value) address.searchParams.set(name, value);
     const headers = { authorization: `Bearer ${token}`, 'x-request-id': requestId };
     const socket = new Socket(address, { headers, perMessageDeflate: false });
@@ -101,15 +141,17 @@ export class Connection {
     let timer;
     try {
       await new Promise((_, fail) => {
+        this.#current = { url, ended: ended.signal, fail };
         const lost = (cause?: Error) =>
           fail(new RollcallError('unreachable', `The connection to ${url} failed.`, { requestId, cause }));
         this.#stop.signal.onabort = () => this.#socket ?? lost();
         // Counting ticks, unlike reading a clock, does not mistake a blocked event loop for a silent server.
         let silence = 0;
+        let ticks = 0;
         const timeout = Math.min(this.transport.timeout / 1_000, this.#wasConnected ? RECONNECT_TIMEOUT_S : Infinity);
         timer = setInterval(() => {
-          if (++silence === PING_AFTER_S) this.#send({ frame: { type: 'ping' } });
-          if (silence >= (this.#socket ? LOST_AFTER_S : timeout))
+          if (++ticks % PING_EVERY_S === 0) this.#send({ frame: { type: 'ping' } });
+          if (++silence >= (this.#socket ? LOST_AFTER_S : timeout))
             fail(new RollcallError('timeout', `${url} did not respond in time.`, { requestId }));
         }, 1_000);
         socket.on('error', lost).on('close', () => lost());
@@ -187,6 +229,8 @@ export class Connection {
     }
   }
 }
+
+const endpoint = (url: string) => new URL(`${url.replace('http', 'ws')}/v1/gateway`);
 
 function renewalDelay(token: string): number {
   const left = Number(claimsOf(token).exp ?? Infinity) * 1_000 - Date.now();

@@ -4,18 +4,23 @@ import { RollcallError } from '../errors.js';
 import { toArray, userId, type Ids } from '../ids.js';
 import type { Activity } from '../schemas.js';
 import { retryDelay, type Transport } from '../transport.js';
-import { Connection } from './connection.js';
+import { CLOSE_NORMAL, CLOSE_WITH_GRACE, Connection } from './connection.js';
+import { Dispatcher } from './dispatcher.js';
 import { BATCH_BYTES, checkedCopy, frameError, isRetryable, MAX_ENTRIES } from './frames.js';
 import type { GatewayWelcome, Notice, Outgoing, Reply } from './frames.js';
-import { Deferred, StreamState, type StreamOwner } from './stream-state.js';
+import { Deferred } from './requests.js';
+import { CLOSE_MAX_MS, StatusFlush } from './status-flush.js';
+import { StreamState, type StreamOwner } from './stream-state.js';
 import { Stream, type CloseOptions } from './stream.js';
 
 /** The server's limit for unanswered `open` frames. */
 const MAX_OPENS = 4;
+/** Streams that are retried at once. The server opens 128 at once, and those of a lost partition must not take all turns. */
+const MAX_RETRIED_STREAMS = 100;
+/** How long `synced` waits for rooms that are `unavailable`: several failovers. Until then, reads of rooms may be stale. */
+const REJOIN_MAX_MS = 60_000;
 /** After this time without an `open`, the server itself ends the sessions that were not reopened. */
 const RESUME_WINDOW_MAX_MS = 600_000;
-const CLOSE_NORMAL = 1000;
-const CLOSE_WITH_GRACE = 4900;
 
 export interface GatewayOptions {
   /** A label for the cluster status. */
@@ -57,30 +62,39 @@ export class Gateway {
 
   readonly #transport: Transport;
   readonly #connection: Connection;
+  readonly #statusFlush: StatusFlush;
   readonly #streams = new Map<number, StreamState>();
   readonly #toOpen = new Set<StreamState>();
+  /** Failed streams get frames of their own, because `opened` waits for the slowest stream. */
+  readonly #toRetry = new Set<StreamState>();
   readonly #toSend = new Set<StreamState>();
   readonly #closing = new Set<Closing>();
   /** The streams that `synced` waits for, because it ends the sessions and room members that were not named again. */
   readonly #restoring = new Set<StreamState>();
+  /** Those of them whose time is running out. */
+  #rejected = new WeakSet<StreamState>();
   /** The timers of the current connection. */
   readonly #timers = new Set<ReturnType<typeof setTimeout>>();
   #resumeUntil: number | undefined;
   #syncIsDue = false;
   #opens = 0;
+  #isRetrying = false;
   #isClosed = false;
   /** A random start keeps clear of the IDs of the previous process. */
   #lastId = randomInt(2 ** 48 - 1) * 16;
 
   readonly #owner: StreamOwner = {
+    dispatcher: new Dispatcher(),
     schedule: (stream) => {
-      (stream.phase === 'open' ? this.#toSend : this.#toOpen).add(stream);
+      (stream.phase === 'open' ? this.#toSend : this.#toRetry).add(stream);
       this.#connection.flush();
     },
     restored: (stream) => {
       if (this.#restoring.delete(stream)) this.#connection.flush();
     },
-    close: (stream, grace) => this.#closeStream(stream, grace),
+    rejected: (stream) => this.#onRejected(stream),
+    statusChosen: (user) => this.#statusFlush.cancel(user),
+    close: (stream, grace, error) => this.#closeStream(stream, grace, error),
     report: (error) => this.#transport.report(error),
   };
 
@@ -97,6 +111,7 @@ export class Gateway {
     if (!(resumeWindow >= 0 && resumeWindow <= RESUME_WINDOW_MAX_MS))
       throw new RangeError('resumeWindow must be between 0 and 600,000 milliseconds.');
     this.#transport = transport;
+    this.#statusFlush = new StatusFlush(transport);
     const query = { name, resume };
     this.#connection = new Connection(transport, query, {
       welcome: (welcome) => {
@@ -110,7 +125,8 @@ export class Gateway {
         connected.resolve();
       },
       receive: (frame) => this.#receive(frame),
-      next: () => this.#nextClose() ?? this.#nextOpen() ?? this.#nextSynced() ?? this.#nextSend(),
+      next: () =>
+        this.#statusFlush.next() ?? this.#nextClose() ?? this.#nextOpen() ?? this.#nextSynced() ?? this.#nextSend(),
       lost: () => this.#onLost(),
     });
     this.closed = this.#connection.run().then(
@@ -139,11 +155,12 @@ export class Gateway {
     return new Stream(state);
   }
 
-  /** Closes all streams. With `grace`, another process can resume their sessions. */
+  /** Closes all streams, and sends their pending statuses. With `grace`, another process can resume their sessions. */
   async close({ grace = false }: CloseOptions = {}): Promise<void> {
+    this.#end();
+    if (this.#statusFlush.running.size) await Promise.all(this.#statusFlush.running);
     const closes = [...this.#closing].flatMap(() => this.#nextClose() ?? []);
     this.#connection.close(grace ? CLOSE_WITH_GRACE : CLOSE_NORMAL, closes);
-    this.#end();
     await this.closed;
   }
 
@@ -155,19 +172,28 @@ export class Gateway {
 
   #end(error?: Error): void {
     this.#isClosed = true;
-    for (const stream of this.#streams.values()) this.#remove(stream, error);
+    for (const stream of this.#streams.values()) {
+      if (!error) void this.#statusFlush.start(stream);
+      this.#remove(stream, error);
+    }
   }
 
   #remove(stream: StreamState, error?: Error): void {
     this.#streams.delete(stream.entry.stream);
-    for (const queue of [this.#toOpen, this.#toSend, this.#restoring]) queue.delete(stream);
+    for (const queue of [this.#toOpen, this.#toRetry, this.#toSend, this.#restoring]) queue.delete(stream);
     this.#connection.flush();
     if (!stream.onClosed(error) && error && !this.#isClosed) this.#transport.report(error);
   }
 
-  async #closeStream(stream: StreamState, grace: boolean): Promise<void> {
-    if (stream.phase === 'closed') return;
-    this.#remove(stream);
+  async #closeStream(stream: StreamState, grace: boolean, error?: Error): Promise<void> {
+    // A listener that closes other streams must not take their sessions from the next process.
+    if (stream.phase === 'closed' || this.#isClosed) return;
+    const flushed = this.#statusFlush.start(stream);
+    this.#remove(stream, error);
+    await Promise.all([flushed, this.#endSession(stream, grace)]);
+  }
+
+  async #endSession(stream: StreamState, grace: boolean): Promise<void> {
     // This keeps the queue from growing during an outage. `synced` ends a session that was never confirmed.
     if (!this.#connection.isOpen && !stream.hasSession) return;
     const fits = (batch: Closing) => !batch.isSent && batch.grace === grace && batch.ids.length < MAX_ENTRIES;
@@ -190,9 +216,12 @@ export class Gateway {
       if (batch.isSent) this.#closeAgain(batch);
     }
     this.#timers.clear();
+    this.#statusFlush.onLost();
+    this.#rejected = new WeakSet();
+    this.#toRetry.clear();
     this.#toSend.clear();
     this.#opens = 0;
-    this.#syncIsDue = false;
+    this.#syncIsDue = this.#isRetrying = false;
     for (const stream of this.#streams.values()) {
       // An unanswered `open` may have created a session, which the next one does not report as new.
       stream.lacksValues ||= stream.phase === 'opening';
@@ -203,30 +232,49 @@ export class Gateway {
 
   #receive(notice: Notice): void {
     if (notice.type === 'deliver') {
-      for (const { to, frame } of notice.frames) for (const id of to) this.#streams.get(id)?.receive(frame);
+      for (const { to, frame } of notice.frames) {
+        this.#statusFlush.receive(frame);
+        for (const id of to) this.#streams.get(id)?.receive(frame);
+      }
       return;
     }
     for (const id of notice.streams) {
       const stream = this.#streams.get(id);
       if (stream && notice.reason === 'revoked') {
         this.#remove(stream, new RollcallError('revoked', 'The session or its user was deleted.'));
-      } else if (stream?.phase === 'open') this.#reopen(stream);
+      } else if (stream?.phase === 'open') {
+        this.#reopen(stream);
+        this.#onRejected(stream);
+      }
     }
   }
 
   #reopen(stream: StreamState, error?: Error): void {
     this.#toSend.delete(stream);
-    if (stream.hasSession) this.#restoring.add(stream);
     stream.onInterrupted();
-    stream.retry(error);
+    stream.retryOpen(error);
+  }
+
+  /** The server keeps the session of such a stream, so `synced` has to wait only for its rooms. */
+  #onRejected(stream: StreamState): void {
+    void this.#connection.onRejected();
+    if (!stream.hasRooms) this.#owner.restored(stream);
+    if (!this.#restoring.has(stream) || this.#rejected.has(stream)) return;
+    this.#rejected.add(stream);
+    this.#after(REJOIN_MAX_MS, () => this.#restoring.delete(stream));
   }
 
   #nextOpen(): Outgoing | undefined {
-    if (!this.#toOpen.size || this.#opens >= MAX_OPENS) return;
+    const isRetry = this.#toRetry.size > 0 && !this.#isRetrying;
+    if (!(isRetry || this.#toOpen.size) || this.#opens >= MAX_OPENS) return;
     this.#opens++;
-    const batch = takeBatch(this.#toOpen);
-    const frame = { type: 'open', streams: [...batch.values()] };
-    return { frame, onReply: (reply) => this.#onOpened(batch.keys(), reply) };
+    this.#isRetrying ||= isRetry;
+    const batch = isRetry ? takeBatch(this.#toRetry, MAX_RETRIED_STREAMS) : takeBatch(this.#toOpen);
+    const onReply = (reply: Reply) => {
+      if (isRetry) this.#isRetrying = false;
+      this.#onOpened(batch.keys(), reply);
+    };
+    return { frame: { type: 'open', streams: [...batch.values()] }, onReply };
   }
 
   #onOpened(streams: Iterable<StreamState>, reply: Reply): void {
@@ -241,6 +289,7 @@ export class Gateway {
       if (!failure) stream.onOpened(created.has(stream.entry.stream));
       else if (isRetryable(failure)) this.#reopen(stream, (retried = frameError(failure)));
       else this.#remove(stream, frameError(failure));
+      if (opened && failure?.code === 'unavailable') this.#onRejected(stream);
     }
     if (retried) this.#transport.report(retried);
   }
@@ -253,6 +302,8 @@ export class Gateway {
     const batch = [...this.#closing].find(({ isSent }) => !isSent);
     if (!batch) return;
     batch.isSent = true;
+    // The reply waits for every partition that the batch has a stream in.
+    this.#after(CLOSE_MAX_MS, batch.done.resolve);
     const onReply = (reply: Reply) => {
       if (this.#retries(reply, () => this.#closeAgain(batch))) return;
       this.#closing.delete(batch);
@@ -262,7 +313,7 @@ export class Gateway {
   }
 
   #nextSynced(): Outgoing | undefined {
-    if (!this.#syncIsDue || this.#restoring.size) return;
+    if (!this.#syncIsDue || this.#restoring.size || this.#isClosed) return;
     this.#syncIsDue = false;
     return { frame: { type: 'synced' }, onReply: (reply) => this.#retries(reply, () => (this.#syncIsDue = true)) };
   }
@@ -288,7 +339,7 @@ export class Gateway {
 }
 
 /** Removes as many streams from the queue as fit into a frame, and returns them with their entries. */
-function takeBatch(queue: Set<StreamState>): Map<StreamState, object> {
+function takeBatch(queue: Set<StreamState>, max = MAX_ENTRIES): Map<StreamState, object> {
   const batch = new Map<StreamState, object>();
   let bytes = 0;
   for (const stream of queue) {
@@ -296,7 +347,7 @@ function takeBatch(queue: Set<StreamState>): Map<StreamState, object> {
     queue.delete(stream);
     batch.set(stream, entry);
     bytes += Buffer.byteLength(JSON.stringify(entry));
-    if (batch.size === MAX_ENTRIES || bytes > BATCH_BYTES) break;
+    if (batch.size === max || bytes > BATCH_BYTES) break;
   }
   return batch;
 }

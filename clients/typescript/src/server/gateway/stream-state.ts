@@ -1,39 +1,23 @@
 // One stream's requests, and what the server has confirmed, from which a reopened stream is restored.
-// One request is in flight at a time, so that a retry never overtakes a later request.
 import { call, type Listener } from '../../listeners.js';
 import { RollcallError } from '../errors.js';
 import { withChanges } from '../held-session.js';
 import { chunks } from '../ids.js';
 import type { Activity, Heartbeat } from '../schemas.js';
 import { retryDelay } from '../transport.js';
+import type { Dispatcher } from './dispatcher.js';
 import { checkedCopy, frameError, isRetryable, MAX_ENTRIES, type StreamEvent, type StreamFrame } from './frames.js';
-
-/** Limits the memory that one user can take up, such as during an outage. */
-const MAX_REQUESTS = 100;
-
-type Join = { type: 'join'; room: string } & Partial<Record<'state' | 'listed', unknown>>;
-export type RequestFrame =
-  | ({ type: 'activity'; state?: Activity | undefined } & Omit<Heartbeat, 'activity'>)
-  | { type: 'watch' | 'unwatch'; users: string[] }
-  | { type: 'follow' | 'unfollow'; group: string }
-  | Join
-  | { type: 'state' | 'leave'; room: string; state?: object }
-  | { type: 'status' | 'clear_status' };
-
-export class Deferred {
-  resolve!: () => void;
-  reject!: (error: Error) => void;
-  readonly promise = new Promise<void>((resolve, reject) => {
-    this.resolve = resolve;
-    this.reject = reject;
-  });
-}
+import { Deferred, Requests, type Join, type RequestFrame } from './requests.js';
 
 export interface StreamOwner {
+  readonly dispatcher: Dispatcher;
   /** The stream has to be opened, or has a request to send. */
   schedule(stream: StreamState): void;
   restored(stream: StreamState): void;
-  close(stream: StreamState, grace: boolean): Promise<void>;
+  /** The server has responded with `unavailable`. */
+  rejected(stream: StreamState): void;
+  statusChosen(user: string): void;
+  close(stream: StreamState, grace: boolean, error?: Error): Promise<void>;
   report(error: Error): void;
 }
 
@@ -43,9 +27,8 @@ export class StreamState {
   lacksValues = false;
   readonly opened = new Deferred();
   readonly listeners = new Map<'event' | 'close', Set<Listener<unknown>>>();
+  readonly requests = new Requests();
 
-  /** Those without `done` restore the stream, and come first. */
-  #requests: { frame: RequestFrame; done?: Deferred }[] = [];
   #lastId = 0;
   #inFlight = false;
   #failures = 0;
@@ -65,19 +48,16 @@ export class StreamState {
     this.opened.promise.catch(() => {});
   }
 
-  async request(given: RequestFrame): Promise<void> {
+  get hasRooms(): boolean {
+    return this.#rooms.size > 0;
+  }
+
+  async request(frame: RequestFrame): Promise<void> {
     if (this.phase === 'closed') throw closed();
-    const frame = checkedCopy(given);
-    const last = this.#requests.length > 1 ? this.#requests.at(-1) : undefined;
-    if (frame.type === 'state' && last?.frame.type === 'state' && last.frame.room === frame.room) {
-      last.frame = frame;
-      return last.done?.promise;
-    }
-    if (this.#requests.filter(({ done }) => done).length >= MAX_REQUESTS)
-      throw new RollcallError('limit_exceeded', 'The stream has too many pending calls. Await the earlier ones.');
-    const done = new Deferred();
-    if (this.#requests.push({ frame, done }) === 1 && this.phase === 'open') this.owner.schedule(this);
-    return done.promise;
+    const done = this.requests.add(checkedCopy(frame));
+    if (frame.type === 'status' || frame.type === 'clear_status') this.owner.statusChosen(this.entry.user);
+    this.#advance();
+    return done;
   }
 
   /** Returns the stream's entry for the next `open` frame, or for the next `send` frame once it is open. */
@@ -87,7 +67,7 @@ export class StreamState {
       return this.entry;
     }
     this.#inFlight = true;
-    const frame = this.#requests[0]?.frame;
+    const frame = this.requests.current?.frame;
     const required = frame?.type === 'activity' && { state: this.entry.activity ?? 'active' };
     return { stream: this.entry.stream, frame: { ...required, ...frame, id: ++this.#lastId } };
   }
@@ -100,10 +80,10 @@ export class StreamState {
     frames.push(...this.#rooms.values());
     for (const users of chunks([...this.#users], MAX_ENTRIES)) frames.push({ type: 'watch', users });
     for (const group of this.#groups) frames.push({ type: 'follow', group });
-    this.#requests = [...frames.map((frame) => ({ frame })), ...this.#requests.filter(({ done }) => done)];
+    this.requests.restore(frames);
     this.#advance();
-    this.opened.resolve();
     this.#emit({ type: 'reset' });
+    this.owner.dispatcher.afterEvents(this, this.opened.resolve);
   }
 
   /** The stream has to be opened again. */
@@ -112,10 +92,11 @@ export class StreamState {
     clearTimeout(this.#timer);
     this.phase = 'waiting';
     this.#inFlight = false;
+    this.requests.putBack();
     if (phase === 'open') this.#emit({ type: 'stale' });
   }
 
-  retry(error?: Error): void {
+  retryOpen(error?: Error): void {
     if (this.phase === 'closed') return;
     this.#timer = setTimeout(() => this.owner.schedule(this), retryDelay(this.#failures++, error));
   }
@@ -125,7 +106,7 @@ export class StreamState {
     clearTimeout(this.#timer);
     if (this.phase !== 'open') this.opened.reject(error ?? closed());
     this.phase = 'closed';
-    for (const { done } of this.#requests.splice(0)) done?.reject(error ?? closed());
+    for (const request of this.requests.takeAll()) request.settle(error ?? closed());
     return call(this.listeners.get('close'), error);
   }
 
@@ -140,27 +121,40 @@ export class StreamState {
       return;
     }
     if ('id' in frame) this.#failures = 0;
-    if (isResponse && !('more' in frame && frame.more)) this.#finish();
-    if (frame.type !== 'ok') this.#emit(frame);
+    const event = frame.type === 'ok' ? undefined : frame;
+    if (isResponse && !('more' in frame && frame.more)) this.#finish(undefined, event);
+    else if (event) this.#emit(event);
   }
 
-  #finish(error?: RollcallError): void {
-    this.#inFlight = false;
-    if (error && isRetryable(error)) return this.retry(error);
-    const request = this.#requests.shift();
+  deliver(event: StreamEvent): void {
+    if (this.phase !== 'closed') call(this.listeners.get('event'), event);
+  }
+
+  #finish(error?: RollcallError, response?: StreamEvent): void {
+    const request = this.requests.current;
     if (!request) return;
+    this.#inFlight = false;
+    if (error && isRetryable(error)) {
+      this.requests.putBack(error);
+      if (error.code === 'unavailable') this.owner.rejected(this);
+      return this.#advance();
+    }
+    this.requests.finish();
     this.#advance();
-    if (!error) {
-      this.#remember(request.frame);
-      request.done?.resolve();
-    } else if (request.done) request.done.reject(error);
-    else this.#onRestoreFailed(request.frame, error);
+    if (!error) this.#remember(request.frame);
+    else if (!request.calls.length) this.#onRestoreFailed(request.frame, error);
+    if (response) this.#emit(response);
+    // When `watch` returns, the app has seen the snapshot. When `leave` does, no event of the room follows.
+    this.owner.dispatcher.afterEvents(this, () => request.settle(error));
   }
 
   #advance(): void {
-    const [next] = this.#requests;
-    if (next) this.owner.schedule(this);
-    if (!next || next.done) this.owner.restored(this);
+    if (this.phase !== 'open' || this.requests.current) return;
+    clearTimeout(this.#timer);
+    const wait = this.requests.select();
+    if (!wait) this.owner.schedule(this);
+    else if (wait < Infinity) this.#timer = setTimeout(() => this.#advance(), wait);
+    if (!this.requests.isRejoining) this.owner.restored(this);
   }
 
   #remember(frame: RequestFrame): void {
@@ -186,7 +180,9 @@ export class StreamState {
   #emit(event: StreamEvent): void {
     if (event.type === 'removed') this.#rooms.delete(event.room);
     if (event.type === 'unfollowed') this.#groups.delete(event.group);
-    call(this.listeners.get('event'), event);
+    if (this.owner.dispatcher.emit(this, event)) return;
+    const error = new RollcallError('slow', 'The stream has too many unread events. Make its listeners faster.');
+    void this.owner.close(this, true, error);
   }
 }
 

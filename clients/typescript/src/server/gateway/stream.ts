@@ -17,7 +17,7 @@ export interface CloseOptions {
   grace?: boolean;
 }
 
-/** A user's session, with that user's permissions. Calls take effect in order, and wait for a connection if necessary. */
+/** A user's session, with that user's permissions. Calls wait for a connection, and the last value wins. */
 export class Stream {
   readonly id: number;
   readonly user: string;
@@ -74,7 +74,7 @@ export class Stream {
     return this.#state.request({ type: 'join', room, state, listed });
   }
 
-  /** Replaces the member's state. Consecutive calls for a room are coalesced while they wait. */
+  /** Replaces the member's state. Of the calls that wait for a room, only the last is sent. */
   setState(room: string, state: object): Promise<void> {
     return this.#state.request({ type: 'state', room, state });
   }
@@ -83,7 +83,7 @@ export class Stream {
     return this.#state.request({ type: 'leave', room });
   }
 
-  /** Ends the session. Pending calls fail with `closed`. It never rejects, and does not wait for a connection. */
+  /** Ends the session. A pending status is still sent, and other calls fail with `closed`. Resolves within 10 s. */
   close({ grace = false }: CloseOptions = {}): Promise<void> {
     return this.#state.owner.close(this.#state, grace);
   }

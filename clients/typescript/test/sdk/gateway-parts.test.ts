@@ -1,0 +1,67 @@
+// Tests the parts of a gateway that need no server.
+import { expect, onTestFinished, test, vi } from 'vitest';
+import type { StreamEvent } from '../../src/server/gateway/frames.js';
+import { Inbox } from '../../src/server/gateway/inbox.js';
+import { Relocation } from '../../src/server/gateway/relocation.js';
+import { Requests, type RequestFrame } from '../../src/server/gateway/requests.js';
+
+function merged(...events: object[]): StreamEvent[] {
+  const [inbox, before] = [new Inbox(), structuredClone(events)];
+  for (const event of events) inbox.add(event as StreamEvent);
+  expect(events).toEqual(before);
+  return inbox.events();
+}
+
+test('unread presences merge, but not across a snapshot', () => {
+  const bob = (version: number, type = 'presence') => ({ type, presences: [{ user: 'bob', version }] });
+  expect(merged(bob(1), bob(0), bob(3, 'snapshot'), bob(4))).toEqual([bob(0), bob(3, 'snapshot'), bob(4)]);
+});
+
+test('unread roster changes merge for each group', () => {
+  const change = (group: string, user: string, gone: string) => ({
+    type: 'group',
+    group,
+    presences: [{ user }],
+    gone: [gone],
+  });
+  const [other, last] = [change('h', 'c', 'd'), change('g', 'b', 'a')];
+  expect(merged(change('g', 'a', 'b'), other, last)).toEqual([last, other]);
+});
+
+test('unread room changes add up, until a member returns', () => {
+  const room = (fields: object) => ({ type: 'room', room: 'r', joined: [], changed: [], left: [], ...fields });
+  const at = (x: number, ...members: string[]) => members.map((member) => ({ member, state: { x } }));
+  const returned = room({ joined: at(3, 'c') });
+  const events = [{ joined: at(1, 'a', 'b') }, { changed: at(2, 'a', 'c', 'd') }, { left: ['b', 'c'], total: 2 }];
+  const sum = room({ joined: at(2, 'a'), changed: at(2, 'd'), left: ['c'], total: 2 });
+  expect(merged(...events.map(room), returned)).toEqual([sum, returned]);
+});
+
+test('waiting calls are superseded, except for the first invisible', () => {
+  const requests = new Requests();
+  const calls: RequestFrame[] = [
+    { type: 'status', status: 'away' },
+    { type: 'status', status: 'invisible' },
+    { type: 'state', room: 'a', state: { x: 1 } },
+    { type: 'state', room: 'b', state: { x: 1 } },
+    { type: 'state', room: 'a', state: { x: 2 } },
+    { type: 'status', status: 'dnd' },
+    { type: 'unwatch', users: ['bob'] },
+    { type: 'clear_status' },
+  ];
+  for (const frame of calls) void requests.add(frame);
+  requests.restore([{ type: 'watch', users: ['amy', 'bob'] }]);
+  const expected = [calls[1], { type: 'watch', users: ['amy'] }, calls[3], calls[4], calls[6], calls[7]];
+  expect(requests.takeAll().map(({ frame }) => frame)).toEqual(expected);
+});
+
+test('the time between moves doubles', async () => {
+  const now = vi.spyOn(performance, 'now');
+  onTestFinished(() => now.mockRestore());
+  const [relocation, moves] = [new Relocation(), [] as number[]];
+  for (let second = 0; second < 1_000; second++) {
+    now.mockReturnValue(second * 1_000);
+    if (await relocation.onRejected('a', ['a', 'b'], (url) => Promise.resolve(url === 'b'))) moves.push(second);
+  }
+  expect(moves).toEqual([5, 15, 35, 75, 155, 315, 615, 915]);
+});
