@@ -63,6 +63,15 @@ class Instance:
                 stream = self.streams[user] = self.gateway.open(user, **fields)
                 self.observe(user, stream)
                 await stream.wait_opened()
+            case "stream_status":
+                call = asyncio.create_task(self.streams[user].set_status(fields["status"]))
+                if "close" in fields:
+                    await (self.gateway if fields["close"] == "gateway" else self.streams[user]).close()
+                await call
+            case "stream_updates":
+                calls = (self.streams[user].update(**each) for each in fields["updates"])
+                self.updates = asyncio.gather(*calls, return_exceptions=True)
+                await asyncio.sleep(0)
             case "close":
                 await self.cleanup.aclose()
             case _:

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
 from contextlib import asynccontextmanager, suppress
 from functools import wraps
@@ -145,8 +146,9 @@ async def test_batches_keep_the_limits_and_bad_input_harms_only_its_stream(serve
         for value in ("\ud800", float("nan"), "x" * 2_000_000):
             with pytest.raises(ValueError, match=r"surrogates|JSON"):
                 await good.update(meta={"a": value})
-        await relay.push(type="deliver", frames=[{"to": [slow.id], "frame": {"type": "presence"}}] * 10_001)
-        await asyncio.gather(*(good.unwatch(["bob"]) for _ in range(100)), fails(good.update(), "limit_exceeded"))
+        await relay.push(type="deliver", frames=[{"to": [slow.id], "frame": {"type": "snapshot"}}] * 10_001)
+        calls = [good.unwatch(["bob"]) for _ in range(100)]
+        await asyncio.gather(*calls, fails(good.watch(["bob"]), "limit_exceeded"), good.clear_status(), good.update())
         await fails(anext(slow), "slow")
         await asyncio.gather(*(stream.close() for stream in others))
         assert relay.sent.count("open") + relay.sent.count("close") < 100
@@ -171,10 +173,10 @@ async def test_a_resume_restores_only_the_latest_subscriptions_in_order(server: 
         await event(bob, '"type": "stale"')
         await bob.close()
         await sessions(backend, bob, 0)
-        while relay.sent.count("synced") < 2:
+        while relay.sent.count("synced") < 2 or "follow" not in relay.sent:
             await relay.arrival.wait()
             relay.arrival.clear()
-        assert list(dict.fromkeys(relay.sent))[1:] == ["close", "open", "join", "watch", "follow", "synced"]
+        assert list(dict.fromkeys(relay.sent))[1:] == ["close", "open", "join", "synced", "watch", "follow"]
         assert (await backend.rooms.get(room))["members"] == [member]
         assert (await backend.rooms.get("left"))["members"] == []
 
@@ -186,6 +188,39 @@ async def test_a_resume_restores_only_the_latest_subscriptions_in_order(server: 
         relay.rejects = {"close"}
         await alice.close()
         await sessions(backend, alice, 0)
+
+
+@with_deadline
+async def test_a_slow_reader_gets_fewer_newer_events_and_leaves_turns_to_the_event_loop(server: Server) -> None:
+    in_turn: list[Stream] = []
+
+    async def read(stream: Stream) -> None:
+        assert (await event(stream, "star"))["presences"][0]["version"] == 49
+        in_turn.append(stream)
+        assert len(in_turn) < 3
+        asyncio.get_running_loop().call_soon(in_turn.clear)
+        time.sleep(0.015)  # noqa: ASYNC251
+
+    async with (relay := Relay(server.url)).gateway() as gateway:
+        streams = [gateway.open(someone("fan"), watch="none") for _ in range(5)]
+        await asyncio.gather(*(stream.wait_opened() for stream in streams))
+        changes = ({"type": "presence", "presences": [{"user": "star", "version": version}]} for version in range(50))
+        ids = [stream.id for stream in streams]
+        await relay.push(type="deliver", frames=[{"to": ids, "frame": change} for change in changes])
+        await asyncio.gather(*map(read, streams))
+
+
+@with_deadline
+async def test_an_asynchronous_on_connect_finishes_before_the_gateway_closes(backend: AsyncRollcall) -> None:
+    saved = []
+
+    async def save(welcome: GatewayWelcome) -> None:
+        await asyncio.sleep(0.2)
+        saved.append(welcome["resume"])
+
+    async with Gateway(backend, on_connect=save):
+        pass
+    assert saved
 
 
 @with_deadline

@@ -27,15 +27,15 @@ class Urls:
     """The base URLs of the nodes. The current one is used until it fails."""
 
     def __init__(self, url: str | Sequence[str]) -> None:
-        self._all = list(dict.fromkeys(_base_url(text) for text in ([url] if isinstance(url, str) else url)))
-        if not self._all:
+        self.all = list(dict.fromkeys(_base_url(text) for text in ([url] if isinstance(url, str) else url)))
+        if not self.all:
             raise ValueError("url must list at least one URL")
-        self.current = self._all[0]
+        self.current = self.all[0]
 
     def fail_over(self, failed: str) -> None:
         """Moves on from a URL that failed. Concurrent failures at the same URL move on only once."""
         if failed == self.current:
-            self.current = self._all[(self._all.index(failed) + 1) % len(self._all)]
+            self.current = self.all[(self.all.index(failed) + 1) % len(self.all)]
 
 
 def _base_url(text: str) -> str:

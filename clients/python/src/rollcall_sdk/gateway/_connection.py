@@ -19,6 +19,8 @@ from .._async.transport import AsyncTransport
 from .._errors import RollcallError, is_transient, response_error
 from .._retries import logger, retry_delay
 from ._frames import Frame, Outgoing, encode, frame_error
+from ._pacer import SLICE_S
+from ._relocation import Relocation
 
 try:
     from websockets.asyncio.client import ClientConnection, connect
@@ -26,8 +28,9 @@ try:
 except ImportError as error:
     raise ImportError("a gateway requires another package: pip install 'websockets>=14'") from error
 
-# Seconds of silence before a ping, and before giving up. That leaves time to resume within the default grace period.
-PING_AFTER_S = 4
+# Pings are sent even while frames arrive, because the server's own pings may wait behind those frames.
+PING_EVERY_S = 4
+# Seconds of silence before giving up. That leaves time to resume within the default grace period.
 LOST_AFTER_S = 8
 # For the same reason, attempts to reconnect are frequent and brief. Gateways are too few to cause a storm.
 RECONNECT_DELAY_MAX_S = 1.5
@@ -40,6 +43,8 @@ RENEWAL_MAX_S = 60
 class ConnectionOwner(Protocol):
     # Set when `next_frame` may have something.
     wake: asyncio.Event
+    # Set when the node has responded with `unavailable`.
+    rejection: asyncio.Event
 
     def on_welcome(self, frame: Frame) -> None: ...
     def on_frame(self, frame: Frame) -> None: ...
@@ -63,6 +68,8 @@ class Connection:
         self._ids = itertools.count(1)
         self._failures = 0
         self._silence = 0
+        self._is_ping_due = False
+        self._relocation = Relocation()
 
     async def run(self) -> None:
         """Raises if the first connection fails, or if the server does not allow a reconnect."""
@@ -99,15 +106,7 @@ class Connection:
         query = urlencode({name: value for name, value in self._query.items() if value})
         timeout = min(self._transport.timeout, RECONNECT_TIMEOUT_S if self.was_connected.is_set() else math.inf)
         try:
-            socket = await connect(
-                f"ws{url.removeprefix('http')}/v1/gateway?{query}",
-                additional_headers={"authorization": f"Bearer {token}", "x-request-id": request_id},
-                open_timeout=timeout,
-                compression=None,
-                ping_interval=None,
-                **self._tls,
-            )
-            await self._serve(socket, token)
+            await self._serve(await self._dial(url, query, token, request_id, timeout), url, token)
         except InvalidStatus as error:
             rejection = error.response
             response = httpx.Response(
@@ -122,9 +121,36 @@ class Connection:
         except (OSError, WebSocketException) as error:
             raise RollcallError("unreachable", f"The connection to {url} failed.", request_id=request_id) from error
 
-    async def _serve(self, socket: ClientConnection, token: str) -> None:
+    def _dial(self, url: str, query: str, token: str, request_id: str, timeout: float) -> connect:
+        return connect(
+            f"ws{url.removeprefix('http')}/v1/gateway?{query}",
+            additional_headers={"authorization": f"Bearer {token}", "x-request-id": request_id},
+            open_timeout=timeout,
+            compression=None,
+            ping_interval=None,
+            **self._tls,
+        )
+
+    async def _admits(self, url: str) -> bool:
+        """Connects an empty gateway. A resume would not tell whether the node has room: a full node accepts it."""
+        try:
+            async with self._dial(url, "", self._transport.token(), str(uuid4()), RECONNECT_TIMEOUT_S):
+                return True
+        except Exception:
+            return False
+
+    async def _relocate(self, url: str) -> NoReturn:
+        """Moves to another node if this one keeps responding with `unavailable`."""
+        while True:
+            self._owner.rejection.clear()
+            await self._owner.rejection.wait()
+            if target := await self._relocation.on_rejected(url, self._transport.urls.all, self._admits):
+                self._transport.urls.current = target
+                raise RollcallError("unavailable", f"{url} keeps rejecting requests, so the gateway moves to {target}.")
+
+    async def _serve(self, socket: ClientConnection, url: str, token: str) -> None:
         self._silence = 0
-        jobs = self._read(socket), self._write(), self._watch_silence(), self._renew(token)
+        jobs = self._read(socket), self._write(), self._watch_silence(), self._renew(token), self._relocate(url)
         tasks = [asyncio.create_task(job) for job in jobs]
         try:
             await asyncio.gather(*tasks)
@@ -139,6 +165,7 @@ class Connection:
                 self._owner.on_lost()
 
     async def _read(self, socket: ClientConnection) -> NoReturn:
+        slice_end = 0.0
         while True:
             frame = json.loads(await socket.recv())
             self._silence = 0
@@ -159,14 +186,17 @@ class Connection:
                     self._owner.wake.set()
                 case _:
                     self._owner.on_frame(frame)
-            # `recv` does not yield while frames are buffered, and the streams' readers have to keep up.
-            await asyncio.sleep(0)
+            # `recv` does not yield while frames are buffered. Yielding after each would tie reading to the app's speed.
+            if time.monotonic() >= slice_end:
+                await asyncio.sleep(0)
+                slice_end = time.monotonic() + SLICE_S
 
     async def _write(self) -> NoReturn:
         while True:
             await self._owner.wake.wait()
             self._owner.wake.clear()
-            if self._silence >= PING_AFTER_S:
+            if self._is_ping_due:
+                self._is_ping_due = False
                 await self._send(Outgoing({"type": "ping"}))
             while self.socket and (outgoing := self._owner.next_frame()):
                 await self._send(outgoing)
@@ -183,10 +213,12 @@ class Connection:
 
     async def _watch_silence(self) -> NoReturn:
         """Counting ticks, unlike reading a clock, does not mistake a blocked event loop for a silent server."""
+        ticks = itertools.count(1)
         while self._silence < LOST_AFTER_S:
             await asyncio.sleep(1)
             self._silence += 1
-            if self._silence == PING_AFTER_S:
+            if next(ticks) % PING_EVERY_S == 0:
+                self._is_ping_due = True
                 self._owner.wake.set()
         raise TimeoutError
 

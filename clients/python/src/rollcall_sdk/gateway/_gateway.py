@@ -1,6 +1,7 @@
 """A gateway's options and lifetime."""
 
 import asyncio
+import inspect
 import itertools
 import secrets
 from collections.abc import Callable, Iterable
@@ -15,6 +16,7 @@ from ..schemas import Activity
 from ._connection import Connection
 from ._frames import GatewayWelcome, checked_copy
 from ._multiplexer import Multiplexer
+from ._status_flush import CLOSE_MAX_S, StatusFlush
 from ._stream import Stream
 from ._stream_state import StreamState
 
@@ -34,7 +36,7 @@ class Gateway:
         name: A label for the cluster status.
         resume: The resume token of this gateway's previous process.
         resume_window: With `resume`: the seconds for which that process's sessions stay, while its users return.
-        on_connect: Called for each connection. Save `resume` for the next process.
+        on_connect: Called for each connection, and awaited if it is asynchronous. Save `resume` for the next process.
         ssl: A TLS context, for CA certificates.
     """
 
@@ -45,12 +47,15 @@ class Gateway:
         name: str | None = None,
         resume: str | None = None,
         resume_window: float = 30,
-        on_connect: Callable[[GatewayWelcome], None] | None = None,
+        on_connect: Callable[[GatewayWelcome], object] | None = None,
         ssl: SSLContext | None = None,
     ) -> None:
         if not 0 <= resume_window <= RESUME_WINDOW_MAX_S:
             raise ValueError("resume_window must be between 0 and 600 seconds")
-        self._multiplexer = Multiplexer(resume_window, on_connect)
+        self._on_connect = on_connect
+        self._callback: asyncio.Task[None] | None = None
+        self._status_flush = StatusFlush(rollcall._transport)
+        self._multiplexer = Multiplexer(resume_window, self._on_welcome, self._status_flush)
         self._connection = Connection(rollcall._transport, {"name": name, "resume": resume}, ssl, self._multiplexer)
         # A random start keeps clear of the IDs of the previous process.
         self._ids = itertools.count(secrets.randbits(52))
@@ -111,11 +116,15 @@ class Gateway:
         return Stream(state)
 
     async def close(self, *, grace: bool = False) -> None:
-        """Closes all streams. With `grace`, another process can resume their sessions."""
+        """Closes all streams, and sends their pending statuses. With `grace`, their sessions can be resumed."""
         if not self._task:
             return
-        self._end()
         try:
+            # A task that was just created for `set_status` has not started yet.
+            await asyncio.sleep(0)
+            self._end()
+            if tasks := {*self._status_flush.running, *filter(None, [self._callback])} - {asyncio.current_task()}:
+                await asyncio.wait(tasks, timeout=CLOSE_MAX_S)
             await self._connection.close(CLOSE_WITH_GRACE if grace else CLOSE_NORMAL)
         finally:
             self._task.cancel()
@@ -128,6 +137,19 @@ class Gateway:
         if self._error:
             raise self._error
 
+    def _on_welcome(self, welcome: GatewayWelcome) -> None:
+        self._callback = asyncio.create_task(self._notify(welcome, self._callback))
+
+    async def _notify(self, welcome: GatewayWelcome, previous: asyncio.Task[None] | None) -> None:
+        # An older resume token must not be saved last.
+        if previous and not previous.done():
+            await asyncio.wait([previous])
+        try:
+            if self._on_connect and inspect.isawaitable(result := self._on_connect(welcome)):
+                await result
+        except Exception:
+            logger.exception("on_connect has failed")
+
     async def _run(self) -> None:
         try:
             await self._connection.run()
@@ -139,5 +161,4 @@ class Gateway:
 
     def _end(self) -> None:
         self._connection.is_closing = True
-        for stream in list(self._multiplexer.streams.values()):
-            self._multiplexer.remove(stream, self._error)
+        self._multiplexer.end(self._error)

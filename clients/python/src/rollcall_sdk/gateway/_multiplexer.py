@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
 from functools import partial
 from typing import cast
@@ -10,10 +10,16 @@ from typing import cast
 from .._errors import RollcallError
 from .._retries import logger, retry_delay
 from ._frames import BATCH_BYTES, MAX_ENTRIES, RETRYABLE, Frame, GatewayWelcome, Outgoing, encode, frame_error
+from ._pacer import Pacer
+from ._status_flush import CLOSE_MAX_S, StatusFlush
 from ._stream_state import StreamState
 
 # The server's limit for unanswered `open` frames.
 MAX_OPENS = 4
+# Streams that are retried at once. The server opens 128 at once, and those of a lost partition must not take all turns.
+MAX_RETRIED_STREAMS = 100
+# How long `synced` waits for rooms that are `unavailable`: several failovers. Until then, reads of rooms may be stale.
+REJOIN_MAX_S = 60
 
 # A set that keeps its order.
 Queue = dict[StreamState, None]
@@ -24,25 +30,40 @@ class Closing:
     grace: bool
     ids: list[int] = field(default_factory=list)
     is_sent: bool = False
-    done: asyncio.Event = field(default_factory=asyncio.Event)
+    done: asyncio.Future[None] = field(default_factory=asyncio.Future)
+
+    def stop_waiting(self) -> None:
+        if not self.done.done():
+            self.done.set_result(None)
 
 
 class Multiplexer:
-    def __init__(self, resume_window: float, on_connect: Callable[[GatewayWelcome], None] | None) -> None:
+    def __init__(
+        self, resume_window: float, on_connect: Callable[[GatewayWelcome], None], status_flush: StatusFlush
+    ) -> None:
         self.wake = asyncio.Event()
+        self.rejection = asyncio.Event()
+        self.pacer = Pacer()
+        self._status_flush = status_flush
         self.streams: dict[int, StreamState] = {}
         self._resume_window = resume_window
         self._on_connect = on_connect
         self._to_open: Queue = {}
+        # Failed streams get frames of their own, because `opened` waits for the slowest stream.
+        self._to_retry: Queue = {}
         self._to_send: Queue = {}
         self._closing: list[Closing] = []
         # The streams that `synced` waits for, because it ends the sessions and room members that were not named again.
         self._restoring: set[StreamState] = set()
+        # The IDs of those whose time is running out.
+        self._rejected: set[int] = set()
         # The timers of the current connection.
         self._timers: set[asyncio.TimerHandle] = set()
         self._resume_until: float | None = None
         self._sync_is_due = False
         self._is_connected = False
+        self._is_retrying = False
+        self._has_ended = False
         self._opens = 0
 
     def open(self, stream: StreamState) -> None:
@@ -53,19 +74,44 @@ class Multiplexer:
         self.wake.set()
 
     def schedule(self, stream: StreamState) -> None:
-        (self._to_send if stream.phase == "open" else self._to_open)[stream] = None
+        (self._to_send if stream.phase == "open" else self._to_retry)[stream] = None
         self.wake.set()
 
     def on_restored(self, stream: StreamState) -> None:
         self._restoring.discard(stream)
         self.wake.set()
 
-    def close(self, stream: StreamState, grace: bool, error: Exception | None = None) -> asyncio.Event | None:
+    def on_rejected(self, stream: StreamState) -> None:
+        """After `unavailable`, the server keeps the stream's session, so `synced` has to wait only for its rooms."""
+        self.rejection.set()
+        if not stream.has_rooms:
+            self.on_restored(stream)
+        elif stream in self._restoring and stream.id not in self._rejected:
+            self._rejected.add(stream.id)
+            self._after(REJOIN_MAX_S, partial(self.on_restored, stream))
+
+    def on_status_chosen(self, user: str) -> None:
+        self._status_flush.cancel(user)
+
+    def close(self, stream: StreamState, grace: bool, error: Exception | None = None) -> list[Awaitable[None]]:
+        """Returns what the app's call has to wait for."""
         if stream.phase == "closed":
-            return None
+            return []
         if error:
             logger.warning("closing a stream: %s", error)
+        flushed = self._status_flush.start(stream)
         self.remove(stream, error)
+        return [each for each in (flushed, self._end_session(stream, grace)) if each]
+
+    def end(self, error: Exception | None) -> None:
+        """Closes all streams, and leaves their sessions to the connection's close."""
+        self._has_ended = True
+        for stream in list(self.streams.values()):
+            if not error:
+                self._status_flush.start(stream)
+            self.remove(stream, error)
+
+    def _end_session(self, stream: StreamState, grace: bool) -> asyncio.Future[None] | None:
         # This keeps the queue from growing during an outage. `synced` ends a session that was never confirmed.
         if not self._is_connected and not stream.has_session:
             return None
@@ -80,6 +126,7 @@ class Multiplexer:
     def remove(self, stream: StreamState, error: Exception | None) -> None:
         del self.streams[stream.id]
         self._to_open.pop(stream, None)
+        self._to_retry.pop(stream, None)
         self._to_send.pop(stream, None)
         self.on_restored(stream)
         stream.on_closed(error)
@@ -92,18 +139,20 @@ class Multiplexer:
             self._resume_until = time.monotonic() + (self._resume_window if frame["resumed"] else 0)
         self._after(self._resume_until - time.monotonic(), self._request_sync)
         self.wake.set()
-        if self._on_connect:
-            asyncio.get_running_loop().call_soon(self._on_connect, cast(GatewayWelcome, frame))
+        self._on_connect(cast(GatewayWelcome, frame))
 
     def on_lost(self) -> None:
         while self._timers:
             self._timers.pop().cancel()
         for batch in self._closing:
-            batch.done.set()
+            batch.stop_waiting()
             if batch.is_sent:
                 self._close_again(batch)
+        self._status_flush.on_lost()
+        self._rejected.clear()
+        self._to_retry.clear()
         self._to_send.clear()
-        self._is_connected = self._sync_is_due = False
+        self._is_connected = self._sync_is_due = self._is_retrying = False
         self._opens = 0
         for stream in list(self.streams.values()):
             # An unanswered `open` may have created a session, which the next one does not report as new.
@@ -114,6 +163,7 @@ class Multiplexer:
     def on_frame(self, frame: Frame) -> None:
         if frame["type"] == "deliver":
             for delivery in frame["frames"]:
+                self._status_flush.receive(delivery["frame"])
                 for stream in self._find(delivery["to"]):
                     stream.receive(delivery["frame"])
         elif frame["type"] == "closed":
@@ -122,18 +172,26 @@ class Multiplexer:
                     self.remove(stream, RollcallError("revoked", "The session or its user was deleted."))
                 elif stream.phase == "open":
                     self._reopen(stream, None)
+                    self.on_rejected(stream)
 
     def next_frame(self) -> Outgoing | None:
+        if status := self._status_flush.next_frame():
+            return status
         for closing in self._closing:
             if not closing.is_sent:
                 closing.is_sent = True
+                # The reply waits for every partition that the batch has a stream in.
+                self._after(CLOSE_MAX_S, closing.stop_waiting)
                 frame = {"type": "close", "streams": closing.ids, "grace": closing.grace}
                 return Outgoing(frame, partial(self._on_closed, closing))
-        if self._to_open and self._opens < MAX_OPENS:
+        is_retry = bool(self._to_retry) and not self._is_retrying
+        if (is_retry or self._to_open) and self._opens < MAX_OPENS:
             self._opens += 1
-            batch = _take_batch(self._to_open)
-            return Outgoing({"type": "open", "streams": list(batch.values())}, partial(self._on_opened, batch))
-        if self._sync_is_due and not self._restoring:
+            self._is_retrying |= is_retry
+            batch = _take_batch(self._to_retry, MAX_RETRIED_STREAMS) if is_retry else _take_batch(self._to_open)
+            frame = {"type": "open", "streams": list(batch.values())}
+            return Outgoing(frame, partial(self._on_opened, batch, is_retry))
+        if self._sync_is_due and not self._restoring and not self._has_ended:
             self._sync_is_due = False
             return Outgoing({"type": "synced"}, lambda reply: self._retries(reply, self._request_sync))
         if self._to_send:
@@ -145,13 +203,13 @@ class Multiplexer:
 
     def _reopen(self, stream: StreamState, error: Exception | None) -> None:
         self._to_send.pop(stream, None)
-        if stream.has_session:
-            self._restoring.add(stream)
         stream.on_interrupted()
-        stream.retry(error)
+        stream.retry_open(error)
 
-    def _on_opened(self, streams: Iterable[StreamState], reply: Frame) -> None:
+    def _on_opened(self, streams: Iterable[StreamState], is_retry: bool, reply: Frame) -> None:
         self._opens -= 1
+        if is_retry:
+            self._is_retrying = False
         created = set(reply.get("new", ()))
         failed = {failure["stream"]: failure for failure in reply.get("failed", ())}
         error = None
@@ -163,6 +221,8 @@ class Multiplexer:
                 stream.on_opened(stream.id in created)
             elif (error := frame_error(failure)).code in RETRYABLE:
                 self._reopen(stream, error)
+                if error.code == "unavailable" and stream.id in failed:
+                    self.on_rejected(stream)
             else:
                 self.remove(stream, error)
         if error:
@@ -176,7 +236,7 @@ class Multiplexer:
     def _on_closed(self, batch: Closing, reply: Frame) -> None:
         if not self._retries(reply, partial(self._close_again, batch)):
             self._closing.remove(batch)
-            batch.done.set()
+            batch.stop_waiting()
 
     def _request_sync(self) -> None:
         self._sync_is_due = True
@@ -201,13 +261,13 @@ class Multiplexer:
         self._timers.add(timer)
 
 
-def _take_batch(queue: Queue) -> dict[StreamState, Frame]:
+def _take_batch(queue: Queue, limit: int = MAX_ENTRIES) -> dict[StreamState, Frame]:
     """Removes as many streams from the queue as fit into a frame, and returns them with their entries."""
     batch, size = {}, 0
     for stream in queue:
         batch[stream] = stream.take()
         size += len(encode(batch[stream]))
-        if len(batch) == MAX_ENTRIES or size > BATCH_BYTES:
+        if len(batch) == limit or size > BATCH_BYTES:
             break
     for stream in batch:
         del queue[stream]

@@ -1,12 +1,8 @@
-"""One stream's requests and events, and what the server has confirmed, from which a reopened stream is restored.
-
-One request is in flight at a time, so that a retry never overtakes a later request.
-"""
+"""One stream's requests and events, and what the server has confirmed, from which a reopened stream is restored."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from copy import copy
-from dataclasses import dataclass
 from typing import Literal, Protocol
 
 from .._bodies import with_changes
@@ -14,28 +10,22 @@ from .._errors import RollcallError
 from .._ids import chunks
 from .._retries import logger, retry_delay
 from ._frames import MAX_ENTRIES, RETRYABLE, Frame, checked_copy, frame_error
+from ._inbox import Inbox
+from ._pacer import Pacer
+from ._requests import Call, Requests
 
-# These limit the memory that one user can take up: during an outage, and by not reading.
-MAX_REQUESTS = 100
-# All watched users can change at once, each with an event of their own.
+# Limits the memory of events that cannot be merged.
 MAX_EVENTS = 10_000
 
 
 class StreamOwner(Protocol):
+    pacer: Pacer
+
     def schedule(self, stream: "StreamState") -> None: ...
     def on_restored(self, stream: "StreamState") -> None: ...
-    def close(self, stream: "StreamState", grace: bool, error: Exception | None = None) -> asyncio.Event | None: ...
-
-
-@dataclass(slots=True)
-class Request:
-    frame: Frame
-    # None for the requests that restore the stream, which come first.
-    done: asyncio.Future[Exception | None] | None = None
-
-    async def wait(self) -> None:
-        if self.done and (error := await asyncio.shield(self.done)):
-            raise error
+    def on_rejected(self, stream: "StreamState") -> None: ...
+    def on_status_chosen(self, user: str) -> None: ...
+    def close(self, stream: "StreamState", grace: bool, error: Exception | None = None) -> list[Awaitable[None]]: ...
 
 
 class StreamState:
@@ -47,9 +37,9 @@ class StreamState:
         self.owner = owner
         self.phase: Literal["waiting", "opening", "open", "closed"] = "waiting"
         self.error: Exception | None = None
-        self.events: list[Frame] = []
+        self.events = Inbox()
+        self.requests = Requests()
         self._changed = asyncio.Event()
-        self._requests: list[Request] = []
         self._last_id = 0
         self._in_flight = False
         self._failures = 0
@@ -60,6 +50,10 @@ class StreamState:
         self._users: set[str] = set()
         self._groups: set[str] = set()
         self._rooms: dict[str, Frame] = {}
+
+    @property
+    def has_rooms(self) -> bool:
+        return bool(self._rooms)
 
     async def until(self, condition: Callable[[], object]) -> bool:
         """Waits for the condition. Returns False if the stream is closed instead."""
@@ -74,21 +68,14 @@ class StreamState:
         # Many streams can end with one error, whose traceback would grow with each of them.
         return copy(self.error) or RollcallError("closed", "The stream is closed. Open a new one.")
 
-    def request(self, kind: str, **fields: object) -> Request:
+    def request(self, kind: str, **fields: object) -> Call:
         if self.phase == "closed":
             raise self.closed_error()
-        frame = checked_copy(fields | {"type": kind})
-        if kind == "state" and len(self._requests) > 1:
-            last = self._requests[-1]
-            if last.frame["type"] == kind and last.frame.get("room") == frame.get("room"):
-                last.frame = frame
-                return last
-        if sum(1 for request in self._requests if request.done) >= MAX_REQUESTS:
-            raise RollcallError("limit_exceeded", "The stream has too many pending calls. Await the earlier ones.")
-        self._requests.append(Request(frame, asyncio.Future()))
-        if len(self._requests) == 1 and self.phase == "open":
-            self.owner.schedule(self)
-        return self._requests[-1]
+        call = self.requests.add(checked_copy(fields | {"type": kind}))
+        if kind in ("status", "clear_status"):
+            self.owner.on_status_chosen(self.entry["user"])
+        self._advance()
+        return call
 
     def take(self) -> Frame:
         """Returns the stream's entry for the next `open` frame, or for the next `send` frame once it is open."""
@@ -97,7 +84,8 @@ class StreamState:
             return self.entry
         self._in_flight = True
         self._last_id += 1
-        frame = self._requests[0].frame | {"id": self._last_id}
+        assert self.requests.current
+        frame = self.requests.current.frame | {"id": self._last_id}
         if frame["type"] == "activity":
             frame.setdefault("state", self.entry.get("activity", "active"))
         return {"stream": self.id, "frame": frame}
@@ -109,10 +97,8 @@ class StreamState:
         frames += self._rooms.values()
         frames += ({"type": "watch", "users": users} for users in chunks(list(self._users), MAX_ENTRIES))
         frames += ({"type": "follow", "group": group} for group in self._groups)
-        self._requests = [*map(Request, frames), *(request for request in self._requests if request.done)]
+        self.requests.restore(frames)
         self._advance()
-        # The reset makes unread events obsolete, except those that nothing will repeat.
-        self.events = [event for event in self.events if event["type"] in ("removed", "unfollowed")]
         self._emit({"type": "reset"})
 
     def on_interrupted(self) -> None:
@@ -120,10 +106,11 @@ class StreamState:
         if self._timer:
             self._timer.cancel()
         phase, self.phase, self._in_flight = self.phase, "waiting", False
+        self.requests.put_back()
         if phase == "open":
             self._emit({"type": "stale"})
 
-    def retry(self, error: Exception | None) -> None:
+    def retry_open(self, error: Exception | None) -> None:
         if self.phase != "closed":
             delay = retry_delay(self._failures, error)
             self._timer = asyncio.get_running_loop().call_later(delay, self.owner.schedule, self)
@@ -133,11 +120,9 @@ class StreamState:
         if self._timer:
             self._timer.cancel()
         self.phase, self.error = "closed", error
-        for request in self._requests:
-            if request.done:
-                request.done.set_result(self.closed_error())
-        self._requests.clear()
-        self.events.clear()
+        for request in self.requests.take_all():
+            request.settle(self.closed_error())
+        self.events = Inbox()
         self._changed.set()
 
     def receive(self, frame: Frame) -> None:
@@ -162,15 +147,17 @@ class StreamState:
     def _finish(self, error: RollcallError | None) -> None:
         self._in_flight = False
         if error and error.code in RETRYABLE:
-            self.retry(error)
+            self.requests.put_back(error)
+            if error.code == "unavailable":
+                self.owner.on_rejected(self)
+            self._advance()
             return
-        request = self._requests.pop(0)
+        request = self.requests.finish()
         self._advance()
         if not error:
             self._remember(request.frame)
-        if request.done:
-            request.done.set_result(error)
-        elif error:
+        request.settle(error)
+        if error and not request.calls:
             logger.warning("cannot restore a part of a stream: %s", error)
             match request.frame:
                 case {"room": room}:
@@ -179,9 +166,15 @@ class StreamState:
                     self._emit({"type": "unfollowed", "group": group})
 
     def _advance(self) -> None:
-        if self._requests:
+        if self.phase != "open" or self.requests.current:
+            return
+        if self._timer:
+            self._timer.cancel()
+        if (wait := self.requests.select()) == 0:
             self.owner.schedule(self)
-        if not self._requests or self._requests[0].done:
+        elif wait:
+            self._timer = asyncio.get_running_loop().call_later(wait, self._advance)
+        if not self.requests.is_rejoining:
             self.owner.on_restored(self)
 
     def _remember(self, frame: Frame) -> None:
@@ -208,7 +201,7 @@ class StreamState:
 
     def _emit(self, event: Frame) -> None:
         self._remember(event)
-        self.events.append(event)
+        self.events.add(event)
         self._changed.set()
         if len(self.events) > MAX_EVENTS:
             error = RollcallError("slow", 'The stream has too many unread events. Read them, or set watch="none".')
