@@ -13,6 +13,7 @@ import { bind, publish } from './reactivity.js';
 import { storeResume, takeNewerResume, takeResume } from './resume.js';
 import type { Room, RoomOptions } from './room.js';
 import { Rooms } from './rooms.js';
+import { ManualStatus } from './status.js';
 import { Suspension } from './suspension.js';
 
 /** The maximum number of users per frame. */
@@ -46,14 +47,6 @@ export interface Events {
   error: RollcallError;
 }
 
-/** A status that the server has not confirmed yet. */
-interface PendingStatus {
-  status: MyStatus;
-  frame: object;
-  resolve: (done: void | Promise<void>) => void;
-  reject: (error: RollcallError) => void;
-}
-
 /** Creates a client and connects it. */
 export function connect(options: Options): Rollcall {
   const rollcall = new Rollcall(options);
@@ -82,7 +75,7 @@ export class Rollcall {
   /** Stale copies, shown instead of the presences that the server has not confirmed since the connection was lost. */
   readonly #staleCopies = new Map<string, Presence>();
   readonly #friends = new Set<string>();
-  /** Friends that the current snapshot has not contained yet. Older servers do not send the users that were removed. */
+  /** Friends that the current snapshot has not contained yet. The server reports the removal only of those that were named. */
   #unconfirmed = new Set<string>();
   /** Whether the server has sent all friends on this connection. */
   #complete = false;
@@ -107,8 +100,7 @@ export class Rollcall {
   readonly #groups: Groups;
   readonly #profiles: Profiles;
   readonly #meta: SessionMeta;
-  #myStatus: MyStatus | null = null;
-  #pendingStatus: PendingStatus | undefined;
+  readonly #status: ManualStatus;
   #activity: 'active' | 'idle' = 'active';
   /** Whether the browser has frozen the page. The user is idle meanwhile. */
   #frozen = false;
@@ -153,6 +145,7 @@ export class Rollcall {
     this.#groups = new Groups(this.#rooms);
     this.#profiles = new Profiles(this.#connection, () => this.#touch());
     this.#meta = new SessionMeta(this.#connection, () => this.#currentActivity());
+    this.#status = new ManualStatus(this.#connection, (status) => this.#emit('status', status));
     this.#notifyProxy = publish(this, () => ({ connectionState: this.#state, revision: this.#revision }));
     bind<Rollcall>(this, ['friends', 'presence', 'myStatus', 'profile'], 'revision');
     bind<Rollcall>(this, [
@@ -189,8 +182,9 @@ export class Rollcall {
     observeApp(this.#app, this, signal);
   }
 
-  /** Ends the session. The user goes offline immediately, unless they have another session. */
+  /** Ends the session. The user goes offline immediately, unless they have another session. A pending status is still sent. */
   close(): void {
+    this.#status.flush();
     this.#connection.close();
   }
 
@@ -295,23 +289,16 @@ export class Rollcall {
 
   /** The user's manual status, or `null` until it is known. */
   myStatus(): MyStatus | null {
-    return this.#myStatus;
+    return this.#status.value;
   }
 
   /** Sets the manual status on all devices. Resolves once it is durable. Waits for a connection if necessary. */
   setStatus(status: SettableStatus, { text, meta, expiresIn }: StatusOptions = {}): Promise<void> {
     if (this.connectionState === 'disconnected') return Promise.reject(closed());
-    const earlier = this.#pendingStatus;
-    const done = new Promise<void>((resolve, reject) => {
-      // The server accepts only whole seconds.
-      const frame = { type: 'status', status, text, meta, expires_in_s: expiresIn && Math.ceil(expiresIn) };
-      const expiresAt = expiresIn ? Date.now() + expiresIn * 1_000 : null;
-      const setting = { status, text: text === '' ? null : (text ?? null), meta: meta ?? {}, expiresAt };
-      this.#pendingStatus = { status: setting, frame, resolve, reject };
-    });
-    earlier?.resolve(done);
-    this.#sendStatus();
-    return done;
+    const expiresAt = expiresIn ? Date.now() + expiresIn * 1_000 : null;
+    const setting = { status, text: text === '' ? null : (text ?? null), meta: meta ?? {}, expiresAt };
+    // The server accepts only whole seconds.
+    return this.#status.set(setting, { status, text, meta, expires_in_s: expiresIn && Math.ceil(expiresIn) });
   }
 
   /** Reports the activity outside a browser, such as in React Native, where the client cannot observe input. */
@@ -434,7 +421,7 @@ export class Rollcall {
     // The server may have missed it. Each activity frame is a write, so it is resent only in this case.
     else if (!this.#activityAcked) this.#sentActivity = '';
     this.#sendActivity();
-    this.#sendStatus();
+    this.#status.send();
     this.#meta.onConnected(resumed);
     this.#profiles.onConnected(user);
     this.#rooms.onConnected(hasNewToken);
@@ -451,7 +438,8 @@ export class Rollcall {
     this.#trackContacts();
     // The server would not send a contact at version 0 that the frame names.
     for (const friend of this.#friends) if (!this.#presences.has(friend)) this.#friends.delete(friend);
-    const friends = [...this.#friends];
+    this.#unconfirmed = new Set([...this.#friends].filter((user) => !this.#hasVersion(user)));
+    const friends = [...this.#friends].filter((user) => this.#hasVersion(user));
     do {
       const contacts = this.#versions(friends.splice(0, FRAME_MAX_USERS));
       // The frame has no id. An error then ends the connection, and the next one sends the list again.
@@ -466,6 +454,12 @@ export class Rollcall {
       // Older servers do not know the frame, which is not worth an error.
       if (response.type === 'error' && response.after_ms !== null) this.#retry(response, () => this.#trackContacts());
     });
+  }
+
+  /** Whether to name a version. For a stale presence that is the previous one, and naming 0 would suppress a version 0. */
+  #hasVersion(user: string): boolean {
+    const presence = this.#presences.get(user);
+    return !!presence && (!presence.stale || presence.version > 1);
   }
 
   /** The known versions. The server sends only newer ones. */
@@ -509,7 +503,7 @@ export class Rollcall {
         this.#scheduleSync();
         return this.#merge([]);
       case 'setting':
-        return this.#setMyStatus(toMyStatus(frame.setting));
+        return this.#status.receive(toMyStatus(frame.setting));
       case 'members':
       case 'room':
         return this.#rooms.get(frame.room)?.receive(frame);
@@ -598,8 +592,8 @@ export class Rollcall {
     // An id of a pending `unwatch` is greater than 0.
     const wanted = [...this.#watched.keys()].filter((user) => !this.#friends.has(user));
     const missing = [...wanted, ...this.#unwatchedFriends].filter((user) => (this.#sent.get(user) ?? 1) > 0);
-    const cached = missing.filter((user) => this.#presences.has(user));
-    const unknown = missing.filter((user) => !this.#presences.has(user));
+    const cached = missing.filter((user) => this.#hasVersion(user));
+    const unknown = missing.filter((user) => !this.#hasVersion(user));
     for (const users of chunks(cached)) this.#watchNow(users, true);
     for (const users of chunks(unknown)) this.#watchNow(users, false);
 
@@ -647,30 +641,6 @@ export class Rollcall {
     });
   }
 
-  #setMyStatus(status: MyStatus): void {
-    // The server sends it on every connection.
-    if (JSON.stringify(status) === JSON.stringify(this.#myStatus)) return;
-    this.#myStatus = status;
-    this.#emit('status', status);
-  }
-
-  #sendStatus(): void {
-    const pending = this.#pendingStatus;
-    if (!pending || !this.#isOpen()) return;
-    const before = this.#myStatus;
-    this.#connection.request(pending.frame, (response) => {
-      // A later status has replaced this one.
-      if (pending !== this.#pendingStatus) return;
-      if (response.type === 'error' && response.after_ms !== null)
-        return this.#retry(response, () => this.#sendStatus());
-      this.#pendingStatus = undefined;
-      if (response.type === 'error') return pending.reject(new RollcallError(response.code, response.detail));
-      // The `setting` frame may come later, and older servers send none.
-      if (this.#myStatus === before) this.#setMyStatus(pending.status);
-      pending.resolve();
-    });
-  }
-
   /** Drops everything of the earlier user. What the app has requested since `close()` is for the new one. */
   #reset(): void {
     for (const [stop, isEarlier] of this.#watches) if (isEarlier) stop();
@@ -680,7 +650,7 @@ export class Rollcall {
     this.#list = this.#listBeforeLoss = [];
     this.#listIsOutdated = true;
     this.#complete = false;
-    this.#myStatus = null;
+    this.#status.value = null;
     this.#meta.onUserChanged();
     this.#profiles.onUserChanged();
     this.#rooms.onUserChanged();
@@ -697,8 +667,7 @@ export class Rollcall {
     this.#page = undefined;
     this.#frozen = false;
     this.#endSuspension();
-    this.#pendingStatus?.reject(closed());
-    this.#pendingStatus = undefined;
+    this.#status.onClosed();
   }
 }
 

@@ -27,6 +27,8 @@ const CLOSE_LOST = 3008;
 export const CLOSE_SUSPENDED = 4900;
 /** Proxies commonly allow 8 KB for one header or for all, including cookies. A token of half that size may be the cause of a failure. */
 const LARGE_TOKEN_BYTES = 4_096;
+/** The frames whose effect other users see. */
+const VISIBLE_FRAMES: unknown[] = ['activity', 'join', 'state', 'leave'];
 
 /** The global objects. Outside of a page some of them are missing. */
 const runtime: Partial<typeof globalThis> = globalThis;
@@ -135,6 +137,8 @@ export class Connection {
   #isComplete = false;
   #lastId = 0;
   readonly #requests = new Map<number, (response: ResponseFrame) => void>();
+  /** Set from `hold()` to `release()`. */
+  #held: object[] | undefined;
   /** One timer for the next attempt, the handshake timeout, the next ping and the pong timeout. */
   #timer: ReturnType<typeof setTimeout> | undefined;
   /** Whether the current wait may be cut short. It may not if the server has set it. */
@@ -203,7 +207,19 @@ export class Connection {
   }
 
   send(frame: object): void {
-    this.#socket?.send(JSON.stringify(frame));
+    if (this.#held && 'type' in frame && VISIBLE_FRAMES.includes(frame.type)) this.#held.push(frame);
+    else this.#socket?.send(JSON.stringify(frame));
+  }
+
+  /** Holds back what others would see, so that it cannot overtake an `invisible` that has to be retried. */
+  hold(): void {
+    this.#held ??= [];
+  }
+
+  release(): void {
+    const frames = this.#held ?? [];
+    this.#held = undefined;
+    for (const frame of frames) this.send(frame);
   }
 
   /** Sends a request and calls `done` with each response. If the connection is lost, `done` is not called. */
@@ -215,20 +231,21 @@ export class Connection {
     return id;
   }
 
-  /** Sends an HTTP request to the server of the current connection, and returns the JSON response. */
-  async fetch(path: string, request: HttpRequest, token: string, signal: AbortSignal): Promise<unknown> {
-    const url = endpointUrl('http', this.#baseUrl(), path, request.query ?? {});
+  /** Sends an HTTP request to the server of the current connection, or `skip` URLs further. Returns the JSON response. */
+  async fetch(path: string, request: HttpRequest, token: string, signal: AbortSignal, skip = 0): Promise<unknown> {
+    const url = endpointUrl('http', this.#baseUrl(skip), path, request.query ?? {});
     const json = request.body ? JSON.stringify(request.body) : null;
     const headers = { authorization: `Bearer ${token}`, ...(json && { 'content-type': 'application/json' }) };
     let response, body;
     try {
       response = await fetch(url, { method: request.method ?? 'GET', headers, body: json, signal });
       if (response.status === 204) return;
-      body = (await response.json()) as { code?: string; detail?: string };
+      body = (await response.json()) as { code?: string; detail?: string; user_deleted?: boolean };
     } catch (error) {
       throw unreachable(url, token, error);
     }
     if (response.ok) return body;
+    if (body.user_deleted) body.code = 'revoked';
     throw body.code && body.detail ? new RollcallError(body.code, body.detail) : unreachable(url, token);
   }
 
@@ -297,8 +314,8 @@ export class Connection {
     }
   }
 
-  #baseUrl(): string {
-    return this.#urls[this.#url % this.#urls.length] ?? '';
+  #baseUrl(skip = 0): string {
+    return this.#urls[(this.#url + skip) % this.#urls.length] ?? '';
   }
 
   /** The value of `ping_ms`, or 0 to omit it. */
@@ -434,6 +451,7 @@ export class Connection {
     const socket = this.#socket;
     this.#socket = this.#attempt = undefined;
     this.#requests.clear();
+    this.#held &&= [];
     this.#isComplete = false;
     this.#pingMs = 0;
     clearTimeout(this.#timer);

@@ -13,6 +13,7 @@ export interface MembershipOwner {
   readonly connection: Connection;
   /** Called before a join is sent. Returns a function that makes the connection use a token fetched after that moment. */
   prepareRefresh(): () => Promise<void>;
+  sendLeave(room: string): void;
   /** The membership has ended. */
   forget(room: string): void;
 }
@@ -68,8 +69,7 @@ export class Membership implements SharedRoom {
   /** Leaves the room for all handles. */
   leave(): void {
     if (this.#ended) return;
-    const { connection } = this.#owner;
-    if (connection.state === 'connected') connection.request({ type: 'leave', room: this.#id }, () => {});
+    this.#owner.sendLeave(this.#id);
     this.#end('left', null);
   }
 

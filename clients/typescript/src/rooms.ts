@@ -34,6 +34,17 @@ export class Rooms implements MembershipOwner {
     return room;
   }
 
+  /** Retries until the server accepts it, or the app joins again. */
+  sendLeave(room: string): void {
+    if (this.connection.state !== 'connected') return;
+    this.connection.request({ type: 'leave', room }, (response) => {
+      if (response.type !== 'error' || response.after_ms === null) return;
+      setTimeout(() => {
+        if (!this.#memberships.has(room)) this.sendLeave(room);
+      }, response.after_ms);
+    });
+  }
+
   forget(id: string): void {
     this.#memberships.delete(id);
   }

@@ -39,6 +39,18 @@ test('stale is shown apart, and never as offline', async () => {
   expect(events.presence.length).toBe(4);
 });
 
+test.each([0, 1])('a reconnect replaces a stale version %i by a confirmed version 0', async (version) => {
+  const { rollcall } = await connected(server);
+  rollcall.watch('zoe');
+  await soon();
+  const presences = ['zoe', 'cat', 'removed'].map((user) => presence(user, { version, stale: true }));
+  server.session.push({ type: 'presence', presences });
+  server.contacts.set('cat', presence('cat'));
+  await reconnect();
+  for (const user of ['zoe', 'cat']) expect(rollcall.presence(user)).toMatchObject({ version: 0, stale: false });
+  expect(rollcall.presence('removed')).toBeUndefined();
+});
+
 test('a status of a later version is other', async () => {
   const { rollcall } = await connected(server);
   server.change('bob', { status: 'asleep', version: 6 });

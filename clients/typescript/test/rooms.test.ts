@@ -342,3 +342,12 @@ test('a change of listed waits for the new token of a rejoin', async () => {
   await pass(30_000);
   expect(listings()).toEqual([false]);
 });
+
+test.each([false, true])('a rejected leave is repeated unless the app joins again (%s)', async (joinsAgain) => {
+  const { rollcall } = await connected(server);
+  server.rejects.leave = [{ code: 'rate_limited', detail: 'wait', after_ms: 1_000 }];
+  rollcall.room('table').leave();
+  if (joinsAgain) rollcall.room('table');
+  await pass(2_000);
+  expect(server.session.sent('leave')).toHaveLength(joinsAgain ? 1 : 2);
+});

@@ -10,6 +10,7 @@ beforeEach(() => {
 });
 afterEach(() => {
   vi.useRealTimers();
+  vi.unstubAllGlobals();
 });
 
 test('the own status is the same in every tab', async () => {
@@ -67,12 +68,54 @@ test('a refused status says why', async () => {
   });
 });
 
-test('closing ends what is being set', async () => {
+/** Closes a client whose status is unconfirmed. Each HTTP request fails with `problem`. */
+async function closeWhilePending(problem: object) {
+  const paths = new Set<string | undefined>();
+  vi.stubGlobal('fetch', (url: string) => {
+    paths.add(url.split(/[/?]/)[6]);
+    return Promise.resolve({ json: () => ({ detail: 'scripted', ...problem }) });
+  });
   const { rollcall } = await connected(server);
   server.silent = true;
-  const done = rollcall.setStatus('away');
+  const result = rollcall.setStatus('away').catch((error: unknown) => error);
   rollcall.close();
-  await expect(done).rejects.toMatchObject({ code: 'closed' });
+  return { rollcall, paths, result };
+}
+
+test.each([
+  ['closed', { code: 'unavailable' }],
+  ['revoked', { code: 'unknown_session', user_deleted: true }],
+])('a status that cannot be sent after close fails with %s', async (code, problem) => {
+  const { paths, result } = await closeWhilePending(problem);
+  await pass(10_000);
+  expect(await result).toMatchObject({ code });
+  expect([...paths]).toEqual(['sessions']);
+});
+
+test('a status from before close does not overwrite a newer one', async () => {
+  const problem = { code: 'unavailable' };
+  const { rollcall, paths, result } = await closeWhilePending(problem);
+  await soon();
+  server.silent = false;
+  rollcall.connect();
+  void rollcall.setStatus('invisible');
+  problem.code = 'unknown_session';
+  await pass(10_000);
+  expect(await result).toMatchObject({ code: 'closed' });
+  expect([...paths]).toEqual(['sessions']);
+});
+
+test('nothing that others see overtakes a rejected invisible', async () => {
+  const { rollcall } = await connected(server);
+  server.rejects.status = [{ code: 'rate_limited', detail: 'wait', after_ms: 3_000 }];
+  void rollcall.setStatus('invisible');
+  rollcall.room('table');
+  rollcall.setSessionMeta({ game: 'poker' });
+  const visible = () => [...server.session.sent('join'), ...server.session.sent('activity')];
+  await pass(2_999);
+  expect(visible()).toEqual([]);
+  await pass(2);
+  expect(visible()).toHaveLength(2);
 });
 
 test('the answer to an earlier status does not end a later one', async () => {

@@ -1,0 +1,106 @@
+// Sends the manual status until the server confirms it. It outlasts the session, so closing the client does not drop it.
+import type { Connection } from './connection.js';
+import { closed, RollcallError } from './errors.js';
+import type { MyStatus } from './presence.js';
+
+/** How long a status is retried after `close()`. An attempt is shorter, to leave time for other nodes after a frozen one. */
+const FLUSH_MAX_MS = 10_000;
+const ATTEMPT_MAX_MS = 3_000;
+const RETRY_MS = 1_000;
+
+interface Pending {
+  status: MyStatus;
+  body: object;
+  resolve: (done: void | Promise<void>) => void;
+  reject: (error: RollcallError) => void;
+}
+
+export class ManualStatus {
+  value: MyStatus | null = null;
+  #pending: Pending | undefined;
+  /** The last status that the app has set. Retrying any other would overwrite it. */
+  #newest: Pending | undefined;
+  readonly #connection: Connection;
+  readonly #onChange: (status: MyStatus) => void;
+
+  constructor(connection: Connection, onChange: (status: MyStatus) => void) {
+    this.#connection = connection;
+    this.#onChange = onChange;
+  }
+
+  set(status: MyStatus, body: object): Promise<void> {
+    const earlier = this.#pending;
+    const done = new Promise<void>((resolve, reject) => {
+      this.#pending = this.#newest = { status, body, resolve, reject };
+    });
+    earlier?.resolve(done);
+    if (status.status === 'invisible') this.#connection.hold();
+    this.send();
+    return done;
+  }
+
+  receive(status: MyStatus): void {
+    // The server sends it on every connection.
+    if (JSON.stringify(status) === JSON.stringify(this.value)) return;
+    this.value = status;
+    this.#onChange(status);
+  }
+
+  send(): void {
+    const [pending, before] = [this.#pending, this.value];
+    if (!pending || this.#connection.state !== 'connected') return;
+    this.#connection.request({ type: 'status', ...pending.body }, (response) => {
+      // A later status has replaced this one.
+      if (pending !== this.#pending) return;
+      if (response.type === 'error' && response.after_ms !== null)
+        return void setTimeout(() => this.send(), response.after_ms);
+      this.#pending = undefined;
+      this.#connection.release();
+      if (response.type === 'error') return pending.reject(new RollcallError(response.code, response.detail));
+      // The `setting` frame may come later, and older servers send none.
+      if (this.value === before) this.receive(pending.status);
+      pending.resolve();
+    });
+  }
+
+  /** Continues over HTTP, which opens no session. It fetches no token, because the next one may be another user's. */
+  flush(): void {
+    const token = this.#connection.tokens.current;
+    if (!token) return;
+    this.#pending?.resolve(this.#overHttp(this.#pending, token));
+    this.#pending = undefined;
+  }
+
+  onClosed(): void {
+    this.#pending?.reject(closed());
+    this.#pending = undefined;
+    this.#connection.release();
+  }
+
+  async #overHttp(pending: Pending, token: string): Promise<void> {
+    const deadline = Date.now() + FLUSH_MAX_MS;
+    let cause;
+    for (let failures = 0; Date.now() < deadline; failures++) {
+      const abort = new AbortController();
+      const timer = setTimeout(() => abort.abort(), Math.min(ATTEMPT_MAX_MS, deadline - Date.now()));
+      const put = (path: string, body: object) =>
+        this.#connection.fetch(`/v1/users/me/${path}`, { method: 'PUT', body }, token, abort.signal, failures);
+      try {
+        // A status would create a deleted user again. For such a user, a heartbeat fails with `revoked`.
+        await put('sessions/deletion-check', {}).catch((error: unknown) => {
+          if ((error as RollcallError).code !== 'unknown_session') throw error;
+        });
+        if (pending !== this.#newest) break;
+        await put('status', pending.body);
+        return;
+      } catch (error) {
+        if (!['unreachable', 'unavailable', 'rate_limited'].includes((error as RollcallError).code)) throw error;
+        cause = error;
+      } finally {
+        clearTimeout(timer);
+      }
+      await new Promise((resolve) => setTimeout(resolve, Math.min(RETRY_MS, deadline - Date.now())));
+    }
+    throw new RollcallError('closed', 'The client was closed, and its last status is not confirmed.', cause);
+  }
+}
