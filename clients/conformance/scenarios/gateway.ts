@@ -1,10 +1,10 @@
 // The gateway of a server SDK.
 import assert from 'node:assert/strict';
-import { scenariosFor, type Context } from '../src/scenario.js';
+import { scenariosFor } from '../src/scenario.js';
 import { found, until } from '../src/wait.js';
+import { open, streamId, streamView, synced, values, VALUES } from './gateway-steps.js';
 import {
   attemptsWithin,
-  createSdk,
   expireResumeToken,
   FIRST_BACKOFF_MS,
   openSocket,
@@ -16,39 +16,25 @@ import {
   survivesKill,
   UNKNOWN_FRAME,
   withUnknownFields,
-  type View,
 } from './steps.js';
 
 const scenario = scenariosFor('gateway');
-
-const VALUES = { activity: 'idle', meta: { game: 'go' } };
-
-const streamView = (t: Context) => t.call<View>('stream_view', { user: t.alice });
-const values = async (t: Context) =>
-  (await t.cluster.sessions(t.alice)).map(({ activity, meta }) => ({ activity, meta }));
-const streamId = (t: Context) => (t.proxy.link.sentOf('open')[0]?.streams as [{ stream: number }])[0].stream;
-
-/** Connects the gateway, with a stream for alice, whose friend bob is online. */
-async function open(t: Context, lifetimeS?: number): Promise<void> {
-  await Promise.all([t.cluster.befriend(t.alice, t.bob), t.cluster.bringOnline(t.bob)]);
-  await createSdk(t, lifetimeS);
-  await t.call('gateway');
-  await t.call('stream_open', { user: t.alice, rooms: ['*'] });
-  await until(async () => (await streamView(t)).presences[t.bob]?.status, 'online');
-}
-
-async function synced(t: Context): Promise<void> {
-  await until(() => {
-    const request = t.proxy.link.sentOf('synced').at(-1);
-    return t.proxy.link.received.some(({ type, id }) => type === 'ok' && id === request?.id);
-  });
-}
 
 scenario('replaces a stalled connection', async (t) => {
   await open(t);
   const { link } = t.proxy;
   await resumesAfter(t, () => link.stall(), streamView);
   assert.ok(link.sentOf('ping').length, 'the gateway gave up without a ping');
+});
+
+scenario('sends pings while frames keep arriving', async (t) => {
+  await open(t);
+  const { link } = t.proxy;
+  const earlier = link.sentOf('ping').length;
+  await until(() => {
+    link.push({ type: 'deliver', frames: [] });
+    return link.sentOf('ping').length > earlier;
+  });
 });
 
 scenario('abandons a stalled handshake', async (t) => {

@@ -2,6 +2,8 @@
 import './reconnect.js';
 import './tokens.js';
 import './gateway.js';
+import './gateway-rejections.js';
+import './last-values.js';
 import './phones.js';
 import './presence.js';
 import './rooms.js';

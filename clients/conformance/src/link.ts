@@ -11,6 +11,8 @@ export interface Frame {
 export interface LinkRules {
   /** The next client frame of each of these types fails with `unavailable`, also within a gateway's `send`. */
   readonly failOnce: Set<string>;
+  /** The same for every frame of these types, and for every stream of these users in an `open`. */
+  readonly failing: Set<string>;
   /** Returns the frames that the client receives in place of one from the server. */
   rewrite: (frame: Frame) => object[];
   log(line: string): void;
@@ -30,6 +32,8 @@ export class Link {
   readonly received: Frame[] = [];
   /** The code of the client's close frame, or 1006 if the connection ended without one. */
   closeCode: number | undefined;
+  /** The streams that were removed from each `open`. */
+  readonly #failedStreams = new Map<Frame['id'], object[]>();
   #isStalled = false;
 
   constructor(
@@ -41,6 +45,7 @@ export class Link {
     server.on('message', (data: Buffer) => {
       if (this.#isStalled) return;
       const frame = JSON.parse(String(data)) as Frame;
+      if (frame.type === 'opened') (frame.failed as object[]).push(...(this.#failedStreams.get(frame.id) ?? []));
       this.received.push(frame);
       this.push(...rules.rewrite(frame));
     });
@@ -97,16 +102,30 @@ export class Link {
     if (frame.type === 'ping') {
       // Answered here, so that a slow node causes no reconnect that the scenario has not planned.
       this.push({ type: 'pong', id: frame.id ?? null });
-    } else if (this.rules.failOnce.delete(frame.type)) {
+    } else if (this.#fails(frame)) {
       this.push(unavailable(frame));
-    } else if (frame.frames?.some((entry) => this.rules.failOnce.delete(entry.frame.type))) {
+    } else if (frame.frames?.some((entry) => this.#fails(entry.frame))) {
       this.push({
         type: 'deliver',
         frames: frame.frames.map((entry) => ({ to: [entry.stream], frame: unavailable(entry.frame) })),
       });
     } else {
-      this.server.send(text);
+      this.server.send(frame.type === 'open' ? this.#withoutFailingStreams(frame) : text);
     }
+  }
+
+  #fails({ type }: Frame): boolean {
+    return this.rules.failOnce.delete(type) || this.rules.failing.has(type);
+  }
+
+  #withoutFailingStreams(open: Frame): string {
+    const all = open.streams as { stream: number; user: string }[];
+    const failed = all.filter(({ user }) => this.rules.failing.has(user));
+    this.#failedStreams.set(
+      open.id,
+      failed.map(({ stream }) => ({ stream, code: 'unavailable', detail: 'injected' })),
+    );
+    return JSON.stringify({ ...open, streams: all.filter((entry) => !failed.includes(entry)) });
   }
 
   #close(socket: WebSocket, code: number): void {

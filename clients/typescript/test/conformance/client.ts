@@ -32,7 +32,7 @@ export function clientOperations({ urls, token_file, ping_ms }: Request): Operat
     }),
     set_activity: ({ activity }) => client.setActivity(activity),
     set_meta: ({ meta }) => client.setSessionMeta(meta),
-    set_status: ({ status, text }) => client.setStatus(status, { text }),
+    set_status: ({ status, text }) => void client.setStatus(status, { text }).catch(() => {}),
     join: ({ room, state }) => void rooms.set(room, client.room(room, state)),
     set_state: ({ room, state }) => rooms.get(room)?.set(state),
     leave: ({ room }) => rooms.get(room)?.leave(),

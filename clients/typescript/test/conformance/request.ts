@@ -19,6 +19,8 @@ export interface Request {
   text: string;
   meta: Record<string, unknown>;
   state: Record<string, unknown>;
+  updates: object[];
+  close?: 'stream' | 'gateway';
   key: string;
   body: string;
   headers: Record<string, string>;

@@ -50,6 +50,16 @@ export function sdkOperations({ urls, token_file }: Request): Operations {
     stream_watch: ({ user, users }) => streams.get(user)?.stream.watch(users),
     stream_follow: ({ user, group }) => streams.get(user)?.stream.follow(group),
     stream_join: ({ user, room, state }) => streams.get(user)?.stream.join(room, { state }),
+    stream_leave: ({ user, room }) => streams.get(user)?.stream.leave(room),
+    stream_unwatch: ({ user, users }) => streams.get(user)?.stream.unwatch(users),
+    stream_status: ({ user, status, close }) => {
+      const stream = streams.get(user)?.stream;
+      return Promise.all([stream?.setStatus(status), close && { stream, gateway }[close]?.close()]);
+    },
+    stream_updates: ({ user, updates }) => {
+      const stream = streams.get(user)?.stream;
+      for (const update of updates) stream?.update(update).catch(() => {});
+    },
     stream_close: ({ user }) => streams.get(user)?.stream.close(),
     stream_view: ({ user }) => streams.get(user)?.view,
     close: () => {
