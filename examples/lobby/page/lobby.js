@@ -10,6 +10,7 @@ let socket;
 
 function connect() {
   socket = new WebSocket(`ws://${location.host}/${player}`);
+  // The session may still have the game of an earlier connection.
   socket.onopen = play;
   socket.onmessage = ({ data }) => {
     /** @type {unknown} */

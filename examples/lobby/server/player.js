@@ -19,7 +19,9 @@ export function servePlayer(socket, stream, rollcall) {
     else socket.send(JSON.stringify(event));
   });
   stream.on('close', (error) => {
-    if (error) console.warn(error.message);
+    // Without an error, the player has left or this server is restarting.
+    if (!error) return socket.close(1012);
+    console.warn(error.message);
     socket.close(1008, 'Your session has ended');
   });
 

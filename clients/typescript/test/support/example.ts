@@ -1,16 +1,24 @@
 // Starts the backend of an example on a free port.
-import { spawn } from 'node:child_process';
+import { spawn, type ChildProcess } from 'node:child_process';
+import { dirname } from 'node:path';
 import type { Server } from './server.js';
 
 export interface Example {
   url: string;
+  process: ChildProcess;
   stop: () => void;
 }
 
 export const startChat = (server: Server) => startExample(server, 'chat', 'backend.js');
 
-export async function startExample(server: Server, name: string, script: string): Promise<Example> {
-  const env = { ...process.env, PORT: '0', ROLLCALL_URL: server.url, ROLLCALL_AUTH_KEY: server.keyFile };
+export async function startExample(server: Server, name: string, script: string, port = '0'): Promise<Example> {
+  const env = {
+    ...process.env,
+    PORT: port,
+    STATE_DIR: dirname(server.keyFile),
+    ROLLCALL_URL: server.url,
+    ROLLCALL_AUTH_KEY: server.keyFile,
+  };
   const backend = spawn('node', [script], {
     cwd: `../../examples/${name}`,
     env,
@@ -23,5 +31,5 @@ export async function startExample(server: Server, name: string, script: string)
     });
     backend.on('exit', () => reject(new Error(`The backend of the ${name} did not start.`)));
   });
-  return { url, stop: () => void backend.kill() };
+  return { url, process: backend, stop: () => void backend.kill() };
 }
