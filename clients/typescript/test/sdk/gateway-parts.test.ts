@@ -63,5 +63,5 @@ test('the time between moves doubles', async () => {
     now.mockReturnValue(second * 1_000);
     if (await relocation.onRejected('a', ['a', 'b'], (url) => Promise.resolve(url === 'b'))) moves.push(second);
   }
-  expect(moves).toEqual([5, 15, 35, 75, 155, 315, 615, 915]);
+  expect(moves).toEqual([1, 31, 91, 211, 451, 751]);
 });

@@ -4,9 +4,11 @@ import math
 import time
 from collections.abc import Awaitable, Callable
 
-# The first check waits out a leader election. The interval then doubles, because a move reopens every stream.
-INTERVAL_FIRST_S = 5
+# The first check waits out a leader election. The interval then doubles.
+INTERVAL_FIRST_S = 1
 INTERVAL_MAX_S = 300
+# The shortest stay after a move, which reopens every stream.
+STAY_MIN_S = 30
 
 
 class Relocation:
@@ -22,6 +24,8 @@ class Relocation:
             at = urls.index(own)
             for url in urls[at + 1 :] + urls[:at]:
                 if await admits(url):
+                    self._interval = max(self._interval, STAY_MIN_S)
+                    self._due_at = time.monotonic() + self._interval
                     return url
         return None
 

@@ -1,8 +1,10 @@
 // Decides when a gateway leaves a node that keeps rejecting its requests, and where it goes.
 
-/** The first check waits out a leader election. The interval then doubles, because a move reopens every stream. */
-const INTERVAL_FIRST_MS = 5_000;
+/** The first check waits out a leader election. The interval then doubles. */
+const INTERVAL_FIRST_MS = 1_000;
 const INTERVAL_MAX_MS = 300_000;
+/** The shortest stay after a move, which reopens every stream. */
+const STAY_MIN_MS = 30_000;
 
 export class Relocation {
   #rejectedAt = -Infinity;
@@ -22,7 +24,12 @@ export class Relocation {
     try {
       // If this node has room, the cause is a partition, and every node would respond alike.
       if (!others.length || (await admits(own))) return;
-      for (const url of others) if (await admits(url)) return url;
+      for (const url of others) {
+        if (!(await admits(url))) continue;
+        this.#interval = Math.max(this.#interval, STAY_MIN_MS);
+        this.#dueAt = performance.now() + this.#interval;
+        return url;
+      }
     } finally {
       this.#isChecking = false;
     }
