@@ -24,7 +24,9 @@ var (
 	staleEvent = newEvent(streamFrame{Type: "stale"})
 )
 
-func newEvent(frame streamFrame) *Event { return &Event{frame.Type, slices.Clip(encode(frame))} }
+func newEvent(frame streamFrame) *sharedEvent {
+	return share(Event{frame.Type, slices.Clip(encode(frame))}, "")
+}
 
 // Decode returns a [Reset], [Stale], [SnapshotFrame], [PresenceFrame], [UnwatchedFrame], [SettingFrame], [RosterFrame],
 // [GroupFrame], [UnfollowedFrame], [MembersFrame], [RoomFrame] or [RemovedFrame], or nil for an unknown type.

@@ -72,13 +72,13 @@ func (f *serverFrame) err() error {
 // delivered is a frame for streams. It is parsed once, however many receive it.
 type delivered struct {
 	frame *serverFrame
-	event *Event
+	event *sharedEvent
 }
 
 func (d *delivered) UnmarshalJSON(data []byte) error {
 	d.frame = new(serverFrame)
 	err := d.frame.parse(data)
-	d.event = &Event{Type: d.frame.Type, JSON: slices.Clip(slices.Clone(data))}
+	d.event = share(Event{d.frame.Type, slices.Clip(slices.Clone(data))}, d.frame.Room+d.frame.Group)
 	return err
 }
 

@@ -43,12 +43,18 @@ type Gateway struct {
 	stop    context.CancelFunc
 	done    chan struct{}
 
+	flushing    sync.WaitGroup
+	httpFlushes chan struct{} // a semaphore
+
 	// mu also guards the state of the connection and of all streams. It is not held during network I/O.
 	mu      sync.Mutex
 	conn    *connection // nil while reconnecting
 	streams map[int64]*Stream
 	closes  []*closeBatch
 	lastID  int64
+	calls   int64
+	flushes map[string]flush // by user
+	checks  checkSchedule
 	// The number of streams that the synced frame waits for, because it ends whatever was not named again.
 	restoring int
 	err       error // why the gateway has ended
@@ -63,6 +69,7 @@ func (c *Client) ConnectGateway(ctx context.Context, options GatewayOptions) (*G
 	// A random start keeps clear of the stream IDs of the previous process.
 	g := &Gateway{c: c, options: options, lastID: rand.Int64N(maxStreamID / 2)}
 	g.streams, g.done = map[int64]*Stream{}, make(chan struct{})
+	g.httpFlushes = make(chan struct{}, maxHTTPFlushes)
 	var conn *connection
 	err := c.retry(ctx, c.maxAttempts, func(ctx context.Context, base string) (err error) {
 		conn, err = g.dial(ctx, base)
@@ -110,10 +117,11 @@ func (g *Gateway) Open(user string, options StreamOptions) (*Stream, error) {
 }
 
 // Close closes all streams and ends their sessions. Without a connection, they end after the grace period.
-// It waits for the server, for at most the client's timeout.
+// It waits for the server, for at most the client's timeout, and up to 10 s for pending statuses: see [Stream.Close].
 func (g *Gateway) Close() { g.close(websocket.StatusNormalClosure) }
 
 // CloseWithGrace is like Close, but the sessions stay for the grace period, so that another process can resume them.
+// Call it before you close any stream: the session of a closed stream cannot be resumed.
 func (g *Gateway) CloseWithGrace() { g.close(closeWithGrace) }
 
 // Done is closed when the gateway has ended.
@@ -141,6 +149,9 @@ func (g *Gateway) end(err error, code websocket.StatusCode) {
 	}
 	g.err, g.closeCode = err, code
 	for _, s := range g.streams {
+		if err == errClosed {
+			g.startFlush(s)
+		}
 		s.end(err)
 	}
 	if g.conn == nil {

@@ -5,6 +5,7 @@ package rollcall
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"strings"
 	"sync"
@@ -16,12 +17,12 @@ import (
 )
 
 const (
-	// Seconds of silence before a ping, and before giving up. That leaves time to resume within the grace period.
-	pingAfterSeconds = 4
+	// Seconds between pings, and of silence before giving up. That leaves time to resume within the grace period.
+	pingSeconds      = 4
 	lostAfterSeconds = 8
 	// For the same reason, attempts to reconnect are frequent and brief. Gateways are too few to cause a storm.
 	maxReconnectDelay = 1500 * time.Millisecond
-	reconnectTimeout  = 6 * time.Second
+	reconnectTimeout  = 8 * time.Second // a handshake takes about 5 s while a partition is down
 )
 
 // connection is one WebSocket, with all state that ends with it.
@@ -32,10 +33,15 @@ type connection struct {
 	welcome Welcome
 	silence atomic.Int32  // in seconds
 	wake    chan struct{} // signals that there may be something to write
+	check   chan struct{} // starts the search for a better node
 
 	control        []*gatewayFrame // pings and tokens, which go first
 	toOpen, toSend []*Stream
-	opens          int // unanswered open frames
+	toRetry        []*Stream // whose open has failed
+	retrying       bool      // an open frame with such streams is unanswered
+	toFlush        []json.RawMessage
+	flushReplies   map[int64]chan error // by stream
+	opens          int                  // unanswered open frames
 	syncDue        bool
 	lastID         int64
 	replies        map[int64]func(*serverFrame)
@@ -43,6 +49,7 @@ type connection struct {
 
 func (g *Gateway) run(ctx context.Context, conn *connection) {
 	defer close(g.done)
+	defer g.flushing.Wait()
 	defer g.stop()
 	for conn != nil {
 		err := g.serve(ctx, conn)
@@ -65,6 +72,9 @@ func (g *Gateway) reconnect(ctx context.Context, base string, err error) *connec
 			break
 		}
 		base = g.c.baseURL()
+		if target, ok := errors.AsType[relocation](err); ok {
+			base = string(target)
+		}
 		attempt, cancel := context.WithTimeout(ctx, min(g.c.timeout, reconnectTimeout))
 		var conn *connection
 		conn, err = g.dial(attempt, base)
@@ -77,13 +87,26 @@ func (g *Gateway) reconnect(ctx context.Context, base string, err error) *connec
 	return nil
 }
 
-// dial connects and waits for the welcome.
+// dial connects, or resumes.
 func (g *Gateway) dial(ctx context.Context, base string) (*connection, error) {
+	conn, err := g.handshake(ctx, base, g.options.Resume)
+	if err != nil {
+		return nil, err
+	}
+	g.options.Resume = conn.welcome.Resume
+	if g.options.OnConnect != nil {
+		g.options.OnConnect(conn.welcome)
+	}
+	return conn, nil
+}
+
+// handshake opens a WebSocket and waits for the welcome.
+func (g *Gateway) handshake(ctx context.Context, base, resume string) (*connection, error) {
 	header, id, err := g.c.header(ctx)
 	if err != nil {
 		return nil, err
 	}
-	r := route{path: "/gateway"}.with("name", g.options.Name).with("resume", g.options.Resume)
+	r := route{path: "/gateway"}.with("name", g.options.Name).with("resume", resume)
 	socket, response, err := websocket.Dial(ctx, r.url(base), &websocket.DialOptions{HTTPClient: g.c.http, HTTPHeader: header})
 	if err != nil {
 		if response != nil {
@@ -97,6 +120,7 @@ func (g *Gateway) dial(ctx context.Context, base string) (*connection, error) {
 		base:    base,
 		token:   strings.TrimPrefix(header.Get("Authorization"), "Bearer "),
 		wake:    make(chan struct{}, 1),
+		check:   make(chan struct{}),
 		replies: map[int64]func(*serverFrame){},
 	}
 	for conn.welcome.Type == "" {
@@ -104,10 +128,6 @@ func (g *Gateway) dial(ctx context.Context, base string) (*connection, error) {
 			socket.CloseNow()
 			return nil, err
 		}
-	}
-	g.options.Resume = conn.welcome.Resume
-	if g.options.OnConnect != nil {
-		g.options.OnConnect(conn.welcome)
 	}
 	return conn, nil
 }
@@ -144,6 +164,7 @@ func (g *Gateway) serve(ctx context.Context, conn *connection) error {
 	tasks.Go(func() { g.write(ctx, conn) })
 	tasks.Go(func() { g.renewToken(ctx, conn) })
 	tasks.Go(func() { cancel(g.watchSilence(ctx, conn)) })
+	tasks.Go(func() { cancel(g.findBetterNode(ctx, conn)) })
 	for {
 		frame, err := conn.receive(ctx)
 		if err != nil {
@@ -157,7 +178,7 @@ func (g *Gateway) serve(ctx context.Context, conn *connection) error {
 func (g *Gateway) write(ctx context.Context, conn *connection) {
 	for {
 		g.mu.Lock()
-		frame, closeCode := g.nextFrame(), g.closeCode
+		frame, closeCode, isFlushed := g.nextFrame(), g.closeCode, len(conn.flushReplies) == 0
 		if frame != nil && frame.onReply != nil {
 			conn.lastID++
 			frame.ID = conn.lastID
@@ -169,7 +190,7 @@ func (g *Gateway) write(ctx context.Context, conn *connection) {
 			if conn.socket.Write(ctx, websocket.MessageText, encode(frame)) != nil {
 				return
 			}
-		case closeCode != 0:
+		case closeCode != 0 && isFlushed:
 			conn.socket.Close(closeCode, "")
 			return
 		case wait(ctx, conn.wake) != nil:
@@ -187,12 +208,13 @@ func (g *Gateway) sendControl(conn *connection, frame *gatewayFrame) {
 
 // watchSilence counts ticks. Unlike reading a clock, that does not mistake a paused process for a silent server.
 func (g *Gateway) watchSilence(ctx context.Context, conn *connection) error {
-	for sleep(ctx, time.Second) {
-		switch conn.silence.Add(1) {
-		case pingAfterSeconds:
-			g.sendControl(conn, &gatewayFrame{Type: "ping"})
-		case lostAfterSeconds:
+	for tick := 1; sleep(ctx, time.Second); tick++ {
+		if conn.silence.Add(1) >= lostAfterSeconds {
 			return context.DeadlineExceeded
+		}
+		// Also while frames arrive: the server's own pings can be far behind in a backlog.
+		if tick%pingSeconds == 0 {
+			g.sendControl(conn, &gatewayFrame{Type: "ping"})
 		}
 	}
 	return nil

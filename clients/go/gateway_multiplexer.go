@@ -6,6 +6,7 @@ package rollcall
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"slices"
 	"time"
 )
@@ -13,6 +14,7 @@ import (
 const (
 	maxEntries = 500 // the server's limit for the streams in a frame, and for the users in a watch
 	maxOpens   = 4   // the server's limit for unanswered open frames
+	maxRetries = 100 // streams in a repeated open frame, which must not crowd out the others on the node
 	// A batch ends above this size, so that it stays below the server's 1 MiB with its last entry.
 	batchBytes = 512 << 10
 )
@@ -34,6 +36,8 @@ func (g *Gateway) attach(conn *connection) {
 		for _, s := range g.streams {
 			if inRooms == (len(s.rooms) > 0) {
 				s.lacksValues = s.lacksValues || !conn.welcome.Resumed
+				s.unavailable, s.excused = false, false
+				s.setRestoring(s.hasSession)
 				s.schedule()
 			}
 		}
@@ -45,6 +49,9 @@ func (g *Gateway) attach(conn *connection) {
 func (g *Gateway) detach() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	for id := range g.conn.flushReplies {
+		g.replyToFlush(id, errNoReply)
+	}
 	g.conn = nil
 	for _, batch := range g.closes {
 		batch.settled.fire()
@@ -57,6 +64,7 @@ func (g *Gateway) detach() {
 		if s.phase == phaseOpening {
 			s.hasSession, s.lacksValues = true, true
 		}
+		s.failures = 0
 		s.interrupt()
 	}
 }
@@ -74,21 +82,29 @@ func (g *Gateway) dispatch(frame *serverFrame) {
 	case "deliver":
 		for _, delivery := range frame.Frames {
 			for _, id := range delivery.To {
-				// Before opened, a frame is for an earlier stream with this ID.
-				if s := g.streams[id]; s != nil && s.phase == phaseOpen && delivery.Frame.frame != nil {
-					s.receive(delivery.Frame.frame, delivery.Frame.event)
+				switch s, inner := g.streams[id], delivery.Frame.frame; {
+				case inner == nil:
+				case inner.ID == flushID:
+					g.replyToFlush(id, inner.err())
+				case s != nil && s.phase == phaseOpen: // before opened, a frame is for an earlier stream with this ID
+					s.receive(inner, delivery.Frame.event)
 				}
 			}
 		}
 	case "closed":
+		err := errNoReply
+		if frame.Reason == "revoked" {
+			err = errRevoked
+		}
 		for _, id := range frame.Streams {
+			g.replyToFlush(id, err)
 			switch s := g.streams[id]; {
 			case s == nil:
-			case frame.Reason == "revoked":
-				s.end(&Error{Code: ErrRevoked, Detail: "the session or its user was deleted"})
+			case err == errRevoked:
+				s.end(err)
 			case s.phase == phaseOpen:
-				s.interrupt()
-				s.retry(nil)
+				s.reopenLater(nil)
+				s.limitRestoring()
 			}
 		}
 	}
@@ -100,6 +116,14 @@ func (g *Gateway) nextFrame() *gatewayFrame {
 	if len(conn.control) > 0 {
 		return shift(&conn.control)
 	}
+	if len(conn.toFlush) > 0 {
+		frame := &gatewayFrame{Type: "send"}
+		for size := 0; len(conn.toFlush) > 0 && len(frame.Frames) < maxEntries && size <= batchBytes; {
+			entry := shift(&conn.toFlush)
+			frame.Frames, size = append(frame.Frames, entry), size+len(entry)
+		}
+		return frame
+	}
 	for _, batch := range g.closes {
 		if !batch.sent {
 			return g.closeFrame(batch)
@@ -109,35 +133,57 @@ func (g *Gateway) nextFrame() *gatewayFrame {
 	if g.err != nil {
 		return nil
 	}
-	if conn.opens < maxOpens {
-		if streams, entries := takeBatch(&conn.toOpen, phaseWaiting); streams != nil {
-			conn.opens++
-			return &gatewayFrame{Type: "open", Streams: entries, onReply: func(f *serverFrame) { g.opened(streams, f) }}
-		}
+	if frame := g.openFrame(); frame != nil {
+		return frame
 	}
 	if conn.syncDue && g.restoring == 0 {
 		conn.syncDue = false
 		return &gatewayFrame{Type: "synced", onReply: func(f *serverFrame) { g.retries(f, func() { conn.syncDue = true }) }}
 	}
-	if _, entries := takeBatch(&conn.toSend, phaseOpen); entries != nil {
+	if _, entries := takeBatch(&conn.toSend, phaseOpen, maxEntries); entries != nil {
 		return &gatewayFrame{Type: "send", Frames: entries}
 	}
 	return nil
 }
 
+// openFrame keeps retries apart from first attempts, because the response waits for the frame's slowest stream.
+func (g *Gateway) openFrame() *gatewayFrame {
+	conn := g.conn
+	if conn.opens >= maxOpens {
+		return nil
+	}
+	var streams []*Stream
+	var entries []json.RawMessage
+	if !conn.retrying {
+		streams, entries = takeBatch(&conn.toRetry, phaseWaiting, maxRetries)
+	}
+	isRetry := streams != nil
+	if isRetry {
+		conn.retrying = true
+	} else if streams, entries = takeBatch(&conn.toOpen, phaseWaiting, maxEntries); streams == nil {
+		return nil
+	}
+	conn.opens++
+	return &gatewayFrame{Type: "open", Streams: entries, onReply: func(f *serverFrame) {
+		conn.opens--
+		conn.retrying = conn.retrying && !isRetry
+		g.opened(streams, f)
+	}}
+}
+
 // takeBatch removes as many streams from the queue as fit into a frame. It drops those that have left the phase.
-func takeBatch(queue *[]*Stream, p phase) (streams []*Stream, entries []json.RawMessage) {
-	for size := 0; len(*queue) > 0 && len(streams) < maxEntries && size <= batchBytes; {
+func takeBatch(queue *[]*Stream, p phase, limit int) (streams []*Stream, entries []json.RawMessage) {
+	for size := 0; len(*queue) > 0 && len(streams) < limit && size <= batchBytes; {
 		if s := shift(queue); s.phase == p && s.queued {
-			entry := s.take()
-			streams, entries, size = append(streams, s), append(entries, entry), size+len(entry)
+			if entry := s.take(); entry != nil {
+				streams, entries, size = append(streams, s), append(entries, entry), size+len(entry)
+			}
 		}
 	}
 	return streams, entries
 }
 
 func (g *Gateway) opened(streams []*Stream, reply *serverFrame) {
-	g.conn.opens--
 	failed, lastErr := map[int64]error{}, reply.err()
 	for _, failure := range reply.Failed {
 		lastErr = &Error{Code: failure.Code, Detail: failure.Detail}
@@ -152,8 +198,13 @@ func (g *Gateway) opened(streams []*Stream, reply *serverFrame) {
 		case err == nil:
 			s.restore(slices.Contains(reply.New, s.ID()))
 		case isTransient(err):
-			s.interrupt()
-			s.retry(err)
+			g.noteError(err)
+			// The server keeps the session of a stream that it lists as unavailable, but not its room members.
+			if errors.Is(failed[s.ID()], ErrUnavailable) {
+				s.excused = s.excused || len(s.rooms) == 0
+				s.limitRestoring()
+			}
+			s.reopenLater(err)
 		default:
 			s.end(err)
 		}
@@ -252,9 +303,9 @@ func (s *signal) fire() {
 }
 
 // shift removes the first element of a queue, and releases the memory of an empty one.
-func shift[T any](queue *[]*T) *T {
+func shift[T any](queue *[]T) T {
 	first := (*queue)[0]
-	(*queue)[0] = nil
+	clear((*queue)[:1])
 	if *queue = (*queue)[1:]; len(*queue) == 0 {
 		*queue = nil
 	}

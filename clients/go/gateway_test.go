@@ -2,6 +2,7 @@ package rollcall_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -176,11 +177,11 @@ func TestStreamRetriesAndReportsWhatItCannotRestore(parent *testing.T) {
 
 func TestStreamLimits(parent *testing.T) {
 	t := setUp(parent)
-	t.fails(t.scriptedStream(opened, deliver(10_001, `{"type":"newer","room":1}`)).ClearStatus(t.ctx), rollcall.ErrSlow)
+	t.fails(t.scriptedStream(opened, deliver(10_001, `{"type":"newer","room":1}`)).Follow(t.ctx, "team"), rollcall.ErrSlow)
 
 	s, results := t.scriptedStream(), make(chan error, 101)
 	for range cap(results) {
-		go func() { results <- s.ClearStatus(t.ctx) }()
+		go func() { results <- s.Follow(t.ctx, "team") }()
 	}
 	t.fails(<-results, rollcall.ErrLimitExceeded)
 }
@@ -196,4 +197,46 @@ func TestCanceledCallKeepsAllItsParts(parent *testing.T) {
 	s.Unwatch(ctx, names("user", 501)...) // the replies can arrive before it notices the cancellation
 	t.ok(s.ClearStatus(t.ctx))
 	t.equal([]string{<-sent, <-sent}, []string{"unwatch", "unwatch"})
+}
+
+func TestUnreadEventsAreMerged(parent *testing.T) {
+	t := setUp(parent)
+	presence := func(list string) string { return `{"type":"presence","presences":[` + list + `]}` }
+	room := func(id, joined, changed, left string, total int) string {
+		return fmt.Sprintf(`{"type":"room","room":%q,"joined":[%s],"changed":[%s],"left":[%s],"total":%d}`, id, joined, changed, left, total)
+	}
+	group := func(presences, gone string, online int) string {
+		return fmt.Sprintf(`{"type":"group","group":"g","presences":[%s],"gone":[%s],"online":%d}`, presences, gone, online)
+	}
+	separate := []string{
+		room("other", ``, ``, `"a"`, 0),
+		room("r", `{"member":"c"}`, ``, ``, 2), // has left before
+		`{"type":"unwatched","users":["a"]}`,
+		presence(`{"user":"a","version":9}`),
+	}
+	sent := append([]string{
+		presence(`{"user":"a","version":7},{"user":"b","version":1}`),
+		room("r", `{"member":"a","user":"u","state":{"x":1}},{"member":"b"}`, `{"member":"c","state":{}}`, ``, 3),
+		group(`{"user":"a"}`, `"b"`, 5),
+		presence(`{"user":"a","version":0}`),
+		room("r", ``, `{"member":"a","state":{"y":2}}`, `"b","c"`, 1),
+		group(`{"user":"b"}`, `"a"`, 6),
+	}, separate...)
+	want := append([]string{
+		`{"type":"reset"}`,
+		presence(`{"user":"a","version":0},{"user":"b","version":1}`),
+		room("r", `{"member":"a","user":"u","state":{"y":2}}`, ``, `"c"`, 1),
+		group(`{"user":"b"}`, `"a"`, 6),
+	}, separate...)
+
+	s := t.scriptedStream(opened, deliver(1, strings.Join(append(sent, `{"type":"ok","id":1}`), `},{"to":[1],"frame":`)))
+	t.ok(s.ClearStatus(t.ctx))
+	for event, err := range s.Events(t.ctx) {
+		var got, expected any
+		t.ok(errors.Join(err, json.Unmarshal(event.JSON, &got), json.Unmarshal([]byte(want[0]), &expected)))
+		t.equal(got, expected)
+		if want = want[1:]; len(want) == 0 {
+			break
+		}
+	}
 }

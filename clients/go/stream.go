@@ -6,6 +6,7 @@ import (
 	"errors"
 	"iter"
 	"slices"
+	"time"
 )
 
 // StreamOptions are the options of [Gateway.Open].
@@ -32,8 +33,11 @@ type JoinOptions struct {
 
 // Stream is a user's session on a gateway, with that user's permissions.
 //
-// Calls take effect in order, and return once the server has confirmed them. They wait for a connection, and are
-// retried after transient errors. If the context ends during a call, the call returns but is not withdrawn.
+// Calls return once the server has confirmed them. They wait for a connection, and are retried after transient errors.
+// If the context ends during a call, the call returns but is not withdrawn.
+//
+// Calls take effect in order, except that they pass an unrelated call that is being retried. Nothing passes the status
+// invisible. A waiting call that a later one makes obsolete is not sent, and returns the later one's result.
 type Stream struct {
 	g     *Gateway
 	entry openEntry
@@ -47,18 +51,23 @@ func (s *Stream) ID() int64 { return s.entry.ID }
 func (s *Stream) User() string { return s.entry.User }
 
 // Events iterates over the unread events, and waits for more. The loop ends without an error if the app closes the
-// stream or the gateway. Leaving the loop keeps the stream open. With over 10,000 unread events, it ends with [ErrSlow].
+// stream or the gateway. Leaving the loop keeps the stream open. Unread changes are merged, so a slow reader gets fewer,
+// newer events. If over 10,000 remain, the stream ends with [ErrSlow].
 func (s *Stream) Events(ctx context.Context) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		for {
-			var event Event
+			var unread *unreadEvent
 			err := s.until(ctx, func() bool {
 				if len(s.events) == 0 {
 					return false
 				}
-				event = *shift(&s.events)
+				unread = shift(&s.events)
 				return true
 			})
+			var event Event
+			if err == nil {
+				event = unread.read()
+			}
 			if errors.Is(err, ErrClosed) || !yield(event, err) || err != nil {
 				return
 			}
@@ -114,7 +123,7 @@ func (s *Stream) Join(ctx context.Context, room string, options JoinOptions) err
 	return s.call(ctx, streamFrame{Type: "join", Room: room, State: options.State, Listed: new(!options.Unlisted)})
 }
 
-// SetState replaces the member's state. Consecutive calls for a room are coalesced while they wait.
+// SetState replaces the member's state.
 func (s *Stream) SetState(ctx context.Context, room string, state Meta) error {
 	if state == nil {
 		state = Meta{}
@@ -127,8 +136,11 @@ func (s *Stream) Leave(ctx context.Context, room string) error {
 	return s.call(ctx, streamFrame{Type: "leave", Room: room})
 }
 
-// Close ends the session, even if ctx has ended. Pending calls fail with [ErrClosed]. It waits for the server's
-// confirmation only while there is a connection, and otherwise takes effect after the reconnect.
+// Close ends the session, even if ctx has ended. It waits up to 10 s for the server's confirmation while there is a
+// connection, and otherwise takes effect after the reconnect.
+//
+// A pending status is still sent, for up to 10 s and over HTTP if necessary. If that fails, both its call and Close
+// return the error. Other pending calls fail with [ErrClosed].
 func (s *Stream) Close(ctx context.Context) error { return s.close(ctx, false) }
 
 // CloseWithGrace is like Close, but the session stays for the grace period, so that a user who reconnects to any
@@ -137,12 +149,24 @@ func (s *Stream) CloseWithGrace(ctx context.Context) error { return s.close(ctx,
 
 func (s *Stream) close(ctx context.Context, grace bool) error {
 	s.g.mu.Lock()
+	flushed := s.g.startFlush(s)
 	settled := s.g.closeStream(s, grace, errClosed)
 	s.g.mu.Unlock()
-	if settled == nil {
+	if settled != nil {
+		select {
+		case <-settled:
+		case <-time.After(closeTimeout): // its batch may have a stream whose partition is down
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	if flushed == nil {
 		return nil
 	}
-	return wait(ctx, settled)
+	if err := wait(ctx, flushed.done); err != nil {
+		return err
+	}
+	return flushed.err
 }
 
 // call queues all frames at once, so that neither the end of ctx nor another call comes between them.
@@ -156,9 +180,9 @@ func (s *Stream) call(ctx context.Context, frames ...streamFrame) (err error) {
 		}
 	}
 	s.g.mu.Lock()
-	requests, err := s.enqueue(frames)
+	results, err := s.enqueue(frames)
 	s.g.mu.Unlock()
-	for _, r := range requests {
+	for _, r := range results {
 		if err := wait(ctx, r.done); err != nil {
 			return err
 		}

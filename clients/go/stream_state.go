@@ -4,14 +4,17 @@ package rollcall
 
 import (
 	"encoding/json"
+	"errors"
 	"maps"
 	"slices"
+	"time"
 )
 
-// These limit the memory that one user can take up: during an outage, and by not reading.
 const (
-	maxRequests = 100
-	maxEvents   = 10_000 // all watched users can change at once, each with an event of their own
+	// This limits the memory that one user can take up by not reading.
+	maxEvents = 10_000
+	// How long the synced frame waits for an unavailable room member. It delays the exits of all users who have left.
+	maxRestoreTime = time.Minute
 )
 
 type phase uint8
@@ -28,34 +31,20 @@ type openEntry struct {
 	StreamOptions
 }
 
-type request struct {
-	frame streamFrame
-	done  chan struct{} // nil for the requests that restore the stream, which come first
-	err   error
-}
-
-func (r *request) restores() bool { return r.done == nil }
-
-func (r *request) complete(err error) {
-	if !r.restores() {
-		r.err = err
-		close(r.done)
-	}
-}
-
 type streamState struct {
-	phase      phase
-	queued     bool // in one of the connection's queues
-	inFlight   bool // only the first request can be, so that a retry never overtakes a later request
-	hasSession bool // there may be a session that an early synced frame would end
-	restoring  bool
+	phase       phase
+	queued      bool // in one of the connection's queues
+	hasSession  bool // there may be a session that an early synced frame would end
+	restoring   bool // the synced frame waits for it
+	unavailable bool // maxRestoreTime runs on this connection
+	excused     bool // the synced frame of this connection no longer waits for it
 	// The session may lack its values. Sending them is a durable write, which a resume must not cost.
 	lacksValues bool
 	epoch       int // counts interruptions, which cancel a retry
-	failures    int
+	failures    int // of opening
 	lastID      int64
-	requests    []*request
-	events      []*Event
+	requests    requestQueue
+	events      []*unreadEvent
 	changed     signal
 	err         error
 
@@ -74,40 +63,36 @@ func activityFrame(u SessionUpdate) streamFrame {
 }
 
 // enqueue adds all frames of a call, or none.
-func (s *Stream) enqueue(frames []streamFrame) ([]*request, error) {
+func (s *Stream) enqueue(frames []streamFrame) (results []*result, err error) {
 	if s.err != nil || len(frames) == 0 {
 		return nil, s.err
 	}
-	n := len(s.requests)
-	if frame := frames[0]; frame.Type == "state" && n > 1 {
-		if last := s.requests[n-1]; last.frame.Type == "state" && last.frame.Room == frame.Room {
-			last.frame = frame
-			return []*request{last}, nil
-		}
-	}
-	pending := len(frames)
-	for _, r := range s.requests {
-		if !r.restores() {
-			pending++
-		}
-	}
-	if pending > maxRequests {
+	if !s.requests.admits(frames) {
 		return nil, &Error{Code: ErrLimitExceeded, Detail: "the stream has too many pending calls: wait for the earlier ones, or name fewer users"}
 	}
 	for _, frame := range frames {
-		s.requests = append(s.requests, &request{frame: frame, done: make(chan struct{})})
+		s.g.calls++
+		r := &request{frame: frame, order: s.g.calls}
+		s.requests.add(r)
+		if r.results == nil {
+			r.results = []*result{{done: make(chan struct{})}}
+		}
+		results = append(results, r.results[0])
+		if r.isStatus() {
+			s.g.cancelFlush(s.User(), r.order)
+		}
 	}
-	if n == 0 && s.phase == phaseOpen {
-		s.schedule()
-	}
-	return slices.Clone(s.requests[n:]), nil
+	s.advance()
+	return results, nil
 }
 
 // schedule queues the stream for an open frame, or for a send frame once it is open.
 func (s *Stream) schedule() {
 	switch conn := s.g.conn; {
-	case conn == nil:
+	case conn == nil || s.queued:
 		return
+	case s.phase == phaseWaiting && s.failures > 0:
+		conn.toRetry = append(conn.toRetry, s)
 	case s.phase == phaseWaiting:
 		conn.toOpen = append(conn.toOpen, s)
 	case s.phase == phaseOpen:
@@ -117,17 +102,24 @@ func (s *Stream) schedule() {
 	s.g.wake()
 }
 
-// take returns the stream's entry for that frame.
+// take returns the stream's entry for that frame, or nil.
 func (s *Stream) take() json.RawMessage {
 	s.queued = false
 	if s.phase == phaseWaiting {
 		s.phase = phaseOpening
 		return encode(s.entry)
 	}
-	s.inFlight = true
+	r := s.requests.next()
+	if r == nil {
+		return nil
+	}
+	s.requests.inFlight = r
 	s.lastID++
-	frame := s.requests[0].frame
-	frame.ID = s.lastID
+	return s.sendEntry(r.frame, s.lastID)
+}
+
+func (s *Stream) sendEntry(frame streamFrame, id int64) json.RawMessage {
+	frame.ID = id
 	return encode(map[string]any{"stream": s.ID(), "frame": frame})
 }
 
@@ -135,10 +127,10 @@ func (s *Stream) take() json.RawMessage {
 func (s *Stream) restore(isNewSession bool) {
 	s.phase, s.hasSession = phaseOpen, true
 	var first []*request
-	add := func(frame streamFrame) { first = append(first, &request{frame: frame}) }
+	add := func(frame streamFrame) { first = append(first, &request{frame: frame, restores: true}) }
 	s.lacksValues = (s.lacksValues || isNewSession) && (s.values.Status != "" || s.values.Meta != nil)
 	if s.lacksValues {
-		add(activityFrame(SessionUpdate{Status: s.values.Status, Text: s.values.Text, Meta: s.values.Meta}))
+		add(s.valuesFrame())
 	}
 	for _, join := range s.rooms {
 		add(*join)
@@ -149,17 +141,26 @@ func (s *Stream) restore(isNewSession bool) {
 	for group := range s.groups {
 		add(streamFrame{Type: "follow", Group: group})
 	}
-	s.requests = append(first, slices.DeleteFunc(s.requests, (*request).restores)...)
+	s.requests.requeue(first...)
 	s.advance()
 	// The reset makes unread events obsolete, except those that nothing will repeat.
-	s.events = slices.DeleteFunc(s.events, func(e *Event) bool { return e.Type != "removed" && e.Type != "unfollowed" })
+	s.events = slices.DeleteFunc(s.events, func(e *unreadEvent) bool { return e.Type != "removed" && e.Type != "unfollowed" })
 	s.emit(resetEvent)
+}
+
+func (s *Stream) valuesFrame() streamFrame {
+	return activityFrame(SessionUpdate{Status: s.values.Status, Text: s.values.Text, Meta: s.values.Meta})
 }
 
 // interrupt notes that the stream has to be opened again.
 func (s *Stream) interrupt() {
 	wasOpen := s.phase == phaseOpen
-	s.phase, s.queued, s.inFlight = phaseWaiting, false, false
+	s.phase, s.queued = phaseWaiting, false
+	s.requests.all = slices.DeleteFunc(s.requests.all, func(r *request) bool { return r.restores })
+	for _, r := range s.requests.all {
+		r.backingOff = false
+	}
+	s.requests.requeue()
 	s.epoch++
 	s.setRestoring(s.hasSession)
 	if wasOpen {
@@ -167,27 +168,45 @@ func (s *Stream) interrupt() {
 	}
 }
 
-func (s *Stream) retry(err error) {
+func (s *Stream) reopenLater(err error) {
+	s.interrupt()
+	s.after(retryDelay(s.failures, err), s.schedule)
+	s.failures++
+}
+
+// after calls f with the lock held, unless the stream is interrupted first.
+func (s *Stream) after(delay time.Duration, f func()) {
 	epoch := s.epoch
-	s.g.after(retryDelay(s.failures, err), func() {
+	s.g.after(delay, func() {
 		if s.epoch == epoch {
-			s.schedule()
+			f()
 		}
 	})
-	s.failures++
+}
+
+// limitRestoring keeps a stream that is unavailable from delaying the synced frame forever.
+func (s *Stream) limitRestoring() {
+	if s.restoring && !s.unavailable && !s.excused {
+		s.unavailable = true
+		s.g.after(maxRestoreTime, func() {
+			s.excused = true
+			s.setRestoring(false)
+		})
+	}
 }
 
 func (s *Stream) end(err error) {
 	delete(s.g.streams, s.ID())
-	for _, r := range s.requests {
+	for _, r := range s.requests.all {
 		r.complete(err)
 	}
-	s.phase, s.err, s.requests, s.events = phaseEnded, err, nil, nil
+	s.phase, s.err, s.requests, s.events = phaseEnded, err, requestQueue{}, nil
 	s.setRestoring(false)
 	s.changed.fire()
 }
 
 func (s *Stream) setRestoring(restoring bool) {
+	restoring = restoring && !s.excused
 	if restoring && !s.restoring {
 		s.g.restoring++
 	} else if !restoring && s.restoring {
@@ -197,12 +216,14 @@ func (s *Stream) setRestoring(restoring bool) {
 	s.restoring = restoring
 }
 
-func (s *Stream) receive(frame *serverFrame, event *Event) {
-	isResponse := s.inFlight && frame.ID == s.lastID
+func (s *Stream) receive(frame *serverFrame, event *sharedEvent) {
+	inFlight := s.requests.inFlight != nil
+	isResponse := inFlight && frame.ID == s.lastID
 	switch frame.Type {
 	case "error":
+		s.g.noteError(frame.err())
 		// The server cannot name the ID of a frame that it cannot parse.
-		if isResponse || (s.inFlight && frame.ID == 0 && (frame.Code == ErrInvalidRequest || frame.Code == ErrPayloadTooLarge)) {
+		if isResponse || (inFlight && frame.ID == 0 && (frame.Code == ErrInvalidRequest || frame.Code == ErrPayloadTooLarge)) {
 			s.finish(frame.err())
 		} else {
 			s.g.c.log.Warn("a stream received an error", "user", s.User(), "error", frame.err())
@@ -225,17 +246,22 @@ func (s *Stream) receive(frame *serverFrame, event *Event) {
 
 // finish handles the result of the request in flight.
 func (s *Stream) finish(err error) {
-	s.inFlight = false
+	r := s.requests.inFlight
+	s.requests.inFlight = nil
+	defer s.advance()
 	if isTransient(err) {
-		s.retry(err)
+		s.retry(r, err)
 		return
 	}
-	r := shift(&s.requests)
+	s.requests.remove(r)
 	r.complete(err)
-	s.advance()
-	if err == nil {
+	switch {
+	case err == nil:
 		s.remember(&r.frame)
-	} else if r.restores() {
+	case !r.restores && r.frame.Type == "activity" && s.lacksValues:
+		// It may have replaced the request that restores them.
+		s.requests.requeue(&request{frame: s.valuesFrame(), restores: true})
+	case r.restores:
 		s.g.c.log.Warn("cannot restore a part of a stream", "user", s.User(), "error", err)
 		switch r.frame.Type {
 		case "join":
@@ -248,11 +274,28 @@ func (s *Stream) finish(err error) {
 	}
 }
 
+func (s *Stream) retry(r *request, err error) {
+	if errors.Is(err, ErrUnavailable) {
+		s.limitRestoring()
+	}
+	s.after(retryDelay(r.failures, err), func() {
+		r.backingOff = false
+		s.advance()
+	})
+	r.backingOff = true
+	r.failures++
+	s.requests.requeue()
+}
+
+// advance continues after the requests have changed.
 func (s *Stream) advance() {
-	if len(s.requests) > 0 {
+	if s.phase != phaseOpen {
+		return
+	}
+	if s.requests.next() != nil {
 		s.schedule()
 	}
-	if len(s.requests) == 0 || !s.requests[0].restores() {
+	if s.restoring && s.requests.find(func(r *request) bool { return r.restores && r.frame.Type == "join" }) == nil {
 		s.setRestoring(false)
 	}
 }
@@ -265,7 +308,7 @@ func (s *Stream) remember(frame *streamFrame) {
 			s.entry.Activity = Activity(activity)
 		}
 		s.values.apply(SessionUpdate{Status: SessionStatus(frame.Status), Text: frame.Text, Meta: frame.Meta})
-		s.lacksValues = false
+		s.lacksValues = s.lacksValues && s.requests.find(func(r *request) bool { return r.frame.Type == "activity" }) != nil
 	case "watch":
 		for _, user := range frame.Users {
 			put(&s.users, user, struct{}{})
@@ -289,20 +332,21 @@ func (s *Stream) remember(frame *streamFrame) {
 	}
 }
 
-func (s *Stream) emit(event *Event) {
-	s.events = append(s.events, event)
+func (s *Stream) emit(event *sharedEvent) {
+	s.events = addEvent(s.events, event)
 	s.changed.fire()
 	if len(s.events) > maxEvents {
 		err := &Error{Code: ErrSlow, Detail: "the stream has too many unread events: read them, or set Watch to WatchNone"}
 		s.g.c.log.Warn("closing a stream", "user", s.User(), "error", err)
+		s.g.startFlush(s)
 		s.g.closeStream(s, true, err)
 	}
 }
 
 // put creates the map on first use, which most streams never reach.
-func put[V any](m *map[string]V, key string, value V) {
+func put[K comparable, V any](m *map[K]V, key K, value V) {
 	if *m == nil {
-		*m = map[string]V{}
+		*m = map[K]V{}
 	}
 	(*m)[key] = value
 }

@@ -17,6 +17,8 @@ import (
 type request struct {
 	ID                                                     int
 	Client, Op, User, Text, Key, Body, Secret, Group, Room string
+	Close                                                  string
+	Updates                                                []rollcall.SessionUpdate
 	TokenFile                                              string `json:"token_file"`
 	URLs, Rooms, Users                                     []string
 	Headers                                                map[string]string
@@ -116,7 +118,7 @@ func (in *instance) handle(r request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		s := &stream{Stream: opened}
+		s := &stream{Stream: opened, gateway: in.gateway.Load()}
 		in.streams.Store(r.User, s)
 		go s.read(ctx)
 		return nil, s.WaitOpened(ctx)
@@ -132,6 +134,30 @@ func (in *instance) handle(r request) (any, error) {
 type stream struct {
 	*rollcall.Stream
 	view
+	gateway *rollcall.Gateway
+}
+
+// queuedContext reports when a call starts to wait, which is after it has been queued.
+type queuedContext struct {
+	context.Context
+	queued func()
+}
+
+func (c queuedContext) Done() <-chan struct{} {
+	c.queued()
+	return c.Context.Done()
+}
+
+// start makes a call in the background, and returns once it is queued or has ended.
+func start(ctx context.Context, call func(context.Context) error) <-chan error {
+	result := make(chan error, 1)
+	waiting, queued := context.WithCancel(ctx)
+	go func() {
+		defer queued()
+		result <- call(queuedContext{ctx, queued})
+	}()
+	<-waiting.Done()
+	return result
 }
 
 func (s *stream) handle(ctx context.Context, r request) (any, error) {
@@ -144,6 +170,24 @@ func (s *stream) handle(ctx context.Context, r request) (any, error) {
 		return nil, s.Follow(ctx, r.Group)
 	case "stream_join":
 		return nil, s.Join(ctx, r.Room, rollcall.JoinOptions{State: r.State})
+	case "stream_leave":
+		return nil, s.Leave(ctx, r.Room)
+	case "stream_unwatch":
+		return nil, s.Unwatch(ctx, r.Users...)
+	case "stream_updates":
+		for _, update := range r.Updates {
+			start(ctx, func(ctx context.Context) error { return s.Update(ctx, update) })
+		}
+		return nil, nil
+	case "stream_status":
+		result := start(ctx, func(ctx context.Context) error { return s.SetStatus(ctx, rollcall.StatusUpdate{Status: r.Status}) })
+		switch r.Close {
+		case "stream":
+			go s.Close(ctx)
+		case "gateway":
+			go s.gateway.Close()
+		}
+		return nil, <-result
 	case "stream_close":
 		return nil, s.Close(ctx)
 	case "stream_view":
