@@ -115,7 +115,12 @@ internal class Connection(
     }
 
     fun networkChanged() {
+        http.connectionPool.evictAll()
         networkChanges.value++
+    }
+
+    fun failOver() {
+        urlIndex = (urlIndex + 1) % urls.size
     }
 
     fun report(error: RollcallException) = listener.onError(error)
@@ -136,12 +141,13 @@ internal class Connection(
     }
 
     /** Sends an HTTP request to the current node. */
-    suspend fun call(method: String, body: JsonObject? = null, path: HttpUrl.Builder.() -> Unit): String {
+    suspend fun call(method: String, body: JsonObject? = null, token: String? = null, path: HttpUrl.Builder.() -> Unit): String {
         val content = body?.toString()?.toRequestBody("application/json".toMediaType())
         try {
-            return http.newCall(request(tokens.forHttp(), path).method(method, content).build()).await()
+            return http.newCall(request(token ?: tokens.forHttp(), path).method(method, content).build()).await()
         } catch (e: RollcallException) {
             if (e.code == "unauthenticated") tokens.onRejected()
+            if (e.code == "unreachable") http.connectionPool.evictAll()
             throw e
         }
     }
@@ -169,7 +175,7 @@ internal class Connection(
             }
             currentCoroutineContext().ensureActive()
             state.compareAndSet(ConnectionState.CONNECTED, ConnectionState.RECONNECTING)
-            if (network == networkChanges.value) urlIndex = (urlIndex + 1) % urls.size
+            if (network == networkChanges.value) failOver()
             val backoff = backoff(failures++ / urls.size, next.firstBackoff)
             // A new network does not shorten a wait that the server has set.
             if (next.wait != null) delay(next.wait) else withTimeoutOrNull(backoff) { awaitNetworkChange(network) }
@@ -267,6 +273,8 @@ internal class Connection(
             launch { failureOf { socket.request(frame("ping")) { missedPong = false } } }
         } while (receivesWithin(if (isSlow) SLOW_TIMEOUT else PONG_TIMEOUT))
         missedPong = true
+        // The network may have changed without notice, which also breaks the idle connections.
+        http.connectionPool.evictAll()
         throw Reconnect(firstBackoff = BACKOFF_AFTER_TIMEOUT)
     }
 

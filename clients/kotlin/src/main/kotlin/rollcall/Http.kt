@@ -1,6 +1,8 @@
 package rollcall
 
 import kotlinx.coroutines.suspendCancellableCoroutine
+import kotlinx.serialization.SerialName
+import kotlinx.serialization.Serializable
 import okhttp3.Call
 import okhttp3.Callback
 import okhttp3.Dispatcher
@@ -17,7 +19,10 @@ import kotlin.coroutines.resumeWithException
 import kotlin.time.Duration.Companion.seconds
 
 /** Longer than the server lets a request wait for admission or a quorum. */
-private const val HTTP_TIMEOUT_S = 20L
+private const val READ_TIMEOUT_MS = 20_000L
+
+/** It must fire later: only a read timeout makes OkHttp check an HTTP/2 connection, and replace a dead one. */
+private const val CALL_TIMEOUT_MS = 30_000L
 
 /** An error document is small. Anything larger is a proxy's page. */
 private const val ERROR_MAX_BYTES = 16_384L
@@ -27,7 +32,12 @@ internal val defaultHttpClient by lazy {
     val executor = ThreadPoolExecutor(0, Int.MAX_VALUE, 1, TimeUnit.SECONDS, SynchronousQueue())
     // Each open WebSocket counts as a running request.
     val dispatcher = Dispatcher(executor).apply { maxRequests = Int.MAX_VALUE }
-    OkHttpClient.Builder().dispatcher(dispatcher).readTimeout(HTTP_TIMEOUT_S, TimeUnit.SECONDS).build()
+    OkHttpClient.Builder().dispatcher(dispatcher).readTimeout(READ_TIMEOUT_MS, TimeUnit.MILLISECONDS).build()
+}
+
+internal fun OkHttpClient.withReadTimeout(): OkHttpClient {
+    if (readTimeoutMillis in 1..READ_TIMEOUT_MS) return this
+    return newBuilder().readTimeout(READ_TIMEOUT_MS, TimeUnit.MILLISECONDS).build()
 }
 
 /** Executes the call and returns the body of a successful response. */
@@ -45,12 +55,16 @@ internal suspend fun Call.await(): String = suspendCancellableCoroutine { contin
         }
     }
     continuation.invokeOnCancellation { cancel() }
-    timeout().timeout(HTTP_TIMEOUT_S, TimeUnit.SECONDS)
+    timeout().timeout(CALL_TIMEOUT_MS, TimeUnit.MILLISECONDS)
     enqueue(callback)
 }
 
+@Serializable
+private class Problem(val code: String, val detail: String, @SerialName("user_deleted") val isUserDeleted: Boolean = false)
+
 internal fun Response.toException(): RollcallException {
-    val problem = runCatching { decode<Frame.Error>(peekBody(ERROR_MAX_BYTES).string()) }.getOrNull()
+    val problem = runCatching { decode<Problem>(peekBody(ERROR_MAX_BYTES).string()) }.getOrNull()
+    if (problem?.isUserDeleted == true) return RollcallException("revoked", "The user was deleted.")
     return RollcallException(
         problem?.code ?: when (code) {
             HttpURLConnection.HTTP_BAD_REQUEST -> "invalid_request"

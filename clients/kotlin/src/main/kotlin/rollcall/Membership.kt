@@ -16,8 +16,13 @@ import kotlinx.serialization.json.JsonObjectBuilder
 import kotlinx.serialization.json.put
 
 /** The client's membership in one room. All rooms share the [rejoining] lock, and so the request for a new token. */
-internal class Membership(private val id: String, private val connection: Connection, private val rejoining: Mutex) {
-    val state = Synced(EMPTY)
+internal class Membership(
+    private val id: String,
+    private val connection: Connection,
+    private val rejoining: Mutex,
+    private val statusWriter: StatusWriter,
+) {
+    val state = Synced(EMPTY, statusWriter)
 
     private val snapshot = MutableStateFlow(RoomSnapshot())
     private val listedHandles = MutableStateFlow(0)
@@ -95,6 +100,7 @@ internal class Membership(private val id: String, private val connection: Connec
     }
 
     private suspend fun join(socket: Socket, listed: Boolean) {
+        statusWriter.awaitInvisible()
         isJoined = false
         isPartial = false
         val sent = state.wanted.value

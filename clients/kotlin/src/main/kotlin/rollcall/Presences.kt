@@ -27,6 +27,9 @@ internal class Presences(private val connection: Connection) {
     private val contacts = sortedSetOf<String>()
     private var hasAllContacts = false
 
+    /** Users who were named with version 0. If the snapshot omits one, that user is at version 0 and not stale. */
+    private val namedAtZero = mutableSetOf<String>()
+
     /** The users that this connection has named in a `watch`. */
     private val explicit = mutableSetOf<String>()
 
@@ -103,7 +106,9 @@ internal class Presences(private val connection: Connection) {
             val version = known[presence.user]?.version ?: 0
             // Version 0 always replaces: the viewer has lost permission to see the user.
             if (presence.version == 0L || presence.version >= version) known[presence.user] = presence
+            namedAtZero -= presence.user
         }
+        for (user in confirmed) if (namedAtZero.remove(user)) known[user] = Presence(user, Status.OFFLINE)
         val users = presences.mapTo(confirmed.toMutableSet()) { it.user }
         unconfirmed -= users
         publish(users)
@@ -117,8 +122,12 @@ internal class Presences(private val connection: Connection) {
     private fun shown(user: String) = if (user in unconfirmed) known[user]?.copy(stale = true) else known[user]
 
     private fun versions(users: List<String>) = buildJsonObject {
-        // The server also has to repeat a stale presence, which may be confirmed now at the same version.
-        for (user in users) put(user, known[user]?.run { if (stale && version > 0) version - 1 else version } ?: 0)
+        for (user in users) {
+            // The server also has to repeat a stale presence, which may be confirmed now at the same version.
+            val version = known[user]?.run { if (stale && version > 0) version - 1 else version } ?: 0
+            if (version == 0L && user in known) namedAtZero += user
+            put(user, version)
+        }
     }
 
     private suspend fun syncWatches(socket: Socket) {
@@ -131,6 +140,7 @@ internal class Presences(private val connection: Connection) {
         }
         known.keys.retainAll { it in contacts || it in explicit || it in watched.ids }
         unconfirmed.retainAll(known.keys)
+        namedAtZero.retainAll(known.keys)
         invalid.retainAll(watched.ids)
 
         val (cached, unknown) = (watched.ids - contacts + silenced - explicit - invalid).partition { it in known }

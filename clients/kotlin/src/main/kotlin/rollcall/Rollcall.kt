@@ -66,15 +66,18 @@ public class Rollcall(
     private val confined = CoroutineScope(SupervisorJob() + dispatcher.limitedParallelism(1, "Rollcall"))
     private val reported = MutableSharedFlow<RollcallException>(0, ERRORS_MAX, BufferOverflow.DROP_OLDEST)
     private val tokens: Tokens = Tokens(getToken, dispatcher, { rooms.ids.toSet() }, ::end)
-    private val connection = Connection(urls.map(::parseUrl), device, pingInterval, httpClient, tokens, confined, Router())
-    private val session = Session(connection)
+    private val connection =
+        Connection(urls.map(::parseUrl), device, pingInterval, httpClient.withReadTimeout(), tokens, confined, Router())
+    private val statusWriter = StatusWriter(connection, ::closedError)
+    private val session = Session(connection, statusWriter)
     private val presences = Presences(connection)
     private val profiles = Profiles(connection)
     private val rejoining = Mutex()
-    private val rooms: Shared<Membership> = Shared({ Membership(it, connection, rejoining) }, ::leave)
+    private val rooms: Shared<Membership> = Shared({ Membership(it, connection, rejoining, statusWriter) }, ::leave)
     private val groups: Shared<Group> = Shared({ Group(it, connection) }, ::unfollow)
 
     private val running = confined.launch(start = CoroutineStart.LAZY) {
+        launch { statusWriter.run() }
         launch { session.run() }
         launch { presences.run() }
         launch { profiles.run() }
@@ -87,7 +90,7 @@ public class Rollcall(
     public val friends: StateFlow<List<Presence>> = presences.friends.asStateFlow()
 
     /** The user's manual status, or null until it is known. */
-    public val myStatus: StateFlow<ManualStatus?> = session.manualStatus.asStateFlow()
+    public val myStatus: StateFlow<ManualStatus?> = statusWriter.current.asStateFlow()
 
     /** This session's rich presence. If the server rejects a value, it returns to the last accepted one. */
     public val sessionMeta: StateFlow<JsonObject> = session.meta.wanted.asStateFlow()
@@ -105,7 +108,7 @@ public class Rollcall(
             close()
             // The next user of the device must not see this one's data.
             presences.friends.value = emptyList()
-            session.manualStatus.value = null
+            statusWriter.current.value = null
             session.meta.wanted.value = EMPTY
             connection.state.value = ConnectionState.CLOSED
         }
@@ -116,8 +119,15 @@ public class Rollcall(
         running.start()
     }
 
-    /** Ends the session and empties all flows. The user goes offline unless they have another session. This is final. */
-    override fun close(): Unit = confined.cancel()
+    /**
+     * Ends the session and empties all flows. The user goes offline unless they have another session. This is final.
+     *
+     * A waiting [setStatus] continues for up to 10 s, and reports its own result.
+     */
+    override fun close() {
+        statusWriter.close(closeCause)
+        confined.cancel()
+    }
 
     /** Call it when the app enters the background. The user is away at once, and offline after the grace period. */
     public fun suspend(): Unit = post { session.suspend() }
@@ -141,7 +151,7 @@ public class Rollcall(
         text: String? = null,
         meta: JsonObject = EMPTY,
         expiresIn: Duration? = null,
-    ): Unit = call { session.setStatus(status, text, meta, expiresIn?.takeIf { it.isFinite() }) }
+    ): Unit = statusWriter.set(ManualStatus(status, text?.ifEmpty { null }, meta), expiresIn?.takeIf { it.isFinite() })
 
     /** Fetches and sends a new token, for example after the user's permissions have changed. Waits for a connection. */
     public suspend fun refreshToken(): Unit = call { connection.withLink { tokens.refresh(it.socket, fresh = true) } }
@@ -202,9 +212,12 @@ public class Rollcall(
         } catch (e: CancellationException) {
             result.cancel(e)
             currentCoroutineContext().ensureActive()
-            throw closeCause ?: RollcallException("closed", "The client is closed. Create a new one.")
+            throw closedError()
         }
     }
+
+    private fun closedError(): RollcallException =
+        closeCause ?: RollcallException("closed", "The client is closed. Create a new one.")
 
     /** The job is not a child of [scope], so it does not keep that scope from completing. */
     private fun launchUntilEndOf(scope: CoroutineScope, block: suspend () -> Unit): Job {
@@ -245,7 +258,7 @@ public class Rollcall(
     private inner class Router : Connection.Listener {
         override fun onFrame(frame: Frame) {
             when (frame) {
-                is Frame.Setting -> session.manualStatus.value = frame.setting
+                is Frame.Setting -> statusWriter.current.value = frame.setting
                 is Frame.Members -> rooms[frame.room]?.receive(frame)
                 is Frame.RoomChanges -> rooms[frame.room]?.receive(frame)
                 is Frame.Removed -> rooms[frame.room]?.receive(frame)

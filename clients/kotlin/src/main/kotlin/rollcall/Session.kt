@@ -2,32 +2,22 @@ package rollcall
 
 import kotlinx.coroutines.CoroutineStart
 import kotlinx.coroutines.Job
-import kotlinx.coroutines.flow.MutableStateFlow
 import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.launch
-import kotlinx.coroutines.sync.Mutex
-import kotlinx.coroutines.sync.withLock
 import kotlinx.coroutines.withTimeoutOrNull
-import kotlinx.serialization.json.JsonObject
 import kotlinx.serialization.json.put
-import kotlin.math.ceil
-import kotlin.time.Duration
 import kotlin.time.Duration.Companion.seconds
 
 /** An app has little time before the system freezes it. */
 private val SUSPEND_TIMEOUT = 1.seconds
 
-/** What the user reports about themselves: activity, rich presence and the manual status. */
-internal class Session(private val connection: Connection) {
-    val meta = Synced(EMPTY)
-    val manualStatus = MutableStateFlow<ManualStatus?>(null)
+/** What the user reports about themselves: activity and rich presence. */
+internal class Session(private val connection: Connection, status: StatusWriter) {
+    val meta = Synced(EMPTY, status)
 
-    private val activity = Synced(SessionActivity.ACTIVE)
+    private val activity = Synced(SessionActivity.ACTIVE, status)
     private var foregroundActivity = SessionActivity.ACTIVE
     private var suspension: Job? = null
-
-    /** The retry of an earlier status must not overwrite a later one. */
-    private val settingStatus = Mutex()
 
     suspend fun run() = connection.onEachLink { link ->
         if (!link.resumed) {
@@ -59,22 +49,5 @@ internal class Session(private val connection: Connection) {
         suspension = null
         activity.wanted.value = foregroundActivity
         connection.suspended.value = false
-    }
-
-    suspend fun setStatus(status: Status, text: String?, meta: JsonObject, expiresIn: Duration?) = settingStatus.withLock {
-        val request = frame("status") {
-            put("status", status.name.lowercase())
-            put("text", text)
-            put("meta", meta)
-            // The server accepts only whole seconds.
-            expiresIn?.let { put("expires_in_s", ceil(it / 1.seconds).toLong()) }
-        }
-        connection.withLink { link ->
-            val before = manualStatus.value
-            retryTransient { link.socket.request(request) }
-            // The `setting` frame may come later.
-            val expiresAt = expiresIn?.let { System.currentTimeMillis() + it.inWholeMilliseconds }
-            manualStatus.compareAndSet(before, ManualStatus(status, text?.ifEmpty { null }, meta, expiresAt))
-        }
     }
 }

@@ -5,7 +5,7 @@ import kotlinx.coroutines.flow.MutableStateFlow
 import kotlinx.coroutines.flow.first
 
 /** Keeps a value on the server at the app's latest. One write is in flight, and values in between are skipped. */
-internal class Synced<T : Any>(initial: T) {
+internal class Synced<T : Any>(initial: T, private val status: StatusWriter) {
     val wanted = MutableStateFlow(initial)
 
     /** What the server has, or null if that is unknown. */
@@ -18,6 +18,8 @@ internal class Synced<T : Any>(initial: T) {
         while (true) {
             val before = stored.value
             val value = wanted.first { it != before }
+            status.awaitInvisible()
+            if (value != wanted.value) continue
             stored.value = null
             val error = failureOf { write(value) }
             if (error == null) {

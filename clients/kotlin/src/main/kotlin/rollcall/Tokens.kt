@@ -67,6 +67,8 @@ internal class Tokens(
     /** Refreshes run one at a time, so that an older token never replaces a newer one. */
     private val refreshing = Mutex()
 
+    val held get() = current.value?.jwt
+
     suspend fun forHandshake() = reuseOrFetch().also { current.value = it }.jwt
 
     suspend fun forHttp() = reuseOrFetch().jwt

@@ -58,6 +58,23 @@ class ConnectionTest {
     }
 
     @Test
+    fun `invisible replaces a rejected status, and nothing that others see passes it`() = scripted {
+        welcome()
+        val earlier = scope.launch { client.setStatus(Status.DND) }
+        expect("status").reject("unavailable", afterMs = 60_000)
+        scope.launch { client.setStatus(Status.INVISIBLE) }
+        expect("status", "'status':'invisible'").reject("unavailable", afterMs = 1_000)
+        client.join("a", scope)
+        client.setSessionMeta(jsonOf("'game':'go'"))
+        advance(1.seconds)
+        assertEquals(emptyList(), take("join") + take("activity"))
+        expect("status", "'status':'invisible'").accept()
+        expect("join")
+        expect("activity")
+        assertTrue(earlier.isCompleted)
+    }
+
+    @Test
     fun `a quick resume keeps the socket`() = scripted {
         welcome()
         client.suspend()

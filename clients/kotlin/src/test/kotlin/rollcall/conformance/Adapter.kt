@@ -73,7 +73,7 @@ private class App(options: JsonObject, private val scope: CoroutineScope) {
             "network_changed" -> rollcall.networkChanged()
             "set_activity" -> rollcall.setActivity(SessionActivity.valueOf(field<String>("activity").uppercase()))
             "set_meta" -> rollcall.setSessionMeta(field("meta"))
-            "set_status" -> scope.launch { setStatus(field("status"), field("text")) }
+            "set_status" -> scope.launch(start = CoroutineStart.UNDISPATCHED) { setStatus(field("status"), field("text")) }
             "watch" -> field<List<String>>("users").mapTo(watched) { rollcall.presence(it, scope) }
             "join" -> rooms.put(field("room"), rollcall.join(field("room"), scope, field<JsonObject?>("state")))?.leave()
             "set_state" -> rooms.getValue(field("room")).setState(field("state"))
