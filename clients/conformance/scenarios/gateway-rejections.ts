@@ -45,7 +45,8 @@ scenario('stays if its node is not the cause of the rejections', (t) => staysAft
 
 scenario('leaves a full node for one with room', async (t) => {
   await rejectedByFirstOfTwo(t, (isFirst) => isFirst);
-  const [before, node] = [await t.cluster.footprint(t.alice), t.proxy.link.welcome?.node];
+  const node = t.proxy.links.find((link) => link.sentOf('join').length)?.welcome?.node;
+  const before = await t.cluster.footprint(t.alice);
   await until(() => t.proxy.links.some(({ welcome }) => welcome?.resumed && welcome.node !== node));
   t.proxy.failing.clear();
   await until(async () => (await t.cluster.members(t.room)).length, 1);

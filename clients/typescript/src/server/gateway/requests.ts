@@ -76,7 +76,9 @@ export class Requests {
     if (!isExempt && this.#all.filter(({ calls }) => calls.length).length >= MAX_REQUESTS)
       throw new RollcallError('limit_exceeded', 'The stream has too many pending calls. Await the earlier ones.');
     this.#all.push(request);
-    return (request.calls[0] ??= new Deferred()).promise;
+    const [call = new Deferred()] = request.calls;
+    request.calls[0] = call;
+    return call.promise;
   }
 
   /** Chooses `current`, and returns 0. If no request can be sent, it returns the milliseconds until one can. */
