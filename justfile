@@ -27,13 +27,13 @@ advisories:
 test:
     .ci/run test
 
-# Run the simulation's tests, or the seeds that the arguments select: docs/reliability.md
+# Run the simulation's extended tests, or the seeds that the arguments select: docs/reliability.md
 simulate *args:
-    cargo test --workspace --test simulation -- {{args}}
+    EXTENDED_TESTS=1 cargo test --workspace --test simulation -- {{args}}
 
 # Check that the simulation catches its injected bugs
 planted:
-    cargo test --workspace --test simulation planted
+    EXTENDED_TESTS=1 cargo test --workspace --test simulation planted
 
 # Unpack the saved fuzz inputs into fuzz/corpus/, where `cargo fuzz` reads them
 fuzz-unpack:
@@ -70,7 +70,7 @@ settings:
 
 # Regenerate docs/reference/openapi.json
 openapi:
-    UPDATE_OPENAPI=1 cargo test -p rollcall-tests --test promises reference::
+    UPDATE_OPENAPI=1 cargo test -p rollcall-tests --test quick reference::
 
 # Regenerate the types of the server SDKs and the synchronous Python client
 sdk:
@@ -97,5 +97,5 @@ deploy:
 # What Rollcall costs beside Redis and etcd, in the scenarios named, or in all but the large ones: docs/performance.md
 compare *scenarios:
     cargo build --release --bin rollcall
-    cargo build --release -p rollcall-tests --example compare
+    cargo build --release -p rollcall-tests -F tools --example compare
     target/release/examples/compare {{scenarios}}

@@ -1,6 +1,6 @@
 //! Converts a large data directory of an earlier release to packed rows, with `kill -9` and power cuts during the conversion.
 //!
-//! `cargo run --release -p rollcall-tests --example conversion -- target/release/rollcall PREVIOUS_PROGRAM [USERS]`
+//! `cargo run --release -p rollcall-tests -F tools --example conversion -- target/release/rollcall PREVIOUS_PROGRAM [USERS]`
 //!
 //! The earlier binary stores the users. Afterward, every response about them must be the same as before. It needs root and a loop device.
 #![allow(clippy::expect_used, clippy::print_stdout, reason = "a check prints its progress and panics on failure")]

@@ -1,4 +1,4 @@
-//! Judges a saved history again: `cargo run -p rollcall-tests --example judge -- FILE`.
+//! Judges a saved history again: `cargo run -p rollcall-tests -F tools --example judge -- FILE`.
 //!
 //! Exits with 0 if every promise holds, 1 if one is broken, 3 if the run proves nothing, and 2 if the file cannot be read.
 #![allow(clippy::print_stdout, reason = "this tool prints a report")]

@@ -1,6 +1,6 @@
 //! Upgrades a cluster of the previous release node by node, and interrupts each migration: with `kill -9`, a power cut and a full disk.
 //!
-//! `cargo run --release -p rollcall-tests --example migration -- target/release/rollcall PREVIOUS_BINARY [USERS]`
+//! `cargo run --release -p rollcall-tests -F tools --example migration -- target/release/rollcall PREVIOUS_BINARY [USERS]`
 //!
 //! It needs root. Each user has a session and 44 contacts. Fails unless every user's presence and contacts are the same afterward.
 

@@ -1,7 +1,7 @@
 //! A rolling restart under load: each node in turn is stopped with SIGTERM and started again. Measures how long any user's requests failed.
 //! Nothing may be lost or shown wrongly.
 //!
-//! `cargo run --release -p rollcall-tests --example rolling -- target/release/rollcall [ROUNDS]`
+//! `cargo run --release -p rollcall-tests -F tools --example rolling -- target/release/rollcall [ROUNDS]`
 #![allow(clippy::expect_used, clippy::print_stdout, reason = "a benchmark prints its results and panics on failure")]
 
 use rollcall_tests::{FORMING_MAX, Load, LoadPlan, ProcessCluster, Roll, use_program};

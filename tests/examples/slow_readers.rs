@@ -1,6 +1,6 @@
 //! Measures what slow readers cost the fast ones.
 //!
-//! `cargo run --release -p rollcall-tests --example slow_readers`
+//! `cargo run --release -p rollcall-tests -F tools --example slow_readers`
 //!
 //! There is one server process. A group of users makes 200 changes a second, each of over 2 KiB, and each user has fast readers. The second
 //! phase adds [`SLOW`] sockets with tiny receive buffers that watch all these users and read one byte a second, and one socket that reads

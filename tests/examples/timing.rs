@@ -1,7 +1,7 @@
 //! Measures whether response times reveal what the responses hide: whether a user is unknown, has blocked the viewer, is blocked by the
 //! viewer, or has not added the viewer as a contact.
 //!
-//! `cargo run --release -p rollcall-tests --example timing -- target/release/rollcall [SAMPLES [RESIDENT_BYTES]]`
+//! `cargo run --release -p rollcall-tests -F tools --example timing -- target/release/rollcall [SAMPLES [RESIDENT_BYTES]]`
 //!
 //! One connection asks for users of each kind in turn, first on a single node, and then through a node that is not the users' home. The
 //! median time of each kind is compared with that of unknown users. The interval of each difference is computed from the order statistics

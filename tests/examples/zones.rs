@@ -1,7 +1,7 @@
 //! Six nodes in three zones. Kills both nodes of a zone at once under load, one zone after the other, and measures how long each user waits
 //! for the first acknowledged write.
 //!
-//! `cargo run --release -p rollcall-tests --example zones -- target/release/rollcall`
+//! `cargo run --release -p rollcall-tests -F tools --example zones -- target/release/rollcall`
 //!
 //! The program prints a line for each zone. It fails if somebody waited too long, an acknowledged write was lost or a connected user was
 //! shown offline.

@@ -1,5 +1,5 @@
 //! Black-box tests of the `rollcall` binary, over HTTP, WebSocket, pipes and signals. They share one test binary, with a module for each
-//! subject, because each test binary links the whole server.
+//! subject, because each test binary links the whole server. `cargo test-extended` runs it.
 //!
 //! `.cargo/config.toml` runs more tests at once than there are cores, because these tests mostly wait. The contract tests have their own
 //! binaries, because their shared nodes keep running until the process exits.
@@ -37,7 +37,6 @@ mod program;
 mod races;
 mod rate_limits;
 mod raw_requests;
-mod reference;
 mod reloading;
 mod replay;
 mod replay_faults;
@@ -48,7 +47,6 @@ mod secrets;
 mod several_nodes;
 mod slow_clients;
 mod stopping;
-mod structure;
 mod tls;
 mod updates;
 mod web_pages;

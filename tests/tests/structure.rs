@@ -252,7 +252,7 @@ fn every_file_of_tests_belongs_to_a_binary() {
             continue;
         }
         let tests = root().join(folder).join("tests");
-        let gathered = read(tests.join("main.rs"));
+        let gathered = read(tests.join("main.rs")) + &fs::read_to_string(tests.join("quick.rs")).unwrap_or_default();
         for entry in fs::read_dir(&tests).unwrap() {
             let path = entry.unwrap().path();
             let name = path.file_stem().unwrap().to_str().unwrap();
@@ -265,6 +265,25 @@ fn every_file_of_tests_belongs_to_a_binary() {
             }
         }
     }
+}
+
+/// A binary with `test = false` that the alias lacks would never run, and any other binary in the alias would run twice.
+#[test]
+fn the_extended_tests_are_those_that_cargo_test_leaves_out() {
+    // The simulation runs different tests for each command.
+    let mut left_out = BTreeSet::from(["simulation".to_owned()]);
+    for manifest in manifests() {
+        let manifest: toml::Table = toml::from_str(&read(manifest)).unwrap();
+        for target in manifest.get("test").and_then(toml::Value::as_array).into_iter().flatten() {
+            if target.get("test") == Some(&toml::Value::Boolean(false)) {
+                left_out.insert(target["name"].as_str().unwrap().to_owned());
+            }
+        }
+    }
+    let config: toml::Table = toml::from_str(&read(root().join(".cargo/config.toml"))).unwrap();
+    let arguments = config["alias"]["test-extended"].as_array().unwrap().iter();
+    let selected = arguments.filter_map(|argument| argument.as_str()?.strip_prefix("--test=").map(str::to_owned));
+    assert_eq!(selected.collect::<BTreeSet<_>>(), left_out);
 }
 
 #[test]

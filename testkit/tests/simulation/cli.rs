@@ -14,6 +14,8 @@ use std::{path::PathBuf, process::ExitCode, time::Instant};
 const FRESH_SEEDS: u64 = 100;
 /// How many seeds of whole nodes each test run has. They start at 1, so a test run fails only after a change of the code.
 const WHOLE_NODE_SEEDS: u64 = 40;
+/// The seeds of the quick tests, which the extended ones do not repeat.
+const QUICK_SEEDS: [u64; 4] = [1_001, 1_002, 1_003, 1_004];
 /// At most one in this many seeds may have no fault that took effect.
 const IDLE_SHARE: u64 = 20;
 
@@ -162,7 +164,14 @@ const CONSENSUS_BUGS: [Expectation; rollcall_cluster::injected::ALL.len()] = [
 /// A test's name, whether it needs a debug build, and the function that returns whether it passes.
 type Test = (&'static str, bool, fn() -> Result<bool, String>);
 
-const TESTS: [Test; 6] = [
+/// The tests of `cargo test --workspace`.
+const QUICK_TESTS: &[Test] = &[
+    ("a_few_consensus_seeds_pass", false, || quick_seeds_pass(Scope::Consensus)),
+    ("a_few_whole_node_seeds_pass", false, || quick_seeds_pass(Scope::WholeNodes)),
+];
+
+/// The tests of `cargo test-extended`, which sets the environment variable `EXTENDED_TESTS`.
+const TESTS: &[Test] = &[
     ("kept_and_fresh_seeds_break_no_promise", false, || run_seeds(&Args::default())),
     ("a_seed_gives_the_same_run_in_another_process", false, || is_deterministic(seed_base(), Scope::Consensus)),
     ("every_planted_fault_is_caught", true, || are_caught(&CONSENSUS_BUGS, Scope::Consensus)),
@@ -179,7 +188,8 @@ pub(crate) fn main() -> ExitCode {
     }
     let filters: Vec<&String> = words.iter().filter(|word| !word.starts_with('-')).collect();
     let wanted = |name: &str| filters.is_empty() || filters.iter().any(|filter| name.contains(filter.as_str()));
-    let named = TESTS.into_iter().filter(|(name, ..)| wanted(name));
+    let is_extended = std::env::var_os("EXTENDED_TESTS").is_some();
+    let named = if is_extended { TESTS } else { QUICK_TESTS }.iter().copied().filter(|(name, ..)| wanted(name));
     if words.iter().any(|word| word == "--list") {
         named.for_each(|(name, ..)| println!("{name}: test"));
         return ExitCode::SUCCESS;
@@ -201,6 +211,17 @@ pub(crate) fn main() -> ExitCode {
     let verdict = if failed == 0 { "ok" } else { "FAILED" };
     println!("test result: {verdict}. {passed} passed; {failed} failed; {ignored} ignored");
     if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// Whether [`QUICK_SEEDS`] violate no invariant. They are too few for the limit of [`IDLE_SHARE`].
+fn quick_seeds_pass(scope: Scope) -> Result<bool, String> {
+    let program = std::env::current_exe().map_err(|error| error.to_string())?;
+    let variant = Variant { scope, bug: None };
+    let done = batch(&program, &QUICK_SEEDS, variant, 1).map_err(|error| error.to_string())?;
+    for (seed, output) in &done.failed {
+        println!("seed {seed} failed:\n{output}\nreplay: {}", replay_command(*seed, variant));
+    }
+    Ok(done.failed.is_empty())
 }
 
 /// Whether a seed gives the same run in two processes.

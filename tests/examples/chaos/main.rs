@@ -1,7 +1,7 @@
 //! Runs a cluster of the given program under scheduled faults while clients write and watch. After the cluster has healed, judges what the
 //! clients saw.
 //!
-//! `cargo run --release -p rollcall-tests --example chaos -- target/release/rollcall --seconds 120 --seed 7 --faults all`
+//! `cargo run --release -p rollcall-tests -F tools --example chaos -- target/release/rollcall --seconds 120 --seed 7 --faults all`
 //!
 //! Exits with 0 if every promise holds, 1 if one is broken, and 2 if the run proves nothing. `--help` lists the faults.
 #![allow(clippy::print_stdout, reason = "this tool prints a report")]

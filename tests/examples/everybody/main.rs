@@ -1,7 +1,7 @@
 //! Kills nodes of a cluster while users change, are deleted and return. A receiver of webhooks that fails half of the time and a reader of
 //! everybody's changes must both end with what the homes hold.
 //!
-//! `cargo run --release -p rollcall-tests --example everybody -- target/release/rollcall`
+//! `cargo run --release -p rollcall-tests -F tools --example everybody -- target/release/rollcall`
 //!
 //! Prints a line for each kill, and what both were told. Exits with 1 if one of them lacks something. `--help` lists the options.
 #![allow(clippy::expect_used, clippy::print_stdout, reason = "a benchmark prints its results and panics on failure")]

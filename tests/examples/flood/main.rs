@@ -1,6 +1,6 @@
 //! Measures what a flood costs the clients that are served at the same time.
 //!
-//! `cargo run --release -p rollcall-tests --example flood -- [SOCKETS] [HALF_OPEN] [KINDS]`
+//! `cargo run --release -p rollcall-tests -F tools --example flood -- [SOCKETS] [HALF_OPEN] [KINDS]`
 //!
 //! There is one server process. SOCKETS clients watch in groups of ten, and each group has a user whose status changes. Then another
 //! process floods the server ([`flood`]). It keeps HALF_OPEN connections that never finish a request, and sends garbage, malformed frames

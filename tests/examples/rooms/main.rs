@@ -1,6 +1,6 @@
 //! Measures rooms on three nodes of the given program, and checks what their members are shown.
 //!
-//! `cargo run --release -p rollcall-tests --example rooms -- target/release/rollcall listed`
+//! `cargo run --release -p rollcall-tests -F tools --example rooms -- target/release/rollcall listed`
 //!
 //! - `listed`: a full room whose members change their state now and then, slow readers among them. All must end with the same list.
 //! - `counted`: as many members as the machine opens who are only counted, beside ten listed ones.

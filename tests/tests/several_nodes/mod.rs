@@ -8,7 +8,6 @@ mod dev;
 mod differing_settings;
 mod drain;
 mod events;
-mod failover;
 mod forming;
 mod grace;
 mod groups;

@@ -1,6 +1,8 @@
 //! A node is killed. Its users can soon write again, users who return are never shown offline, and users who do not return are shown
 //! offline exactly once.
 
+#![allow(clippy::expect_used, reason = "a test fails by panicking")]
+
 use rollcall_tests::{
     Delivered, FORMING_MAX, Load, LoadPlan, ProcessCluster, Roll, Socket, befriend, eventually_within,
 };
