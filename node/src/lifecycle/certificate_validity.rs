@@ -1,10 +1,6 @@
 //! Reads the validity periods of certificates and checks them against a time. For a peer certificate, it also has rustls verify
 //! the chain, as the other nodes will in each handshake.
 
-use der::{
-    Decode, Reader, SliceReader, Tag, Tagged,
-    asn1::{AnyRef, GeneralizedTime, UtcTime},
-};
 use rollcall_api::warnings::WarningCode;
 use rustls::{
     CertificateError, RootCertStore,
@@ -13,6 +9,7 @@ use rustls::{
     server::ParsedCertificate,
 };
 use std::path::{Path, PathBuf};
+use x509_parser::{certificate::X509CertificateParser, nom::Parser as _, time::ASN1Time};
 
 /// How long before its expiry a certificate raises a warning, seconds: 14 days, time enough to renew one by hand.
 const WARN_BEFORE_S: u64 = 14 * 24 * 3_600;
@@ -30,35 +27,24 @@ struct Certificate {
 }
 
 impl Certificate {
-    /// Parses a certificate in DER. Source: RFC 5280, section 4.1.
-    fn parse(der: &[u8], position: usize) -> der::Result<Self> {
-        let to_be_signed = SliceReader::new(AnyRef::from_der(der)?.value())?.decode::<AnyRef<'_>>()?;
-        let mut fields = SliceReader::new(to_be_signed.value())?;
-        let mut next = || fields.decode::<AnyRef<'_>>();
-        // The serial number follows an optional version.
-        if next()?.tag() != Tag::Integer {
-            next()?;
-        }
-        let (_algorithm, issuer, validity, subject) = (next()?, next()?, next()?, next()?);
-        let mut times = SliceReader::new(validity.value())?;
-        // `der` rejects times before 1970, which some tools write to mean "always".
-        let not_before_s = unix_s(times.decode()?).unwrap_or(0);
-        let not_after_s = unix_s(times.decode()?)?;
-        Ok(Self { position, issuer: issuer.value().into(), subject: subject.value().into(), not_before_s, not_after_s })
+    /// Parses a certificate in DER.
+    fn parse(der: &[u8], position: usize) -> Option<Self> {
+        let (_, parsed) = X509CertificateParser::new().with_deep_parse_extensions(false).parse(der).ok()?;
+        // Some tools write a time before 1970 to mean "always".
+        let unix_s = |time: ASN1Time| u64::try_from(time.timestamp()).ok();
+        Some(Self {
+            position,
+            issuer: parsed.issuer().as_raw().into(),
+            subject: parsed.subject().as_raw().into(),
+            not_before_s: unix_s(parsed.validity().not_before).unwrap_or(0),
+            not_after_s: unix_s(parsed.validity().not_after)?,
+        })
     }
 
     /// Parses the certificates of a file. One that cannot be parsed has no known validity, and is left to the TLS handshake.
     fn parse_all(all: &[impl AsRef<[u8]>]) -> Vec<Self> {
-        all.iter().zip(1..).filter_map(|(der, position)| Self::parse(der.as_ref(), position).ok()).collect()
+        all.iter().zip(1..).filter_map(|(der, position)| Self::parse(der.as_ref(), position)).collect()
     }
-}
-
-fn unix_s(time: AnyRef<'_>) -> der::Result<u64> {
-    let since_epoch = match time.tag() {
-        Tag::UtcTime => time.decode_as::<UtcTime>()?.to_unix_duration(),
-        _ => time.decode_as::<GeneralizedTime>()?.to_unix_duration(),
-    };
-    Ok(since_epoch.as_secs())
 }
 
 fn rfc_3339(unix_s: u64) -> String {
