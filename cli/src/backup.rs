@@ -5,7 +5,6 @@
 //! `rollcall_cluster::backup`.
 
 use super::{
-    atomic_file::AtomicFile,
     client::{self, Credentials, WithHint as _},
     command_line::BackupOptions,
     failure::Failure,
@@ -13,6 +12,7 @@ use super::{
     terminal::note,
 };
 use rollcall_client::{Client, ClientError};
+use rollcall_cluster::atomic_file::AtomicFile;
 use rollcall_cluster::backup::{BackupError, BackupValidator, Item, ValidatedBackup};
 use std::{
     fs::{File, Metadata, OpenOptions},

@@ -4,7 +4,6 @@
 //! for anything else. Client commands use only the server's public API, like any other client. The commands that need the
 //! server's internals are in `rollcall_node::commands`.
 
-mod atomic_file;
 mod backup;
 mod backup_input;
 mod bench;

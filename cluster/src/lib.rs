@@ -7,6 +7,7 @@
 //! sled with it.
 #![cfg_attr(not(test), deny(clippy::expect_used))]
 
+pub mod atomic_file;
 pub mod backup;
 mod capacity;
 mod cluster;

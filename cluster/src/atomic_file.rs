@@ -13,7 +13,7 @@ use std::{
 
 /// A file that is being written.
 #[derive(Debug)]
-pub(crate) struct AtomicFile {
+pub struct AtomicFile {
     name: PathBuf,
     temp_path: PathBuf,
     file: File,
@@ -25,7 +25,7 @@ impl AtomicFile {
     ///
     /// # Errors
     /// If the file cannot be created, or if `name` exists and `overwrite` is false.
-    pub(crate) fn create(name: &Path, overwrite: bool) -> io::Result<Self> {
+    pub fn create(name: &Path, overwrite: bool) -> io::Result<Self> {
         if !overwrite && name.symlink_metadata().is_ok() {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
@@ -42,7 +42,7 @@ impl AtomicFile {
     ///
     /// # Errors
     /// If the write fails.
-    pub(crate) fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+    pub fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.file.write_all(bytes)
     }
 
@@ -50,7 +50,7 @@ impl AtomicFile {
     ///
     /// # Errors
     /// If the sync or the rename fails, or if `name` has been created in the meantime and `overwrite` is false.
-    pub(crate) fn commit(self) -> io::Result<()> {
+    pub fn commit(self) -> io::Result<()> {
         self.file.sync_all()?;
         if self.overwrite {
             fs::rename(&self.temp_path, &self.name)?;
