@@ -11,6 +11,39 @@ use std::{
     path::{Path, PathBuf},
 };
 
+/// Only the owner can read and write.
+const OWNER_ONLY: u32 = 0o600;
+
+/// Replaces or creates one of a node's own files.
+///
+/// # Errors
+/// If the file cannot be written.
+pub fn replace(name: &Path, content: &[u8]) -> io::Result<()> {
+    write_whole(name, content, true)
+}
+
+/// Creates one of a node's own files.
+///
+/// # Errors
+/// If the file cannot be written, or [`io::ErrorKind::AlreadyExists`].
+pub fn create_new(name: &Path, content: &[u8]) -> io::Result<()> {
+    write_whole(name, content, false)
+}
+
+/// Where [`replace`] and [`create_new`] write first. The name is fixed, so that the next write reuses what a crash has left.
+#[must_use]
+pub fn temp_path(name: &Path) -> PathBuf {
+    name.with_extension("new")
+}
+
+fn write_whole(name: &Path, content: &[u8], overwrite: bool) -> io::Result<()> {
+    let temp_path = temp_path(name);
+    let file = OpenOptions::new().write(true).create(true).truncate(true).mode(OWNER_ONLY).open(&temp_path)?;
+    let mut file = AtomicFile { name: name.to_owned(), temp_path, file, overwrite };
+    file.write(content)?;
+    file.commit()
+}
+
 /// A file that is being written.
 #[derive(Debug)]
 pub struct AtomicFile {
@@ -21,7 +54,7 @@ pub struct AtomicFile {
 }
 
 impl AtomicFile {
-    /// Starts a file that gets the name `name` when it is complete.
+    /// Starts a file that gets the name `name` when it is complete. Its temporary name is unique, so the directory may be shared.
     ///
     /// # Errors
     /// If the file cannot be created, or if `name` exists and `overwrite` is false.
@@ -34,7 +67,7 @@ impl AtomicFile {
         temp_path.push(file_name);
         temp_path.push(format!(".{}.partial", std::process::id()));
         let temp_path = parent_dir(name).join(temp_path);
-        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temp_path)?;
+        let file = OpenOptions::new().write(true).create_new(true).mode(OWNER_ONLY).open(&temp_path)?;
         Ok(Self { name: name.to_owned(), temp_path, file, overwrite })
     }
 
@@ -57,6 +90,7 @@ impl AtomicFile {
         } else {
             // Unlike a rename, a hard link never replaces an existing file.
             fs::hard_link(&self.temp_path, &self.name)?;
+            fs::remove_file(&self.temp_path)?;
         }
         File::open(parent_dir(&self.name))?.sync_all()
     }
@@ -64,7 +98,7 @@ impl AtomicFile {
 
 impl Drop for AtomicFile {
     fn drop(&mut self) {
-        // After a rename there is nothing to remove.
+        // After a commit there is nothing to remove.
         let _ = fs::remove_file(&self.temp_path);
     }
 }

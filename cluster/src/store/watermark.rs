@@ -9,6 +9,7 @@
 //! gone. Each number is written at once, and synced a little later: a sync for every batch would cost as much as the batch itself.
 
 use super::envelope::{self, ContentKind};
+use crate::atomic_file;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::{
     fs::File,
@@ -49,18 +50,10 @@ impl Watermark {
     /// # Errors
     /// When it cannot be written. There is no file at `path` then.
     pub(crate) fn create(path: &Path) -> io::Result<Self> {
-        let unfinished = path.with_extension("new");
-        let file = File::options().read(true).write(true).create(true).truncate(true).open(&unfinished)?;
-        let watermark = Self { file };
-        watermark.file.write_all_at(&[0; SLOT_BYTES * SLOTS as usize], 0)?;
-        watermark.raise(0)?;
-        watermark.file.sync_all()?;
-        std::fs::rename(&unfinished, path)?;
-        // Sync the directory too: after a power cut, a store without its watermark would be rejected.
-        if let Some(dir) = path.parent().filter(|dir| !dir.as_os_str().is_empty()) {
-            File::open(dir)?.sync_all()?;
-        }
-        Ok(watermark)
+        let mut slots = envelope::seal(ContentKind::Watermark, &0_u64.to_be_bytes());
+        slots.resize(SLOT_BYTES * SLOTS as usize, 0);
+        atomic_file::replace(path, &slots)?;
+        Ok(Self { file: File::options().read(true).write(true).open(path)? })
     }
 
     /// Opens the file and reads the higher of its two numbers; `None` when there is no file.
@@ -229,7 +222,6 @@ mod tests {
         std::os::unix::fs::symlink("/dev/full", dir.path().join("watermark.new")).unwrap();
         assert_eq!(Watermark::create(&path).unwrap_err().kind(), io::ErrorKind::StorageFull);
         assert!(Watermark::open(&path).unwrap().is_none(), "the next start begins afresh");
-        std::fs::remove_file(dir.path().join("watermark.new")).unwrap();
         std::fs::write(dir.path().join("watermark.new"), [0; 7]).unwrap();
         Watermark::create(&path).unwrap();
         assert_eq!(Watermark::open(&path).unwrap().unwrap().1, 0);
