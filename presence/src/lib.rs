@@ -68,12 +68,12 @@ pub type UnixMs = u64;
 /// 1: the initial version. 2: history has a maximum age, and [`Intent::DropExpired`] drops older entries. 3: [`Intent::Restore`] restores
 /// a user from a backup. 4: user ids may contain `|` and `=`, time corrections, session status, zones and rooms. 5: quorum repair,
 /// stored webhook state, packed rows and groups, among others. 6: group memberships that expire, gateways, session metadata
-/// and profiles from claims.
+/// and profiles from claims. 7: the additions of release 0.3.0.
 /// Each addition has a constant with the version that introduced it.
-pub const PROTOCOL_VERSION: u16 = 6;
+pub const PROTOCOL_VERSION: u16 = 7;
 
 /// The protocol version of the previous release, the oldest that a peer may run. Older versions occur only in stored data.
-pub const OLDEST_PEER_PROTOCOL: u16 = 5;
+pub const OLDEST_PEER_PROTOCOL: u16 = 6;
 
 /// The first protocol version in which history has a maximum age.
 pub const PROTOCOL_WITH_HISTORY_AGE: u16 = 2;
