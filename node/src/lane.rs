@@ -115,11 +115,6 @@ impl PresenceLane for LaneServer {
                     parts.node.remove_from_room(&room, &user).await;
                     PeerReply::Done
                 }
-                PeerRequest::LocalMembers(query) => PeerReply::LocalMembers(parts.node.local_members(&query)),
-                PeerRequest::RefreshRoomDevices(user) => {
-                    parts.node.registry.tracked.mark_outdated(&user);
-                    PeerReply::Done
-                }
                 request => parts.homes.reply(request).await,
             };
             Some(peer::encode_reply(&reply))

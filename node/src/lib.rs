@@ -20,7 +20,6 @@ pub mod messages;
 mod node;
 mod node_details;
 pub mod peers;
-mod protocol_5;
 mod recent_stats;
 mod replica_lag;
 mod report;

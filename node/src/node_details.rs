@@ -37,8 +37,7 @@ pub(crate) async fn of(node: &Node) -> NodeDetails {
 pub(crate) async fn gateways(node: &Node) -> BTreeMap<NodeName, Vec<GatewayStatus>> {
     let peers = node.homes.peers();
     let requests = peers.live().into_iter().map(|other| async move {
-        // Before protocol version 6, no node has any.
-        let reports = if other == *peers.this() || peers.runs_protocol_5() {
+        let reports = if other == *peers.this() {
             node.gateways.lock().values().cloned().collect()
         } else {
             let reply =

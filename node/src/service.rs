@@ -21,8 +21,7 @@ use crate::{
     limits::RETRY_AFTER_MS,
     messages::{
         call::{self, Call},
-        group_members::PROTOCOL_WITH_IS_DELETED,
-        request::{HomeError, ListedSession},
+        request::ListedSession,
     },
     node::Node,
     recent_stats,
@@ -46,9 +45,9 @@ use rollcall_api::{
 };
 use rollcall_cluster::Role;
 use rollcall_presence::{
-    CommandReply, GroupId, HistoryEntry, Intent, ListKind, MemberId, MemberState, NodeName, PROTOCOL_WITH_SESSION_META,
-    Privacy, Profile, PublicPresence, RequestKey, RoomId, SessionId, SessionUpdate, StatusSetting, UnixMs, UserId,
-    Viewer, groups::ActiveGroups,
+    CommandReply, GroupId, HistoryEntry, Intent, ListKind, MemberId, MemberState, NodeName, Privacy, Profile,
+    PublicPresence, RequestKey, RoomId, SessionId, SessionUpdate, StatusSetting, UnixMs, UserId, Viewer,
+    groups::ActiveGroups,
 };
 use std::sync::Arc;
 
@@ -91,15 +90,6 @@ impl NodeService {
         self.node.admission.admit_request()?;
         Ok(self.node.homes.request(user, call).await?)
     }
-
-    /// Whether the user was deleted recently, and has not returned. An older home cannot tell, so the local replica stands in for it.
-    async fn is_deleted(&self, user: &UserId) -> Result<bool, HomeError> {
-        let homes = &self.node.homes;
-        if homes.peers().protocol_version() < PROTOCOL_WITH_IS_DELETED {
-            return Ok(homes.partition(homes.partition_of(user)).is_some_and(|local| local.remembers_deletion(user)));
-        }
-        homes.request(user, call::is_deleted(user.clone())).await
-    }
 }
 
 #[async_trait]
@@ -112,12 +102,7 @@ impl PresenceService for NodeService {
     ) -> Result<CommandReply, ServiceError> {
         tracing::trace!(target: "rollcall::path", hop = "NodeService::write");
         self.node.require_protocol(intent.min_protocol_version())?;
-        let is_privacy = matches!(intent, Intent::PutPrivacy(_));
-        let response = self.request(user, call::write(user.clone(), intent, key)).await?;
-        if is_privacy {
-            self.node.broadcast_privacy_change(user);
-        }
-        Ok(response)
+        self.request(user, call::write(user.clone(), intent, key)).await
     }
 
     async fn heartbeat(
@@ -127,12 +112,11 @@ impl PresenceService for NodeService {
         update: SessionUpdate,
         key: Option<RequestKey>,
     ) -> Result<(), ServiceError> {
-        if update.meta.is_some() {
-            self.node.require_protocol(PROTOCOL_WITH_SESSION_META)?;
-        }
         let heartbeat = call::heartbeat(user.clone(), session.clone(), update, key);
         match self.request(user, heartbeat).await {
-            Err(ServiceError::UnknownSession) if Box::pin(self.is_deleted(user)).await? => {
+            Err(ServiceError::UnknownSession)
+                if Box::pin(self.node.homes.request(user, call::is_deleted(user.clone()))).await? =>
+            {
                 Err(ServiceError::UserDeleted)
             }
             result => result,

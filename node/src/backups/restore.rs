@@ -12,9 +12,7 @@ use crate::{
 use futures::{StreamExt, TryStreamExt, stream};
 use rollcall_api::service::{RestoreCounts, ServiceError};
 use rollcall_cluster::backup::{Item, Wrapper};
-use rollcall_presence::{
-    EventReport, Intent, RestoreOutcome, RestorePart, UnixMs, UserId, groups::PROTOCOL_WITH_GROUP_TIMES,
-};
+use rollcall_presence::{EventReport, Intent, RestoreOutcome, RestorePart, UnixMs, UserId};
 
 /// Restores the users in `body`, which contains items of a backup.
 ///
@@ -23,12 +21,6 @@ use rollcall_presence::{
 /// After `Unavailable` some users may be restored, and the request can safely be repeated.
 pub(crate) async fn restore(node: &Node, body: &[u8], overwrite: bool) -> Result<RestoreCounts, ServiceError> {
     let users = users(body, overwrite, node.clock.unix_ms()).map_err(ServiceError::Malformed)?;
-    if node.homes.peers().protocol_version() < PROTOCOL_WITH_GROUP_TIMES
-        && users.iter().flat_map(|user| &user.parts).any(|part| part.groups.has_times())
-    {
-        let why = "this backup needs protocol version 6; finish the upgrade of the cluster, then restore";
-        return Err(ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS });
-    }
     if !users.is_empty() {
         node.homes.peers().links().report(EventReport::Restoring { overwrite }).await;
     }

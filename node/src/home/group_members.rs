@@ -17,11 +17,6 @@ impl HomePartition {
         let now = self.clock.unix_ms();
         Ok(HomeReply::Members(Box::new(self.group.read(|view| read(view, request, now))??)))
     }
-
-    /// Whether the local replica, if there is one, remembers the user's deletion.
-    pub(crate) fn remembers_deletion(&self, user: &UserId) -> bool {
-        matches!(self.group.read(|view| is_deleted(view, user, self.clock.unix_ms())), Ok(Ok(true)))
-    }
 }
 
 /// Any mark counts, because removing a deleted user from a group replaces the mark of the deletion.

@@ -57,9 +57,6 @@ impl HomePartition {
             HomeRequest::Open(open) => Ok(HomeReply::Opened(Box::new(self.open(*open).await?))),
             HomeRequest::Track { instance, users } => self.track(instance, users).await.map(HomeReply::Tracked),
             HomeRequest::Lost(connections) => self.lost(connections).await,
-            HomeRequest::Connect { .. } | HomeRequest::FollowManualStatuses { .. } => {
-                Box::pin(self.serve_protocol_5(request)).await
-            }
             HomeRequest::Follow { user, at } => {
                 self.call(|reply| LeaderMsg::Follow { user, at, reply: Box::new(reply) }).await
             }
@@ -76,7 +73,7 @@ impl HomePartition {
             }
             HomeRequest::Room(request) => {
                 self.confirm_lease().await?; // a home that is cut off may be outdated
-                let serving = self.mailbox.ask_with_effects(|state, cx| state.serve_room(request.upgrade(), cx));
+                let serving = self.mailbox.ask_with_effects(|state, cx| state.serve_room(*request, cx));
                 Ok(HomeReply::Room(Box::new(serving.await?)))
             }
             HomeRequest::Grace(request) => Ok(HomeReply::Grace(Box::new(self.serve_grace(*request).await?))),
@@ -200,7 +197,6 @@ impl HomePartition {
     async fn serve_grace(&self, request: GraceRequest) -> Result<GraceReply, HomeError> {
         self.confirm_lease().await?;
         Ok(match request {
-            GraceRequest::Users(users) => GraceReply::Users(self.user_snapshots(&users)?),
             GraceRequest::Remaining { live } => {
                 let remaining = self.mailbox.ask(move |state, cx| state.sessions.remaining_grace(&live, cx));
                 GraceReply::Remaining(remaining.await.ok().flatten())

@@ -54,8 +54,7 @@ impl Nodes for AllNodes {
             self.home_sync.receive(batch);
         } else if instance.node != self.peers.this().node {
             // If this fails, the node notices the missing number, or announces everything again when the link is back.
-            self.peers
-                .send(&instance.node, &PeerMessage::UpdateBatch(self.peers.downgrade_batch(&instance.node, batch)));
+            self.peers.send(&instance.node, &PeerMessage::UpdateBatch(batch));
         }
     }
 

@@ -30,8 +30,6 @@ impl HomeSync {
         let mut pages: Vec<_> = visible.into_iter().map(|rooms| (rooms, Vec::new())).collect();
         let invisible = rooms.invisible_members(partition, instance);
         pages.extend(invisible.chunks(INVISIBLE_MEMBERS_PER_PAGE).map(|members| (Vec::new(), members.to_vec())));
-        // Protocol 5 cannot mark a page of invisible members as the last.
-        pages.extend((!invisible.is_empty()).then(Default::default));
         let (last, order) = (pages.len() - 1, rooms.next_order());
         for (number, (rooms, invisible)) in pages.into_iter().enumerate() {
             let page = RoomAnnouncement {
@@ -47,7 +45,7 @@ impl HomeSync {
     }
 
     async fn send_to_rooms(&self, partition: PartitionId, request: RoomRequest) -> Result<(), HomeLost> {
-        let request = HomeRequest::Room(Box::new(self.homes.peers().downgrade(request)));
+        let request = HomeRequest::Room(Box::new(request));
         match self.request_once(partition, PeerRequest::Home { partition, request }).await? {
             PeerReply::Home(Ok(HomeReply::Room(reply))) if *reply == RoomReply::Done => Ok(()),
             _ => Err(HomeLost),

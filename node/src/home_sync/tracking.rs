@@ -12,10 +12,6 @@ impl HomeSync {
     pub(crate) async fn track(&self, users: &[UserId]) -> Result<Vec<UserSnapshot>, HomeError> {
         let mut snapshots = Vec::with_capacity(users.len());
         for users in users.chunks(GRACE_USERS_PER_REQUEST) {
-            if self.homes.peers().runs_protocol_5() {
-                snapshots.extend(Box::pin(self.homes.track_in_protocol_5(&self.registry, users)).await?);
-                continue;
-            }
             for state in
                 self.homes.request(&users[0], call::track(self.registry.instance().clone(), users.to_vec())).await?
             {

@@ -176,7 +176,6 @@ fn spawn_tasks(node: &Arc<Node>, home_sync: &Arc<HomeSync>, on_fatal: &OnFatal) 
         spawn_supervised("maintaining rooms", move || maintain_rooms(of_rooms.clone())),
         spawn_supervised("reading tracked users", move || for_grace.clone().refresh_tracked_users()),
         spawn_critical("sharing grace pauses", on_fatal, grace_pauses::run(node.clone())),
-        spawn_critical("serving protocol 5", on_fatal, node.clone().run_protocol_5()),
         spawn_supervised("tracking lost nodes", move || for_losses.clone().track_node_losses()),
         spawn_supervised("monitoring replica lag", move || replica_lag::monitor(for_lag.clone())),
         spawn_critical("sampling statistics", on_fatal, recent_stats::run(node.clone())),

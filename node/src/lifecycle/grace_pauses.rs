@@ -48,9 +48,6 @@ async fn request_reports(node: &Node, is_overloaded: bool) -> Vec<PauseReport> {
     let (placement, request) = (peers.placement(), &PeerRequest::Pauses { is_overloaded });
     let others = placement.members.keys().filter(|name| **name != peers.this().node);
     let requests = others.map(|name| async move {
-        if peers.is_previous_release(name) {
-            return peers.pauses_of_previous_release(name);
-        }
         match peers.request(name, request, Duration::from_millis(REPORT_DEADLINE_MS)).await {
             Ok(PeerReply::Pauses(report)) => Some(report),
             _ => None,

@@ -1,8 +1,8 @@
 //! The messages about grace periods: lost connections, pauses, and rooms that may lack members.
 
 use super::{
+    retired::Retired,
     room::{RoomReply, RoomRequest},
-    user_state::UserSnapshot,
 };
 use bincode::{Decode, Encode};
 use rollcall_presence::{ConnectionRef, NodeInstance, NodeName, UnixMs, UserId};
@@ -45,8 +45,8 @@ pub struct PauseReport {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[expect(clippy::large_enum_variant, reason = "it is always boxed")]
 pub enum GraceRequest {
-    /// Protocol 5: return the snapshots of these users, all of this partition.
-    Users(Vec<UserId>),
+    /// Reserves its tag.
+    Users(Retired),
     /// Return how much longer sessions of lost nodes are in their grace period.
     Remaining {
         /// The nodes that the sender considers live.
@@ -64,8 +64,8 @@ pub enum GraceRequest {
 /// The response to a [`GraceRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum GraceReply {
-    /// Protocol 5: to `Users`, in the order of the request.
-    Users(Vec<UserSnapshot>),
+    /// Reserves its tag.
+    Users(Retired),
     /// To `Remaining`, in ms. `None` until the home has checked its sessions against the same live nodes.
     Remaining(Option<u64>),
     /// To `Read`.
@@ -80,7 +80,7 @@ pub enum GraceReply {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::messages::user_state::ShownSession;
+    use crate::messages::user_state::{ShownSession, UserSnapshot};
     use crate::messages::{
         announcement::HeldSession,
         peer::PeerMessage,
@@ -93,7 +93,6 @@ mod tests {
     fn the_encoding_is_pinned() {
         let node = NodeInstance { node: NodeName::new("n").unwrap(), generation: 2 };
         let request = |request| encode(&HomeRequest::Grace(Box::new(request)));
-        assert_eq!(request(GraceRequest::Users(vec![UserId::new("a").unwrap()])), [21, 0, 1, 1, b'a']);
         assert_eq!(request(GraceRequest::Remaining { live: vec![node.clone()] }), [21, 1, 1, 1, b'n', 2]);
         let read = GraceRequest::Read { request: RoomRequest::Totals(Vec::new()), live: Vec::new() };
         assert_eq!(request(read), [21, 2, 6, 0, 0]);
@@ -102,8 +101,7 @@ mod tests {
         let reply = |reply| encode(&HomeReply::Grace(Box::new(reply)));
         let id = SessionId::new("s").unwrap();
         let sessions = vec![ShownSession { id: id.clone(), device: Device::new("d").unwrap() }];
-        let users = GraceReply::Users(vec![UserSnapshot { is_invisible: true, sessions }]);
-        assert_eq!(reply(users), [17, 0, 1, 1, 1, 1, b's', 1, b'd']);
+        assert_eq!(encode(&UserSnapshot { is_invisible: true, sessions }), [1, 1, 1, b's', 1, b'd']);
         assert_eq!(reply(GraceReply::Remaining(Some(7))), [17, 1, 1, 7]);
         assert_eq!(reply(GraceReply::Read { reply: RoomReply::Done, is_complete: true }), [17, 2, 8, 1]);
 

@@ -3,9 +3,6 @@
 use bincode::{Decode, Encode};
 use rollcall_presence::{GroupId, Status, UnixMs, UserId, groups::ActiveGroups};
 
-/// The first protocol version whose nodes know [`MembersRequest::IsDeleted`].
-pub const PROTOCOL_WITH_IS_DELETED: u16 = 6;
-
 /// A read of group membership.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum MembersRequest {
@@ -47,8 +44,7 @@ pub enum MembersRequest {
     },
     /// Whether only the group mark that a deletion leaves is stored of the user.
     IsDeleted(UserId),
-    /// What the claim of a token that names only the groups in use would do. A replica may respond if the home cannot. Since
-    /// [`PROTOCOL_WITH_GROUP_TIMES`](rollcall_presence::groups::PROTOCOL_WITH_GROUP_TIMES).
+    /// What the claim of a token that names only the groups in use would do. A replica may respond if the home cannot.
     ClaimEffect {
         /// The user.
         user: UserId,

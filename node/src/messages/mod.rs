@@ -10,7 +10,6 @@ pub mod leader_term;
 pub mod member_feed;
 pub mod peer;
 pub mod permission;
-pub mod protocol_5;
 pub mod request;
 pub mod resume;
 pub mod retired;

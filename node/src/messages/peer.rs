@@ -8,7 +8,6 @@ use super::{
     batch::{self, PartitionGrants, PartitionRequest, SubscribeBatch},
     grace::PauseReport,
     leader_term::LeaderTerm,
-    protocol_5::{LocalMembers, LocalMembersQuery},
     request::{HomeError, HomeReply, HomeRequest, Update},
     resume::{HomeDigest, PageChanges, ResumePage},
     retired::Retired,
@@ -94,8 +93,8 @@ pub enum PeerRequest {
         /// The user.
         user: UserId,
     },
-    /// Protocol 5: show or hide the devices of this user's members on this node, as the privacy setting is now.
-    RefreshRoomDevices(UserId),
+    /// Reserves its tag.
+    RefreshRoomDevices(Retired),
     /// The node's current warnings.
     Warnings,
     /// Exchanges reports of settings.
@@ -108,8 +107,8 @@ pub enum PeerRequest {
     History(HistoryRequest),
     /// The node's disk usage and lags.
     Details,
-    /// Protocol 5: the members of a room that the node holds.
-    LocalMembers(LocalMembersQuery),
+    /// Reserves its tag.
+    LocalMembers(Retired),
     /// The pauses of grace periods.
     Pauses {
         /// Whether the sender is overloaded, which pauses them.
@@ -240,8 +239,8 @@ pub enum PeerReply {
     History(PointsByNode),
     /// To `Details`.
     Details(Box<NodeDetails>),
-    /// Protocol 5: to `LocalMembers`.
-    LocalMembers(LocalMembers),
+    /// Reserves its tag.
+    LocalMembers(Retired),
     /// To `Pauses`.
     Pauses(PauseReport),
     /// To `Gateways`.

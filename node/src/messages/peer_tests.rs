@@ -1,7 +1,6 @@
 //! The bytes of the messages between nodes, as this version sends them. They may be added to, but never changed.
 
 use super::*;
-use crate::messages::stats::RecentPoint;
 use crate::messages::{
     announcement::{
         ConnectionCorrection, ConnectionEntry, ConnectionFix, ContactsDigest, HeldSession, SubjectCorrection,
@@ -9,13 +8,13 @@ use crate::messages::{
     },
     batch::{KnownSubject, PartitionSubjects, SubjectGrant},
     change_feed::{ChangesReply, ChangesRequest},
-    protocol_5::ConnectedUser,
     request::Permission,
     room::{
         AnnouncedMember, AnnouncedRoom, ChangedState, JoiningSession, KnownRoom, MemberChange, Membership,
         RoomAnnouncement, RoomDelta, RoomMember, RoomReply, RoomReport, RoomRequest, RoomSize, RoomSnapshot,
         RoomUpdate, RoomVersion,
     },
+    stats::RecentPoint,
 };
 use rollcall_presence::{
     Activity, Device, MemberId, Meta, PublicPresence, SessionStatus, Status, StatusSetting, Viewer,
@@ -68,13 +67,17 @@ fn room_requests() -> Vec<RoomRequest> {
         report(MemberChange::Nothing),
         report(MemberChange::Joins(entering)),
         report(MemberChange::Leaves(held)),
-        RoomRequest::AnnounceVisible(RoomAnnouncement {
-            instance: instance.clone(),
-            leader_term: leader_term(),
-            is_first: true,
-            is_last: false,
-            rooms,
-        }),
+        RoomRequest::Announce {
+            page: RoomAnnouncement {
+                instance: instance.clone(),
+                leader_term: leader_term(),
+                is_first: true,
+                is_last: false,
+                rooms,
+            },
+            invisible: Vec::new(),
+            order: 9,
+        },
         RoomRequest::CatchUp { instance: instance.clone(), rooms: vec![KnownRoom { room: room(), known: None }] },
         RoomRequest::Forget { instance, rooms: vec![room()] },
         RoomRequest::Members { room: room(), after: Some(room_member().member), limit: 11 },
@@ -142,7 +145,6 @@ fn requests() -> Vec<PeerRequest> {
         PeerRequest::Relay { to: instance.node.clone(), partition, request },
         PeerRequest::Section { partition, backup: 15, ticket: Some(16) },
         PeerRequest::RemoveFromRoom { room: room(), user: user("a") },
-        PeerRequest::RefreshRoomDevices(user("a")),
     ]
 }
 
@@ -166,7 +168,6 @@ fn replies() -> Vec<PeerReply> {
         PeerReply::Report(NodeReport::default()),
         PeerReply::Done,
         PeerReply::Section(Err(SectionError::Busy)),
-        PeerReply::Home(Ok(HomeReply::ManualStatuses { settings: vec![StatusSetting::automatic()], revision: 2 })),
         PeerReply::Home(Ok(HomeReply::UsersByStatus { presences: Vec::new(), last: Some(user("a")) })),
     ]
 }
@@ -190,15 +191,7 @@ fn messages() -> Vec<PeerMessage> {
         PeerMessage::Request { partition, request },
         batch(Update::Revoked { number: 1 }),
         batch(Update::Lost { number: 1 }),
-        batch(Update::Setting { numbers: vec![1], setting: StatusSetting::automatic(), revision: 2 }),
         batch(Update::Room(Box::new(room_update()))),
-        PeerMessage::Request {
-            partition,
-            request: HomeRequest::FollowManualStatuses {
-                instance: leader_term().instance,
-                connections: vec![ConnectedUser { user: user("a"), number: 6 }],
-            },
-        },
         PeerMessage::Request {
             partition,
             request: HomeRequest::UsersByStatus { statuses: vec![Status::Dnd], after: Some(user("a")), limit: 7 },
@@ -366,7 +359,6 @@ const GOLDEN: &[&str] = &[
     "06026e31050601610101620101",
     "07050f01100101",
     "09017201610101",
-    "0a01610101",
     "0000010201",
     "0001020201",
     "0101026e310201",
@@ -375,14 +367,11 @@ const GOLDEN: &[&str] = &[
     "050000000000000000000201",
     "060201",
     "0701000201",
-    "00000d010000027b7d00020201",
     "00000e000101610201",
     "0005090161000101620301",
     "0105026e31020304020106010301",
     "0105026e31020304020107010301",
-    "0105026e3102030402010801010000027b7d00020301",
     "0105026e31020304020109017203040503040501016d016103776562027b7d01026e310201016d027b7d01016d060301",
-    "000510026e3102010161060301",
     "0005110102010161070301",
     "0005120161017301010000000301",
     "0205026e310203040301",
@@ -391,7 +380,7 @@ const GOLDEN: &[&str] = &[
     "00051300026e3102017209000a010304050301",
     "00051300026e310201720901017307016103776562027b7d080a010304050301",
     "00051300026e3102017209020173070a010304050301",
-    "00051301026e3102026e310203040100010172090a01017307016d016103776562027b7d01026e310201016d016103776562027b7d01026e31020301",
+    "0005130a026e3102026e310203040100010172090a01017307016d016103776562027b7d01026e310201016d016103776562027b7d01026e310200090301",
     "00051302026e3102010172000301",
     "00051303026e31020101720301",
     "00051304017201016d0b0301",
@@ -417,32 +406,6 @@ const GOLDEN: &[&str] = &[
 ];
 
 #[test]
-fn the_messages_about_invisible_members_keep_their_bytes() {
-    use crate::messages::protocol_5::ListedMember;
-
-    let query = LocalMembersQuery { room: room(), after: Some(room_member().member), limit: 5 };
-    assert_eq!(hex(&encode_request(&PeerRequest::LocalMembers(query))), "11017201016d050101");
-    let page = vec![ListedMember { shown: room_member(), is_invisible: true }];
-    let members = LocalMembers { instance: leader_term().instance, total: 6, invisible: 3, page };
-    assert_eq!(
-        hex(&encode_reply(&PeerReply::LocalMembers(members))),
-        "11026e3102060301016d016103776562027b7d01026e3102010201"
-    );
-
-    let session = HeldSession { id: SessionId::new("s").unwrap(), attachment: 7 };
-    assert_eq!(hex(&codec::encode(&MemberChange::Hides(session.clone(), user("a")))), "030173070161");
-    assert_eq!(
-        hex(&codec::encode(&RoomRequest::AnnounceInvisible(
-            leader_term().instance,
-            leader_term(),
-            9,
-            vec![(room(), session, user("a"))]
-        ))),
-        "09026e3102026e31020304090101720173070161"
-    );
-}
-
-#[test]
 fn every_kept_input_is_read_without_a_panic() {
     use base64::{Engine, engine::general_purpose::STANDARD};
     let file = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/inputs/presence_lane.txt");
@@ -462,6 +425,16 @@ fn retired_messages_do_not_decode() {
         "0801110000000001120000000201",
         "000514030363726d030301",
         "000514040363726d0301",
+        "0a01610101",
+        "00000d010000027b7d00020201",
+        "0105026e3102030402010801010000027b7d00020301",
+        "000510026e3102010161060301",
+        "11017201016d050101",
+        "11026e3102060301016d016103776562027b7d01026e3102010201",
+        "00051309026e3102026e310203040901017201730701610301",
+        "00051301026e3102026e310203040100000301",
+        "00051300026e31020172090301730701610a010304050301",
+        "000515000101610301",
     ] {
         let bytes: Vec<u8> =
             (0..retired.len()).step_by(2).map(|at| u8::from_str_radix(&retired[at..at + 2], 16).unwrap()).collect();

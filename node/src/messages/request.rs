@@ -8,7 +8,7 @@ use super::{
     grace::{GraceReply, GraceRequest, LostConnection},
     group_members::{MembersReply, MembersRequest},
     member_feed::{FeedReply, FeedRequest},
-    protocol_5::ConnectedUser,
+    retired::Retired,
     room::{RoomReply, RoomRequest, RoomUpdate},
     user_state::UserState,
 };
@@ -121,15 +121,8 @@ pub enum HomeRequest {
         /// When the session was seen.
         at: UnixMs,
     },
-    /// Protocol 5: open or resume a session for a connection, and remember the connection.
-    Connect {
-        /// The user.
-        user: UserId,
-        /// The connection.
-        at: ConnectionRef,
-        /// The session; `None` for a connection that only observes.
-        wanted: Option<RequestedSession>,
-    },
+    /// Reserves its tag.
+    Connect(Retired),
     /// A connection is gone. The grace period of its session begins.
     Disconnect {
         /// The user.
@@ -211,13 +204,8 @@ pub enum HomeRequest {
         /// The most entries to return.
         limit: u32,
     },
-    /// Protocol 5: return the manual statuses of these users, all of this partition, and send later changes to their connections.
-    FollowManualStatuses {
-        /// The node that holds the sockets.
-        instance: NodeInstance,
-        /// The connections, with their users.
-        connections: Vec<ConnectedUser>,
-    },
+    /// Reserves its tag.
+    FollowManualStatuses(Retired),
     /// Return the presences of the partition's users that are shown with one of these statuses, in byte order.
     UsersByStatus {
         /// The statuses; offline users are never listed.
@@ -306,7 +294,7 @@ pub enum HomeReply {
     Written(CommandReply),
     /// To `Heartbeat`, `Disconnect`, `Unsubscribe`.
     Done,
-    /// Protocol 5: to `Connect`.
+    /// From a user's actor to its own home, which adds the rest of `Opened`. It is never sent to a peer.
     Connected {
         /// The session, `None` for an observer.
         session: Option<Session>,
@@ -364,13 +352,8 @@ pub enum HomeReply {
     List(Vec<(UserId, UnixMs)>),
     /// To `History`.
     History(Vec<HistoryEntry>),
-    /// Protocol 5: to `FollowManualStatuses`, in request order.
-    ManualStatuses {
-        /// One for each connection.
-        settings: Vec<StatusSetting>,
-        /// The revision of the users' partition.
-        revision: u64,
-    },
+    /// Reserves its tag.
+    ManualStatuses(Retired),
     /// To `UsersByStatus`.
     UsersByStatus {
         /// The users that were found.
@@ -496,15 +479,8 @@ pub enum Update {
         /// The connection's number.
         number: u64,
     },
-    /// Protocol 5: the user's manual status changed. Only connections that subscribed to it are notified.
-    Setting {
-        /// The numbers of the user's connections. The status is large, so it is sent once for all of them.
-        numbers: Vec<u64>,
-        /// The new manual status.
-        setting: StatusSetting,
-        /// The revision of the user's partition.
-        revision: u64,
-    },
+    /// Reserves its tag.
+    Setting(Retired),
     /// A room has changed in which someone on this node is.
     Room(Box<RoomUpdate>),
     /// Like `SubjectDecision`, for a subject that is in a group, which may still permit the view.

@@ -1,6 +1,6 @@
 //! The messages about rooms between the nodes that hold the sockets and the home of each room.
 
-use super::{announcement::HeldSession, leader_term::LeaderTerm};
+use super::{announcement::HeldSession, leader_term::LeaderTerm, retired::Retired};
 use bincode::{Decode, Encode};
 use rollcall_presence::{Device, MemberId, Meta, NodeInstance, RoomId, SessionId, UnixMs, UserId};
 use sha2::{Digest, Sha256};
@@ -166,8 +166,8 @@ pub enum MemberChange {
     Joins(JoiningSession),
     /// The session is not a listed member.
     Leaves(HeldSession),
-    /// Protocol 5: the session of this user would be listed if the user were visible.
-    Hides(HeldSession, UserId),
+    /// Reserves its tag.
+    Hides(Retired),
     /// The session is an invisible member.
     JoinsInvisibly(InvisibleSession),
 }
@@ -269,8 +269,8 @@ pub struct RoomSize {
 pub enum RoomRequest {
     /// Something changed on a node. The node is notified of the room's changes from now on.
     Report(RoomReport),
-    /// Protocol 5: a page of an announcement without invisible members.
-    AnnounceVisible(RoomAnnouncement),
+    /// Reserves its tag.
+    AnnounceVisible(Retired),
     /// A node requests the updates that it has missed.
     CatchUp {
         /// The node.
@@ -312,8 +312,8 @@ pub enum RoomRequest {
     },
     /// The node is stopping. Its counted members are about to be counted on other nodes.
     Stopping(NodeInstance),
-    /// Protocol 5: a page of an announcement with only invisible members, and their order.
-    AnnounceInvisible(NodeInstance, LeaderTerm, u64, Vec<(RoomId, HeldSession, UserId)>),
+    /// Reserves its tag.
+    AnnounceInvisible(Retired),
     /// A node announces everything, because the home is new to it.
     Announce {
         /// The rooms and their visible members.

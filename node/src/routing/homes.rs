@@ -186,7 +186,7 @@ impl Homes {
     /// # Errors
     /// [`HomeError`]. A change may still take effect only after `OutcomeUnknown`.
     pub async fn request_room(&self, partition: PartitionId, request: RoomRequest) -> Result<RoomReply, HomeError> {
-        self.request_partition(partition, call::room(self.peers.downgrade(request))).await
+        self.request_partition(partition, call::room(request)).await
     }
 
     /// Sends a change feed request to the home of a partition.
@@ -416,9 +416,7 @@ impl Homes {
             | PeerRequest::Warnings
             | PeerRequest::LaggingReplicas
             | PeerRequest::Settings(_)
-            | PeerRequest::RemoveFromRoom { .. }
-            | PeerRequest::LocalMembers(_)
-            | PeerRequest::RefreshRoomDevices(_) => PeerReply::Done,
+            | PeerRequest::RemoveFromRoom { .. } => PeerReply::Done,
         }
     }
 
@@ -502,7 +500,6 @@ fn is_idempotent(request: &HomeRequest) -> bool {
             | HomeRequest::Heartbeat { activity: Some(_), key: None, .. }
             | HomeRequest::HeartbeatWithStatus { key: None, .. }
             | HomeRequest::HeartbeatWithMeta(.., None)
-            | HomeRequest::Connect { .. }
             | HomeRequest::Open(_)
     )
 }

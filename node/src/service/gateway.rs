@@ -24,10 +24,7 @@ use futures::{
 use rollcall_api::service::{
     ConnectedGateway, Connection, Delivery, Disconnect, GatewayLease, GatewayRequest, GoodbyeReason, ServiceError,
 };
-use rollcall_presence::{
-    ConnectionRef, GatewayId, Intent, PROTOCOL_WITH_GATEWAYS, PartitionId, UnixMs, UserId, Viewer,
-    gateway::LeaseCommand,
-};
+use rollcall_presence::{ConnectionRef, GatewayId, Intent, PartitionId, UnixMs, UserId, Viewer, gateway::LeaseCommand};
 use std::{
     future::poll_fn,
     sync::Arc,
@@ -42,7 +39,6 @@ fn gateway_id(subject: &UserId, resume: &str) -> GatewayId {
 
 pub(super) async fn connect(node: &Arc<Node>, request: GatewayRequest) -> Result<ConnectedGateway, ServiceError> {
     node.admission.admit_connection()?;
-    node.require_protocol(PROTOCOL_WITH_GATEWAYS)?;
     if let Some(resume) = &request.resume {
         match attach(node, &request, resume.clone(), true).await {
             // A lease has expired. The others follow, because a lease is never created twice.

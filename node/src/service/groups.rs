@@ -2,17 +2,14 @@
 
 use super::NodeService;
 use crate::{
-    limits::{MEMBER_PAGE_SCAN_MAX, MEMBER_SCAN_STEP, RETRY_AFTER_MS},
+    limits::{MEMBER_PAGE_SCAN_MAX, MEMBER_SCAN_STEP},
     messages::{call, group_members::ClaimEffect},
     routing::group_members::MemberScan,
 };
 use rollcall_api::service::{
     GroupPage, GroupScope, PresenceService, ServiceError, StatusQuery, UserPosition, VisiblePresence,
 };
-use rollcall_presence::{
-    GroupId, Intent, Status, UserId, Viewer,
-    groups::{ActiveGroups, PROTOCOL_WITH_GROUP_TIMES},
-};
+use rollcall_presence::{GroupId, Intent, Status, UserId, Viewer, groups::ActiveGroups};
 
 impl NodeService {
     /// Writes a token's claim if it changes the user's groups.
@@ -33,9 +30,6 @@ impl NodeService {
 
     /// Writes the claim of a token that names only the groups in use, if there is anything to store.
     pub(super) async fn apply_active_claim(&self, user: &UserId, claim: ActiveGroups) -> Result<(), ServiceError> {
-        if self.protocol_version() < PROTOCOL_WITH_GROUP_TIMES {
-            return self.require_no_new_group(user, claim).await;
-        }
         let effect = self.request(user, call::claim_effect(user.clone(), claim.clone())).await?;
         if effect == ClaimEffect::None {
             return Ok(());
@@ -44,19 +38,6 @@ impl NodeService {
         let written = self.request(user, call::write(user.clone(), intent, None)).await;
         // The token can be served without its upkeep, which a later request repeats.
         if effect == ClaimEffect::Upkeep { Ok(()) } else { written.map(drop) }
-    }
-
-    /// Fails if the claim would add a group. It uses only the requests of protocol version 5.
-    async fn require_no_new_group(&self, user: &UserId, claim: ActiveGroups) -> Result<(), ServiceError> {
-        let stored = self.request(user, call::user_groups(user.clone(), None, u32::MAX)).await?;
-        let mut groups: Vec<GroupId> = stored.into_iter().map(|(group, _)| group).chain(claim.groups).collect();
-        groups.sort_unstable();
-        groups.dedup();
-        if self.request(user, call::would_change_groups(user.clone(), groups, claim.issued_at_s)).await? {
-            let why = "joining a group with groups_mode = \"active\" needs protocol version 6; finish the upgrade of the cluster";
-            return Err(ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS });
-        }
-        Ok(())
     }
 
     /// One page of the members that `viewer` sees with one of the wanted statuses.

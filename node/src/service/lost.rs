@@ -22,9 +22,6 @@ impl Node {
 
     /// Reports the connections that were lost a grace period ago. Call it on every tick.
     pub(crate) fn report_lost_connections(self: &Arc<Self>) {
-        if self.homes.peers().runs_protocol_5() {
-            return self.end_lost_sessions();
-        }
         let (now, mut due) = (self.clock.monotonic_ms(), BTreeMap::<_, Vec<_>>::new());
         while let Some((_, lost)) = self.lost.lock().pop_front_if(|(since, _)| *since + self.presence.grace_ms <= now) {
             due.entry(self.homes.partition_of(&lost.user)).or_default().push(lost);

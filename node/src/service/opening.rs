@@ -169,11 +169,7 @@ async fn request_session(
         node.registry.check_watch_limit(outbox, contacts.iter().map(|contact| &contact.user))?;
     }
     let last_contact = node.clock.unix_ms();
-    let response = if node.homes.peers().runs_protocol_5() {
-        node.homes.open_in_protocol_5(request).await
-    } else {
-        node.homes.request(&user, call::open(request)).await
-    };
+    let response = node.homes.request(&user, call::open(request)).await;
     response.map_err(|error| match error {
         HomeError::OutcomeUnknown if has_session => {
             node.record_lost(LostConnection { user, at, last_contact });

@@ -420,7 +420,6 @@ impl ConnectionRegistry {
                 }
             }
             Update::User(state) => self.set_user_state(*state),
-            Update::Setting { numbers, setting, revision } => self.set_manual_statuses(&numbers, &setting, revision),
             Update::Room(update) => self.rooms.update(*update),
             Update::Replaced { number } => self.close_connection(number, GoodbyeReason::Replaced),
             Update::Revoked { number } => self.close_connection(number, GoodbyeReason::Revoked),
@@ -457,7 +456,7 @@ impl ConnectionRegistry {
         for outbox in connections.into_iter().filter_map(|number| self.outbox(number)) {
             outbox.set_manual_status(setting.clone(), revision);
         }
-        self.tracked.set(&user, snapshot, (revision, 0));
+        self.tracked.set(&user, snapshot, revision);
     }
 
     /// Signals a connection to close.

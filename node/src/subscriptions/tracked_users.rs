@@ -11,12 +11,9 @@ use std::{
 /// A member: its room, and the number of its connection.
 type MemberKey = (RoomId, u64);
 
-/// Orders snapshots: a revision, and a number for the reads of protocol 5, which return none.
-pub(crate) type SnapshotVersion = (u64, u64);
-
 #[derive(Debug, Default)]
 struct TrackedUser {
-    version: SnapshotVersion,
+    revision: u64,
     snapshot: Option<UserSnapshot>,
     members: Vec<MemberKey>,
 }
@@ -54,21 +51,17 @@ impl TrackedUsers {
     }
 
     /// Stores the snapshot of a tracked user, unless a newer one is known.
-    pub(crate) fn set(&self, user: &UserId, snapshot: UserSnapshot, version: SnapshotVersion) {
-        if let Some(tracked) = self.of(user).lock().get_mut(user).filter(|tracked| version >= tracked.version) {
+    pub(crate) fn set(&self, user: &UserId, snapshot: UserSnapshot, revision: u64) {
+        if let Some(tracked) = self.of(user).lock().get_mut(user).filter(|tracked| revision >= tracked.revision) {
             if tracked.snapshot.as_ref() != Some(&snapshot) {
                 self.mark_changed(user);
             }
-            (tracked.snapshot, tracked.version) = (Some(snapshot), version);
+            (tracked.snapshot, tracked.revision) = (Some(snapshot), revision);
         }
     }
 
     pub(crate) fn get(&self, user: &UserId) -> Option<UserSnapshot> {
         self.of(user).lock().get(user)?.snapshot.clone()
-    }
-
-    pub(crate) fn revision(&self, user: &UserId) -> Option<u64> {
-        Some(self.of(user).lock().get(user)?.version.0)
     }
 
     pub(crate) fn of_partition(&self, partition: PartitionId) -> Vec<UserId> {
@@ -86,7 +79,7 @@ impl TrackedUsers {
     }
 
     pub(crate) fn mark_outdated(&self, user: &UserId) {
-        if self.revision(user).is_some() {
+        if self.of(user).lock().contains_key(user) {
             self.outdated.lock().insert(user.clone());
         }
     }

@@ -6,12 +6,8 @@ use super::{
 };
 use rollcall_api::service::{GroupScope, PresenceService, ServiceError, StatusQuery};
 use rollcall_node::limits::{MEMBER_PAGE_SCAN_MAX, MEMBER_SCAN_STEP};
-use rollcall_presence::{
-    GroupId, Status, UserId, Viewer,
-    groups::{ActiveGroups, PROTOCOL_WITH_GROUP_TIMES},
-    partition_of,
-};
-use std::sync::{Arc, atomic::Ordering};
+use rollcall_presence::{GroupId, Status, UserId, Viewer, groups::ActiveGroups, partition_of};
+use std::sync::atomic::Ordering;
 
 fn group(name: &str) -> GroupId {
     GroupId::new(name).unwrap()
@@ -115,19 +111,15 @@ async fn a_group_that_takes_many_steps_is_counted_listed_and_deleted_completely(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_active_claim_needs_version_6_and_a_write_only_to_join_a_group() {
+async fn an_active_claim_needs_a_write_only_to_join_a_group() {
     let stage = Stage::new().await;
-    let run = |version| stage.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = version);
     let (service, alice) = (stage.service(1), Stage::user_at(0, 0));
     let claim = |name, issued_at_s| {
         service.use_groups(&alice, ActiveGroups { groups: vec![group(name)], issued_at_s, keep_s: 86_400 })
     };
-    run(PROTOCOL_WITH_GROUP_TIMES - 1);
     service.sync_groups(&alice, vec![group("a"), group("b")], 10).await.unwrap();
     claim("a", 11).await.unwrap();
     claim("c", 10).await.unwrap();
-    assert!(is_unavailable(&claim("c", 11).await));
-    run(PROTOCOL_WITH_GROUP_TIMES);
     for (name, issued_at_s) in [("c", 11), ("a", 12), ("c", 13)] {
         claim(name, issued_at_s).await.unwrap();
         assert_eq!(stage.group(0, &alice).proposed.load(Ordering::Relaxed), 2);

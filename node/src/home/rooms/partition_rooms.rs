@@ -231,7 +231,6 @@ impl PartitionRooms {
     ) -> RoomReply {
         match request {
             RoomRequest::Announce { page, invisible, order } => self.announced(page, invisible, order, now, updates),
-            RoomRequest::AnnounceVisible(_) | RoomRequest::AnnounceInvisible(..) => RoomReply::Outdated, // `upgrade` has replaced them
             RoomRequest::Stopping(instance) => {
                 self.rooms.values_mut().for_each(|room| room.exclude_counted(&instance, true));
                 self.nodes.entry(instance).or_default().is_stopping = true;
@@ -313,7 +312,7 @@ impl PartitionRooms {
                 room.join_invisibly(from, joining);
                 None
             }
-            MemberChange::Nothing | MemberChange::Hides(..) => None,
+            MemberChange::Nothing => None,
         };
         room.count(from, counted);
         let known_total = room.total();

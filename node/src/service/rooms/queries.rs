@@ -73,11 +73,8 @@ impl Node {
             let ((total, members), stale) = self.read_rooms(partition, request, live.as_deref()).await?;
             return Ok(member_page(members.into_iter().map(|member| (member, None)).collect(), limit, total, stale));
         }
-        let ((total, members), stale) = if self.homes.peers().runs_protocol_5() {
-            self.members_of_all_nodes(id, after, one_more, live).await?
-        } else {
-            self.read_rooms(partition, call::all_room_members(id.clone(), after, one_more), live.as_deref()).await?
-        };
+        let ((total, members), stale) =
+            self.read_rooms(partition, call::all_room_members(id.clone(), after, one_more), live.as_deref()).await?;
         Ok(member_page(
             members.into_iter().map(|(member, is_invisible)| (member, Some(is_invisible))).collect(),
             limit,
