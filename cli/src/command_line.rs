@@ -8,7 +8,7 @@
 
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
-use rollcall_node::commands::{
+use rollcall_node::process::commands::{
     compact::{CompactOptions, DowngradeOptions},
     configuration::ConfigOptions,
     recover::RecoverOptions,

@@ -7,7 +7,7 @@
 use super::{command_line::DevOptions, failure::Failure, stop, terminal::note};
 use anstyle::{AnsiColor, Style};
 use futures::{StreamExt as _, future::join_all, stream::FuturesUnordered};
-use rollcall_node::lifecycle::{data_dir, key_file, welcome::started_as};
+use rollcall_node::process::{data_dir, keys::key_file, welcome::started_as};
 use rustix::process::{Pid, Signal, kill_process};
 use std::{
     io::Write as _,

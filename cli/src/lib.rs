@@ -2,7 +2,7 @@
 //!
 //! Owns the command line, the client commands and the exit codes: 0 for a clean stop, 2 for bad usage or configuration, 1
 //! for anything else. Client commands use only the server's public API, like any other client. The commands that need the
-//! server's internals are in `rollcall_node::commands`.
+//! server's internals are in `rollcall_node::process::commands`.
 
 mod backup;
 mod backup_input;
@@ -34,7 +34,7 @@ use client::WithHint as _;
 use command_line::{Command, CommandLine};
 use failure::{FAILED, Failure};
 use rollcall_client::{ClientError, SocketError};
-use rollcall_node::commands::{
+use rollcall_node::process::commands::{
     compact::{self, CompactCommandError},
     configuration::{self, ConfigError},
     recover::{self, RecoverError},

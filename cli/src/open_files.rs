@@ -1,3 +1,3 @@
 //! The open file limit of this process. A load test needs one file descriptor per connection.
 
-pub(crate) use rollcall_node::lifecycle::open_files::raise;
+pub(crate) use rollcall_node::admin::open_files::raise;

@@ -3,8 +3,8 @@
 
 use crate::single_home::{self, DEADLINE, SingleHome, open, write};
 use rollcall_node::{
-    home::{expiry::drop_expired, partition::HomeConfig},
-    messages::request::{HomeReply, HomeRequest},
+    home::{partition::HomeConfig, storage::expiry::drop_expired},
+    wire::request::{HomeReply, HomeRequest},
 };
 use rollcall_presence::{
     HistoryEntry, Intent, PartitionId, RequestKey, UserId, Visibility, limits::GROUP_MARK_RETENTION_S,

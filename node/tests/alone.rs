@@ -4,8 +4,8 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 use rollcall_cluster::LinkError;
 use rollcall_node::{
-    admin::{Admin, AdminRejection},
-    peers::PeerLinks,
+    admin::operations::{Admin, AdminRejection},
+    routing::peers::PeerLinks,
 };
 use rollcall_presence::{ClusterEvent, NodeName, Placement};
 use std::{sync::Arc, time::Duration};

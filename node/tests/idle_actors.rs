@@ -3,7 +3,7 @@
 use crate::single_home::{DEADLINE, SingleHome, open, status, write};
 use rollcall_node::{
     home::partition::HomeConfig,
-    messages::request::{HomeReply, HomeRequest, Open, RequestedSession},
+    wire::request::{HomeReply, HomeRequest, Open, RequestedSession},
 };
 use rollcall_presence::{
     Activity, ConnectionRef, Device, NodeInstance, NodeName, SessionId, UserId, Visibility, command::HISTORY_AGE_NEVER,

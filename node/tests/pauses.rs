@@ -4,7 +4,7 @@
 use crate::single_home::{DEADLINE, SingleHome, open, write};
 use rollcall_node::{
     home::partition::HomeConfig,
-    messages::request::{HomeReply, HomeRequest},
+    wire::request::{HomeReply, HomeRequest},
 };
 use rollcall_presence::{Intent, ManualStatus, Meta, Status, UserId, Visibility, command::HISTORY_AGE_NEVER};
 

@@ -9,12 +9,13 @@ use rollcall_api::service::{
 use rollcall_cluster::{Cluster, Environment, NoPresence, Observer, Options, Role};
 use rollcall_config::Settings;
 use rollcall_node::{
-    clock::{Clock, SystemClock},
-    home::effective_settings::EffectiveSettings,
-    home::{fanout::Fanout, group::RaftGroup},
-    lifecycle::assembly::{AssembledNode, NodeParts},
-    service::NodeService,
-    status::ClusterView,
+    admin::status::ClusterView,
+    home::{effective_settings::EffectiveSettings, raft_group::RaftGroup, watches::fanout::Fanout},
+    process::{
+        assembly::{AssembledNode, NodeParts},
+        service::NodeService,
+    },
+    time::clock::{Clock, SystemClock},
 };
 use rollcall_presence::{
     Activity, Device, Intent, NodeInstance, NodeName, Outcome, PartitionId, Reason, SessionId, SessionKind, UserId,

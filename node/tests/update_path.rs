@@ -55,7 +55,7 @@ async fn a_status_update_passes_the_functions_that_the_architecture_names() {
     settings.node.data_dir = folder.path().join("data");
     settings.http.listen = "127.0.0.1:0".into();
     settings.peer.listen = "127.0.0.1:0".into();
-    let started = rollcall_node::lifecycle::serve::start(settings).await.unwrap();
+    let started = rollcall_node::process::serve::start(settings).await.unwrap();
     let key = std::fs::read(folder.path().join("data/auth.key")).unwrap();
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64;
     let token = |user: &str| {

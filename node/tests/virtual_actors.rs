@@ -3,13 +3,13 @@
 use crate::single_home::{DEADLINE, SingleHome, observed::ObservedGroup, open_as, status, until, write};
 use futures::{FutureExt as _, future::join_all};
 use rollcall_node::{
-    clock::Clock as _,
+    base::limits::{ACTOR_IDLE_MS, DUE_PER_TICK, LAST_SEEN_INTERVAL_MS},
     home::{
-        expiry,
         partition::{HomeConfig, HomePartition},
+        storage::expiry,
     },
-    limits::{ACTOR_IDLE_MS, DUE_PER_TICK, LAST_SEEN_INTERVAL_MS},
-    messages::request::{HomeError, HomeReply, HomeRequest},
+    time::clock::Clock as _,
+    wire::request::{HomeError, HomeReply, HomeRequest},
 };
 use rollcall_presence::{
     Activity, PartitionId, Rejection, SessionId, SessionStatus, SessionStatusKind, UserId, Visibility,

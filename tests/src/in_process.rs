@@ -14,7 +14,7 @@ use crate::{
 };
 use rollcall_cluster::{Dial, Environment, WallClock};
 use rollcall_config::Settings;
-use rollcall_node::lifecycle::serve::{self, RunningNode};
+use rollcall_node::process::serve::{self, RunningNode};
 use std::{
     fs,
     sync::{

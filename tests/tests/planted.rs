@@ -11,7 +11,7 @@
 
 use rand::{Rng, SeedableRng, seq::IndexedRandom};
 use rand_chacha::ChaCha8Rng;
-use rollcall_node::injected_bugs;
+use rollcall_node::base::injected_bugs;
 use rollcall_tests::{
     Cut, FORMING_MAX, TestCluster, eventually, eventually_within,
     history::{

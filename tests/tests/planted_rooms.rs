@@ -5,7 +5,7 @@
 //! on at another node. It needs a debug build.
 #![allow(clippy::expect_used, clippy::print_stdout, reason = "a test fails by panicking, and prints its table")]
 
-use rollcall_node::injected_bugs;
+use rollcall_node::base::injected_bugs;
 use rollcall_tests::{
     Cut, FORMING_MAX, StatusAnswer, TestCluster, eventually_within,
     history::{RoomCrowd, RoomPlan},

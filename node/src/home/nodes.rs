@@ -1,9 +1,11 @@
 //! What a home is given by its node: the operator's settings, and the other nodes of the cluster.
 
-use crate::grace_clock::Holder;
-use crate::messages::{
-    leader_term::LeaderTerm,
-    peer::{SessionSeen, UpdateBatch},
+use crate::{
+    time::grace_clock::Holder,
+    wire::{
+        leader_term::LeaderTerm,
+        peer::{SessionSeen, UpdateBatch},
+    },
 };
 use rollcall_presence::{NodeInstance, PartitionId, Visibility};
 

@@ -6,19 +6,18 @@
 pub use super::nodes::{HomeConfig, Nodes};
 
 use super::{
-    actors::messages::PartitionMsg,
+    actors::{mailbox::Mailbox, messages::PartitionMsg},
     effective_settings::EffectiveSettings,
-    group::RaftGroup,
-    last_seen::ReportedLastSeen,
-    mailbox::Mailbox,
+    raft_group::RaftGroup,
     rooms::{Moment, Orphan, RoomCounts},
+    sessions::last_seen::ReportedLastSeen,
     term::TermEvent,
-    webhook_table::WebhookTable,
+    webhooks::table::WebhookTable,
 };
 use crate::{
-    clock::Clock,
-    limits::CONFIRM_MS,
-    messages::{
+    base::limits::CONFIRM_MS,
+    time::clock::Clock,
+    wire::{
         leader_term::LeaderTerm,
         peer::SessionSeen,
         request::{HomeError, HomeRequest},
@@ -184,14 +183,14 @@ impl HomePartition {
         self.mailbox.post(PartitionMsg::Fail(reason));
     }
 
-    /// Advances the partition's timers. Call it every [`TICK_MS`](crate::limits::TICK_MS), even if nothing is due.
+    /// Advances the partition's timers. Call it every [`TICK_MS`](crate::base::limits::TICK_MS), even if nothing is due.
     pub fn tick(&self) {
         let Moment { unix_ms, monotonic_ms } = self.now();
         self.mailbox.post(PartitionMsg::Tick { unix_ms, monotonic_ms });
     }
 
     /// Checks whether this home can receive liveness signals. It cannot while it is unable to confirm its lease, and that time does not
-    /// count as silence. Call it every [`QUORUM_CHECK_MS`](crate::limits::QUORUM_CHECK_MS).
+    /// count as silence. Call it every [`QUORUM_CHECK_MS`](crate::base::limits::QUORUM_CHECK_MS).
     pub async fn check_quorum(&self) {
         let has_timers = match self.mailbox.ask(|state, _| state.sessions.has_timers()).await {
             Ok(has_timers) => has_timers,

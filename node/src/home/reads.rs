@@ -1,8 +1,10 @@
 //! The reads that a home serves from its store: manual statuses, lists, history, presences, and its half of each visibility decision.
 
 use super::{partition::HomePartition, term::ListChanges};
-use crate::messages::group_members::MembersRequest;
-use crate::messages::request::{CheckedUser, Grant, GroupViewer, HomeError, HomeReply, HomeRequest, Permission};
+use crate::wire::{
+    group_members::MembersRequest,
+    request::{CheckedUser, Grant, GroupViewer, HomeError, HomeReply, HomeRequest, Permission},
+};
 use rollcall_cluster::{NotHosted, ReadError, Subject, View, Viewed};
 use rollcall_presence::{
     ChangedRow, ListKind, Outcome, PublicPresence, UserId, UserRecord, Viewer,

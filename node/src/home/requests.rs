@@ -9,8 +9,8 @@ use super::{
     term::TermEvent,
 };
 use crate::{
-    limits::{CONTACTS_WITH_OPEN_MAX, HOME_DEADLINE_MS},
-    messages::{
+    base::limits::{CONTACTS_WITH_OPEN_MAX, HOME_DEADLINE_MS},
+    wire::{
         grace::{GraceReply, GraceRequest, LostConnection},
         request::{HomeError, HomeReply, HomeRequest, Open, Opened},
         user_state::UserState,

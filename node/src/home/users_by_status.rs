@@ -2,8 +2,8 @@
 
 use super::partition::HomePartition;
 use crate::{
-    limits::{BY_STATUS_SCAN_USERS, BY_STATUS_STEP_USERS, SUBJECTS_PER_REQUEST},
-    messages::request::{HomeError, HomeReply},
+    base::limits::{BY_STATUS_SCAN_USERS, BY_STATUS_STEP_USERS, SUBJECTS_PER_REQUEST},
+    wire::request::{HomeError, HomeReply},
 };
 use rollcall_cluster::ReadError;
 use rollcall_presence::{PublicPresence, Status, UserId};

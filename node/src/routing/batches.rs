@@ -1,6 +1,6 @@
 //! Groups what is meant for the homes of many partitions into as few messages for each node as the size limit allows.
 
-use crate::{limits::SUBJECTS_PER_REQUEST, messages::batch::BatchItem};
+use crate::{base::limits::SUBJECTS_PER_REQUEST, wire::batch::BatchItem};
 use rollcall_presence::NodeName;
 
 /// The items of one message.
@@ -11,7 +11,7 @@ pub(super) struct NodeBatch<T> {
 }
 
 /// Appends `item` to the last batch for `node`, or to a new one if that is full. The items for one node keep their order.
-pub(super) fn add<T: BatchItem>(batches: &mut Vec<NodeBatch<T>>, node: NodeName, item: T) {
+pub(crate) fn add<T: BatchItem>(batches: &mut Vec<NodeBatch<T>>, node: NodeName, item: T) {
     let weight = item.weight();
     match batches.iter_mut().rfind(|batch| batch.node == node) {
         Some(batch) if batch.weight + weight <= SUBJECTS_PER_REQUEST => {

@@ -2,8 +2,8 @@
 
 use super::homes::Homes;
 use crate::{
-    limits::SYNC_RETRY_MS,
-    messages::change_feed::{ChangesReply, ChangesRequest},
+    base::limits::SYNC_RETRY_MS,
+    wire::change_feed::{ChangesReply, ChangesRequest},
 };
 use rollcall_presence::{PartitionId, PublicPresence, UserId};
 use std::time::Duration;

@@ -4,11 +4,16 @@
 //! with replicas are tried in turn. Guarantees that a write that may have taken effect is never sent twice, and that the response of a
 //! replica is marked as stale.
 
-use super::leader_lookup::LeaderLookup;
+use super::{
+    leader_lookup::LeaderLookup,
+    peers::{PeerError, PeerNodes},
+};
 use crate::{
-    home::{announcements, backup_sections::BackupSections, partition::HomePartition, reads::may_be_stale},
-    limits::{HOME_ATTEMPT_MS, HOME_DEADLINE_MS, HOME_POLL_MS, HOME_WAIT_MS, STALE_AFTER_MS},
-    messages::{
+    base::limits::{HOME_ATTEMPT_MS, HOME_DEADLINE_MS, HOME_POLL_MS, HOME_WAIT_MS, STALE_AFTER_MS},
+    home::{
+        partition::HomePartition, reads::may_be_stale, storage::backup_sections::BackupSections, watches::announcements,
+    },
+    wire::{
         batch::PartitionRequest,
         call::{self, Call},
         change_feed::{ChangesReply, ChangesRequest},
@@ -16,7 +21,6 @@ use crate::{
         request::{HomeError, HomeReply, HomeRequest},
         room::{RoomReply, RoomRequest},
     },
-    peers::{PeerError, PeerNodes},
 };
 use parking_lot::Mutex;
 use rollcall_api::{FailedRequest, NotifyHome, record_failed_home};

@@ -3,7 +3,7 @@
 //! A node without a replica knows a leader only from what other nodes report, and a node that is queried during an election knows none
 //! either. Therefore all nodes with replicas get their turn, at a limited rate.
 
-use crate::limits::HOME_POLL_MS;
+use crate::base::limits::HOME_POLL_MS;
 use parking_lot::Mutex;
 use rollcall_presence::{NodeName, PartitionId, Placement};
 use std::time::Duration;

@@ -2,9 +2,9 @@
 
 mod batches;
 pub(crate) mod changes;
-pub(crate) mod group_members;
 pub(crate) mod homes;
-pub(crate) mod leader_lookup;
+mod leader_lookup;
+pub mod peers;
 mod subscribe;
 mod unsubscribe;
 mod users_by_status;

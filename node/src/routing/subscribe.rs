@@ -6,16 +6,16 @@
 use super::{
     batches::{self, NodeBatch},
     homes::Homes,
+    peers::PeerError,
 };
 use crate::{
-    limits::{HOME_ATTEMPT_MS, SUBSCRIBE_SLICE_US},
-    messages::{
+    base::limits::{HOME_ATTEMPT_MS, SUBSCRIBE_SLICE_US},
+    wire::{
         batch::{BatchItem, PartitionGrants, PartitionSubjects, SubjectGrant, SubscribeBatch},
         call::{self, AtRevision},
         peer::{PeerReply, PeerRequest},
         request::{Grant, HomeError},
     },
-    peers::PeerError,
 };
 use futures::future::{try_join_all, try_join3};
 use rollcall_cluster::Role;

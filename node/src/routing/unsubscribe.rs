@@ -5,8 +5,8 @@
 
 use super::{batches, homes::Homes};
 use crate::{
-    limits::SUBJECTS_PER_REQUEST,
-    messages::{batch::PartitionRequest, peer::PeerMessage, request::HomeRequest},
+    base::limits::SUBJECTS_PER_REQUEST,
+    wire::{batch::PartitionRequest, peer::PeerMessage, request::HomeRequest},
 };
 use rollcall_cluster::Role;
 use rollcall_presence::{PartitionId, UserId};

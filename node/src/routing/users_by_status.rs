@@ -4,8 +4,8 @@
 
 use super::homes::Homes;
 use crate::{
-    limits::{BY_STATUS_CONCURRENCY, BY_STATUS_ITERATIONS_MAX},
-    messages::call,
+    base::limits::{BY_STATUS_CONCURRENCY, BY_STATUS_ITERATIONS_MAX},
+    wire::call,
 };
 use futures::future::try_join_all;
 use rollcall_api::service::{Page, ServiceError, StatusQuery, UserPosition};

@@ -8,7 +8,7 @@ use super::{
     rejections::Rejections,
     stream::Stream,
 };
-use crate::{home::partition::HomePartition, node::Node};
+use crate::{edge::node::Node, home::partition::HomePartition};
 use rollcall_presence::{UnixMs, webhook::REJECTED_USERS_MAX};
 use std::{collections::BTreeMap, fmt::Display, sync::Arc};
 

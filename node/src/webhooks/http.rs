@@ -1,6 +1,6 @@
 //! The HTTP client of a webhook, and how it reads `Retry-After`.
 
-use crate::http_client::HttpClient;
+use crate::base::http_client::HttpClient;
 use rollcall_config::Webhook;
 use std::time::{Duration, SystemTime};
 

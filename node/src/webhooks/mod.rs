@@ -21,7 +21,7 @@ mod sender;
 mod signature;
 mod stream;
 
-use crate::{home::partition::HomePartition, node::Node};
+use crate::{edge::node::Node, home::partition::HomePartition};
 pub use error::WebhookError;
 use futures::future::join_all;
 use partitions::TICK;

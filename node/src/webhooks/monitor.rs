@@ -6,7 +6,7 @@ use super::{
     partitions::TICK,
     stream::{Stream, parse_stream_name},
 };
-use crate::{home::partition::HomePartition, node::Node};
+use crate::{edge::node::Node, home::partition::HomePartition};
 use futures::future::join_all;
 use rollcall_api::{stats::WebhookStats, warnings::WarningCode};
 use rollcall_cluster::{Role, aligned_sleep};

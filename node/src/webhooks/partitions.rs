@@ -1,8 +1,8 @@
 //! How the tasks of a webhook reach the state that partitions store for it.
 
 use crate::{
-    messages::change_feed::{ChangesReply, ChangesRequest},
-    node::Node,
+    edge::node::Node,
+    wire::change_feed::{ChangesReply, ChangesRequest},
 };
 use rollcall_presence::{PartitionId, webhook::WebhookUpdate};
 use std::time::Duration;

@@ -7,7 +7,10 @@ use super::{
     http::{self, RETRY_AFTER_MAX},
     signature::Secrets,
 };
-use crate::{clock::Clock, http_client::HttpClient, token::jitter};
+use crate::{
+    base::{http_client::HttpClient, token::jitter},
+    time::clock::Clock,
+};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use reqwest::{StatusCode, header::RETRY_AFTER};

@@ -6,9 +6,9 @@ use super::{
     stream::Stream,
 };
 use crate::{
-    limits::HOME_WAIT_MS,
-    messages::change_feed::{ChangesReply, ChangesRequest},
-    node::Node,
+    base::limits::HOME_WAIT_MS,
+    edge::node::Node,
+    wire::change_feed::{ChangesReply, ChangesRequest},
 };
 use futures::{StreamExt as _, future::join_all, stream};
 use rollcall_config::WebhookEvents;

@@ -11,10 +11,10 @@ use super::{
     stream::Stream,
 };
 use crate::{
+    base::limits::SYNC_RETRY_MS,
+    edge::node::Node,
     home::partition::HomePartition,
-    limits::SYNC_RETRY_MS,
-    messages::change_feed::{ChangesReply, ChangesRequest},
-    node::Node,
+    wire::change_feed::{ChangesReply, ChangesRequest},
 };
 use futures::{StreamExt as _, stream};
 use rollcall_api::warnings::WarningCode;

@@ -11,7 +11,7 @@ use super::{
     reset,
     stream::Stream,
 };
-use crate::{home::partition::HomePartition, node::Node};
+use crate::{edge::node::Node, home::partition::HomePartition};
 use rollcall_api::rooms::room_change_json;
 use rollcall_presence::{
     limits::RESTORED_VERSION_GAP,

@@ -12,8 +12,8 @@ use super::{
     stream::{Stream, stream_name},
 };
 use crate::{
+    edge::node::Node,
     home::partition::HomePartition,
-    node::Node,
     routing::changes::{ChangesFollower, PartitionEvent},
 };
 use rollcall_api::wire::EncodedPresence;

@@ -9,8 +9,8 @@ use rollcall_api::service::{ConnectRequest, GroupScope, PresenceService, Service
 use rollcall_cluster::{Peer, PresenceLane};
 use rollcall_config::Settings;
 use rollcall_node::{
-    limits::{PEER_SUBJECTS_MAX, SUBJECTS_PER_REQUEST},
-    messages::{
+    base::limits::{PEER_SUBJECTS_MAX, SUBJECTS_PER_REQUEST},
+    wire::{
         batch::{KnownSubject, PartitionGrants, PartitionSubjects, SubscribeBatch},
         peer::{PeerMessage, PeerReply, PeerRequest, decode_reply, encode_request},
         request::HomeRequest,

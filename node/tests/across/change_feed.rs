@@ -10,7 +10,7 @@ use rollcall_api::{
     change_feed::{FeedPosition, FeedStart},
     service::PresenceService,
 };
-use rollcall_node::limits::CHANGES_KEPT;
+use rollcall_node::base::limits::CHANGES_KEPT;
 use rollcall_presence::{Intent, PartitionId, UserId, partition_of};
 use std::collections::BTreeMap;
 

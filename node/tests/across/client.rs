@@ -5,7 +5,7 @@ use rollcall_api::service::{
     ConnectRequest, Connection, Delivery, GoodbyeReason, GroupScope, HistoryQuery, NewSession, PresenceService,
     ServiceError, Welcome,
 };
-use rollcall_node::service::NodeService;
+use rollcall_node::process::service::NodeService;
 use rollcall_presence::{Device, Intent, ListChanges, ListKind, ManualStatus, Meta, Reason, UserId, Viewer};
 use serde_json::Value;
 use std::{collections::HashMap, future::poll_fn};

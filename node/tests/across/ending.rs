@@ -8,10 +8,10 @@ use super::{
 use crate::single_home::until;
 use rollcall_api::service::{Disconnect, GoodbyeReason, PresenceService};
 use rollcall_node::{
-    clock::Clock,
+    base::limits::PAUSE_THRESHOLD_MS,
     home::partition::{HomePartition, Nodes},
-    limits::PAUSE_THRESHOLD_MS,
-    messages::{peer::SessionSeen, request::HomeRequest},
+    time::clock::Clock,
+    wire::{peer::SessionSeen, request::HomeRequest},
 };
 use rollcall_presence::{
     Device, EndCause, Intent, ListKind, MemberPhase, MemberState, Reason, SessionId, SessionKind, UserId, partition_of,
@@ -264,11 +264,7 @@ async fn replicas_know_when_sessions_were_last_heard() {
         .node
         .homes
         .peers()
-        .request(
-            &stage.nodes[1].instance.node,
-            &rollcall_node::messages::peer::PeerRequest::Report,
-            super::stage::DEADLINE,
-        )
+        .request(&stage.nodes[1].instance.node, &rollcall_node::wire::peer::PeerRequest::Report, super::stage::DEADLINE)
         .await
         .unwrap();
     stage.make_home(partition, 1);

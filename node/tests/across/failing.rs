@@ -6,7 +6,7 @@ use super::{
     stage::{PARTITIONS, Stage},
 };
 use rollcall_api::service::{PresenceService, ServiceError};
-use rollcall_node::{home::partition::HomePartition, messages::request::HomeRequest};
+use rollcall_node::{home::partition::HomePartition, wire::request::HomeRequest};
 use rollcall_presence::{
     Activity, Device, Intent, ListKind, PartitionId, SessionId, SessionKind, UserId, partition_of,
 };

@@ -7,7 +7,7 @@ use super::{
 };
 use rollcall_api::service::{GroupScope, PresenceService, ServiceError};
 use rollcall_cluster::Role;
-use rollcall_node::home::group::RaftGroup;
+use rollcall_node::home::raft_group::RaftGroup;
 use rollcall_presence::{
     Activity, Device, Intent, SessionId, SessionKind, SessionUpdate, UserId, Viewer, partition_of,
 };

@@ -3,8 +3,8 @@
 use futures::future::BoxFuture;
 use rollcall_cluster::{LinkError, PeerLink};
 use rollcall_node::{
-    messages::peer::{PeerMessage, PeerRequest, decode_message, decode_request},
-    peers::PeerLinks,
+    routing::peers::PeerLinks,
+    wire::peer::{PeerMessage, PeerRequest, decode_message, decode_request},
 };
 use rollcall_presence::{NodeName, Placement};
 use std::{

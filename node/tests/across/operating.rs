@@ -9,7 +9,7 @@ use rollcall_api::{
     service::{GoodbyeReason, PresenceService, ServiceError},
     wire::NodeState,
 };
-use rollcall_node::messages::peer::PeerRequest;
+use rollcall_node::wire::peer::PeerRequest;
 use rollcall_presence::{ListKind, MemberPhase, MemberState, partition_of};
 use std::sync::atomic::Ordering;
 

@@ -7,14 +7,15 @@ use super::{
 use rollcall_cluster::{Cluster, Environment, Options, Role};
 use rollcall_config::Settings;
 use rollcall_node::{
-    clock::SystemClock,
-    home::effective_settings::EffectiveSettings,
-    home::{fanout::Fanout, group::RaftGroup},
-    lane::LaneServer,
-    lifecycle::assembly::{AssembledNode, NodeParts},
-    peers::cluster_links::ClusterLinks,
-    service::NodeService,
-    status::ClusterView,
+    admin::status::ClusterView,
+    home::{effective_settings::EffectiveSettings, raft_group::RaftGroup, watches::fanout::Fanout},
+    process::{
+        assembly::{AssembledNode, NodeParts},
+        cluster_links::ClusterLinks,
+        lane::LaneServer,
+        service::NodeService,
+    },
+    time::clock::SystemClock,
 };
 use rollcall_presence::{MemberState, NodeInstance, PartitionId, UserId, partition_of};
 use rollcall_testkit::network::Network;

@@ -9,13 +9,16 @@ use rollcall_cluster::{
 };
 use rollcall_config::Settings;
 use rollcall_node::{
-    clock::{Clock, SystemClock},
-    home::effective_settings::EffectiveSettings,
-    home::{fanout::Fanout, group::RaftGroup, partition::HomePartition},
-    lane::LaneServer,
-    lifecycle::assembly::{AssembledNode, NodeParts},
-    service::NodeService,
-    status::ClusterView,
+    admin::status::ClusterView,
+    home::{
+        effective_settings::EffectiveSettings, partition::HomePartition, raft_group::RaftGroup, watches::fanout::Fanout,
+    },
+    process::{
+        assembly::{AssembledNode, NodeParts},
+        lane::LaneServer,
+        service::NodeService,
+    },
+    time::clock::{Clock, SystemClock},
 };
 use rollcall_presence::{
     Assignment, Command, Member, MemberState, NodeInstance, NodeName, Outcome, PartitionId, Placement, UnixMs, UserId,

@@ -5,10 +5,12 @@ use crate::alone::OnlyNode;
 use rollcall_api::service::{ConnectRequest, Connection, Delivery, GoodbyeReason, GroupScope, PresenceService};
 use rollcall_config::Settings;
 use rollcall_node::{
-    lifecycle::serve::{self, RunningNode},
-    limits::DRAIN_BATCH,
-    service::NodeService,
-    status::ClusterView,
+    admin::status::ClusterView,
+    base::limits::DRAIN_BATCH,
+    process::{
+        serve::{self, RunningNode},
+        service::NodeService,
+    },
 };
 use rollcall_presence::{MemberState, UserId, Viewer};
 use std::{

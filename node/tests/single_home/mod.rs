@@ -6,14 +6,14 @@ pub mod observed;
 use ractor::{Actor, ActorRef};
 use rollcall_cluster::{Cluster, Environment, NoPresence, Options};
 use rollcall_node::{
-    clock::Clock,
     home::{
         actors::{messages::PartitionMsg, partition_actor::PartitionActor},
-        fanout::Fanout,
-        group::RaftGroup,
         partition::{HomeConfig, HomePartition, Nodes},
+        raft_group::RaftGroup,
+        watches::fanout::Fanout,
     },
-    messages::{
+    time::clock::Clock,
+    wire::{
         leader_term::LeaderTerm,
         peer::{SessionSeen, UpdateBatch},
         request::HomeRequest,

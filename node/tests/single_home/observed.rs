@@ -5,7 +5,7 @@ use rollcall_cluster::{
     NotHosted, NotLeader, Partition, PartitionReport, ProposeError, Role, View,
     backup::{BackupPage, BackupReader, ReadBackupError},
 };
-use rollcall_node::home::group::RaftGroup;
+use rollcall_node::home::raft_group::RaftGroup;
 use rollcall_presence::{Command, NodeName, Outcome, PartitionId, UnixMs};
 use std::sync::{
     Arc, Mutex,

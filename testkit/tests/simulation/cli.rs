@@ -7,7 +7,7 @@ use super::{
     run::run_here,
     world::{Scope, has_groups, has_room_webhook},
 };
-use rollcall_node::injected_bugs;
+use rollcall_node::base::injected_bugs;
 use std::{path::PathBuf, process::ExitCode, time::Instant};
 
 /// How many new seeds of the consensus layer each test run has.

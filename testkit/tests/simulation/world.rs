@@ -10,7 +10,7 @@ use super::{
     timeouts::Timeouts,
 };
 use rollcall_cluster::{Cluster, Environment, NoPresence, Options, StartError};
-use rollcall_node::lifecycle::serve::ServeError;
+use rollcall_node::process::serve::ServeError;
 use rollcall_presence::NodeName;
 use rollcall_testkit::{network::Network, rng::SeededRng};
 use std::{

@@ -10,7 +10,7 @@ mod comparison;
 
 use clap::Parser;
 use comparison::{Crowd, Plan, ScalePlan, Scenario, compare};
-use rollcall_node::lifecycle::open_files;
+use rollcall_node::admin::open_files;
 use rollcall_tests::use_program;
 use std::{fs, path::PathBuf, time::Duration};
 

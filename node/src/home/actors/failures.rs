@@ -1,6 +1,6 @@
 //! Counts how often a partition's actor fails, and decides when it is not started again immediately.
 
-use crate::limits::{FAILURES_MAX, FAILURES_WITHIN_MS};
+use crate::base::limits::{FAILURES_MAX, FAILURES_WITHIN_MS};
 
 /// When a partition's actor failed within the last minute, by the monotonic clock, ms.
 #[derive(Debug, Default)]

@@ -7,6 +7,7 @@ use super::{
     user_actors::UserActors,
 };
 use crate::{
+    base::limits::{DUE_PER_TICK, TIMER_RETRY_MS},
     home::{
         background::drop_in_background,
         nodes::Nodes,
@@ -15,8 +16,7 @@ use crate::{
         rooms::Moment,
         term::{Context, TermEffect, TermEvent, TermState, UserTimer},
     },
-    limits::{DUE_PER_TICK, TIMER_RETRY_MS},
-    messages::{
+    wire::{
         announcement::HeldSession,
         request::{HomeError, HomeReply},
     },

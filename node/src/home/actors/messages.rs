@@ -3,7 +3,7 @@
 use super::responder::Responder;
 use crate::{
     home::term::{Context, TermEffect, TermEvent, TermState, UserTimer},
-    messages::{
+    wire::{
         announcement::HeldSession,
         request::{HomeError, RequestedSession},
     },

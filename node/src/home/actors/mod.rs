@@ -2,9 +2,10 @@
 
 mod failures;
 mod leader;
+pub(crate) mod mailbox;
 pub mod messages;
 pub mod partition_actor;
-pub(super) mod responder;
+pub(crate) mod responder;
 pub mod supervisor;
 mod user_actor;
 mod user_actors;

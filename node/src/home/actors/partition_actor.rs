@@ -7,8 +7,8 @@
 
 use super::{leader::Leader, messages::PartitionMsg};
 use crate::{
-    clock::ClockJumpDetector,
     home::{nodes::Nodes, partition::HomePartition, rooms::Moment},
+    time::clock::ClockJumpDetector,
 };
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use rollcall_cluster::panic_text;

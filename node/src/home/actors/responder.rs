@@ -2,7 +2,7 @@
 //! caller then gets the best response known so far: a committed write still counts, and a write that was never proposed can go to the next
 //! home.
 
-use crate::messages::request::{HomeError, HomeReply};
+use crate::wire::request::{HomeError, HomeReply};
 use rollcall_cluster::ProposeError;
 use rollcall_presence::Outcome;
 use std::sync::Arc;

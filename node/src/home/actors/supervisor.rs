@@ -6,8 +6,8 @@
 
 use super::{failures::Failures, messages::SupervisorMsg, partition_actor::PartitionActor};
 use crate::{
+    base::limits::{FAILURES_MAX, TICK_MS},
     home::{nodes::Nodes, partition::HomePartition},
-    limits::{FAILURES_MAX, TICK_MS},
 };
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, SpawnErr, SupervisionEvent};
 use std::{sync::Arc, time::Duration};

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     home::{partition::HomePartition, term::TermEvent},
-    messages::{
+    wire::{
         announcement::HeldSession,
         request::{HomeError, HomeReply, RequestedSession},
     },

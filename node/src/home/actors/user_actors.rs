@@ -5,9 +5,9 @@ use super::{
     user_actor::{UserActor, UserActorArgs},
 };
 use crate::{
+    base::limits::{ACTOR_IDLE_MS, ACTORS_PASSIVATED_PER_CHECK, USER_MAILBOX_MAX},
     home::partition::HomePartition,
-    limits::{ACTOR_IDLE_MS, ACTORS_PASSIVATED_PER_CHECK, USER_MAILBOX_MAX},
-    messages::leader_term::LeaderTerm,
+    wire::leader_term::LeaderTerm,
 };
 use ractor::{ActorCell, ActorId, ActorRef, ActorRuntime};
 use rollcall_presence::UserId;

@@ -2,7 +2,7 @@
 //! apply to them.
 
 use super::origin::ReportOrigin;
-use crate::messages::{announcement::HeldSession, room::RoomMember};
+use crate::wire::{announcement::HeldSession, room::RoomMember};
 use rollcall_presence::{NodeInstance, SessionId, UserId};
 use std::collections::HashMap;
 

@@ -8,6 +8,8 @@ mod invisible;
 mod occupancy;
 mod origin;
 mod partition_rooms;
+mod recorder;
+mod recording;
 mod room;
 #[cfg(test)]
 mod tests;

@@ -4,8 +4,8 @@
 //! until it has all of them. Entries are never held back.
 
 use crate::{
-    grace_clock::{Elapsed, Holder},
-    injected_bugs::{self, InjectedBug},
+    base::injected_bugs::{self, InjectedBug},
+    time::grace_clock::{Elapsed, Holder},
 };
 use rollcall_presence::{
     RoomId,

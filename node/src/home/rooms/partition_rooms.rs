@@ -6,10 +6,12 @@ use super::{
     room::{HomeRoom, JoinRejection, Orphan},
 };
 use crate::{
-    grace_clock::{Elapsed, Holder},
-    injected_bugs::{self, InjectedBug},
-    limits::{ROOM_NODE_SILENT_MS, ROOM_THROTTLE_MS, ROOMS_PER_MESSAGE_BYTES},
-    messages::{
+    base::{
+        injected_bugs::{self, InjectedBug},
+        limits::{ROOM_NODE_SILENT_MS, ROOM_THROTTLE_MS, ROOMS_PER_MESSAGE_BYTES},
+    },
+    time::grace_clock::{Elapsed, Holder},
+    wire::{
         leader_term::LeaderTerm,
         room::{
             InvisibleSession, KnownRoom, MemberChange, RoomAnnouncement, RoomDelta, RoomReply, RoomReport, RoomRequest,

@@ -4,10 +4,11 @@
 mod occupants;
 mod orphans;
 
+pub(crate) use super::room::orphans::Orphan;
 use super::{invisible::InvisibleMembers, origin::ReportOrigin};
 use crate::{
-    limits::{ROOM_LEFT_KEPT, ROOM_THROTTLE_MS, ROOM_UPDATES_KEPT},
-    messages::{
+    base::limits::{ROOM_LEFT_KEPT, ROOM_THROTTLE_MS, ROOM_UPDATES_KEPT},
+    wire::{
         announcement::HeldSession,
         room::{
             AnnouncedMember, AnnouncedRoom, ChangedState, JoiningSession, Membership, RoomDelta, RoomMember,
@@ -15,7 +16,6 @@ use crate::{
         },
     },
 };
-pub(crate) use orphans::Orphan;
 use rollcall_presence::{MemberId, NodeInstance, RoomId, SessionId, UnixMs, UserId, ledger::is_ahead};
 use std::collections::{BTreeMap, HashMap, VecDeque};
 

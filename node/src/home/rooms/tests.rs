@@ -5,8 +5,8 @@ use super::{
     partition_rooms::{Moment, PartitionRooms, RoomUpdates},
 };
 use crate::{
-    limits::ROOM_NODE_SILENT_MS,
-    messages::{
+    base::limits::ROOM_NODE_SILENT_MS,
+    wire::{
         announcement::HeldSession,
         leader_term::LeaderTerm,
         room::{

@@ -1,12 +1,12 @@
 //! What goes into the state of a leader term, and what comes out.
 
 use crate::{
-    grace_clock::Holder,
     home::{
         nodes::Nodes,
         rooms::{Moment, Orphan},
     },
-    messages::{
+    time::grace_clock::Holder,
+    wire::{
         announcement::HeldSession,
         peer::{SessionSeen, UpdateBatch},
         request::{CheckedUser, Permission},

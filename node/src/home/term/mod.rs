@@ -3,33 +3,34 @@
 //! It is pure: events go in, effects come out. A new home builds it from the store and from the announcements of the nodes, and drops it
 //! when it loses the leadership.
 
-mod connections;
-mod events;
-mod member_subscribers;
+pub(crate) mod events;
 mod publish;
-mod recent_changes;
-mod report_schedule;
-mod session_table;
 #[cfg(test)]
-mod session_tests;
-mod sessions;
-#[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod tracking;
-mod watch_table;
 
+pub(crate) use super::rosters::subscribers::PendingChange;
 pub(crate) use events::{AppliedCommand, Context, ListChanges, TermEffect, TermEvent, UserTimer};
-pub(crate) use member_subscribers::PendingChange;
 
 use super::{
-    last_seen::ReportedLastSeen,
+    change_feed::recent_changes::RecentChanges,
     nodes::HomeConfig,
     rooms::{Moment, PartitionRooms, RoomUpdates},
+    rosters::subscribers::MemberSubscribers,
+    sessions::{
+        connections::{UserConnection, UserConnections},
+        last_seen::ReportedLastSeen,
+        table::Slot,
+        timers::Sessions,
+    },
+    watches::table::WatchTable,
 };
 use crate::{
-    injected_bugs::{self, InjectedBug},
-    limits::ROOM_REJOIN_MS,
-    messages::{
+    base::{
+        injected_bugs::{self, InjectedBug},
+        limits::ROOM_REJOIN_MS,
+    },
+    wire::{
         announcement::{ConnectionEntry, ConnectionFix, HeldSession},
         grace::LostConnection,
         leader_term::LeaderTerm,
@@ -39,13 +40,7 @@ use crate::{
         user_state::UserState,
     },
 };
-use connections::{UserConnection, UserConnections};
-use member_subscribers::MemberSubscribers;
-use recent_changes::RecentChanges;
 use rollcall_presence::{ConnectionRef, EndCause, NodeInstance, PartitionId, Session, SessionKind, UserId, UserRecord};
-use session_table::Slot;
-use sessions::Sessions;
-use watch_table::WatchTable;
 
 /// What becomes of an announced connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

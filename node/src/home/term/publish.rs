@@ -1,10 +1,10 @@
 //! Turns committed changes into numbered batches of updates: in log order, and in one batch for each node and log entry.
 
-use super::{AppliedCommand, Context, ListChanges, TermEffect, TermState, connections::UserConnection};
+use super::{AppliedCommand, Context, ListChanges, TermEffect, TermState};
 use crate::{
-    home::rooms::RoomUpdates,
-    injected_bugs::{self, InjectedBug},
-    messages::{peer::UpdateBatch, request::Update},
+    base::injected_bugs::{self, InjectedBug},
+    home::{rooms::RoomUpdates, sessions::connections::UserConnection},
+    wire::{peer::UpdateBatch, request::Update},
 };
 use rollcall_presence::{ChangedRow, ConnectionRef, EndCause, NodeInstance, Outcome, UserId, Visibility};
 use std::{collections::BTreeMap, sync::Arc};
@@ -46,7 +46,7 @@ fn watcher_updates(
 impl TermState {
     /// Sends a node a batch. A node that counts as dead gets it too: it may be back before this home learns of that. If the batch is lost,
     /// the node notices the missing number.
-    pub(super) fn send(&mut self, to: NodeInstance, updates: Vec<Update>, cx: Context<'_>) {
+    pub(crate) fn send(&mut self, to: NodeInstance, updates: Vec<Update>, cx: Context<'_>) {
         if !cx.nodes.is_current_incarnation(&to) {
             return;
         }

@@ -1,7 +1,9 @@
 //! Which nodes track which users. A user stays tracked while it has a WebSocket session or a connection, so no message ends it.
 
-use super::connections::UserConnection;
-use crate::messages::user_state::{UserSnapshot, UserState};
+use crate::{
+    home::sessions::connections::UserConnection,
+    wire::user_state::{UserSnapshot, UserState},
+};
 use rollcall_presence::{NodeInstance, Outcome, UserId, UserRecord, codec};
 use std::{collections::HashMap, hash::BuildHasher as _};
 
@@ -35,7 +37,7 @@ fn state_for(
 
 impl TrackedUsers {
     /// `node` tracks a user with this record and these connections. Returns the state for it.
-    pub(super) fn add(
+    pub(crate) fn add(
         &mut self,
         node: &NodeInstance,
         user: &UserId,
@@ -54,7 +56,7 @@ impl TrackedUsers {
     }
 
     /// The states to send after a command has left the user with this record.
-    pub(super) fn changed(
+    pub(crate) fn changed(
         &mut self,
         outcome: &Outcome,
         record: &UserRecord,
@@ -82,7 +84,7 @@ impl TrackedUsers {
     }
 
     /// The same for all users.
-    pub(super) fn retain(&mut self, is_connected: impl Fn(&UserId) -> bool) {
+    pub(crate) fn retain(&mut self, is_connected: impl Fn(&UserId) -> bool) {
         self.0.retain(|user, tracked| tracked.has_sessions || is_connected(user));
     }
 }

@@ -5,8 +5,8 @@ use crate::{incarnation::Incarnation, world::World};
 use rollcall_api::Keys;
 use rollcall_cluster::{Cluster, Environment, Observer, Options};
 use rollcall_config::Settings;
-use rollcall_node::{
-    lifecycle::serve::{Instruments, NodeCore, ServeError},
+use rollcall_node::process::{
+    serve::{Instruments, NodeCore, ServeError},
     service::NodeService,
 };
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 use super::HomeRoom;
 use crate::{
     home::rooms::{invisible::InvisibleMember, origin::ReportOrigin},
-    messages::{
+    wire::{
         announcement::HeldSession,
         room::{InvisibleSession, RoomMember},
     },

@@ -1,7 +1,7 @@
 //! Applies changes of users to orphans: listed members whose node has stopped, died, become unreachable or abandoned them.
 
 use super::{Claim, HomeMember, HomeRoom, member_id, next_since};
-use crate::messages::{room::RoomMember, user_state::UserSnapshot};
+use crate::wire::{room::RoomMember, user_state::UserSnapshot};
 use rollcall_presence::{MemberId, NodeInstance, RoomId, SessionId, UnixMs, UserId};
 
 /// A listed member that no reachable node holds.

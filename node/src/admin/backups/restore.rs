@@ -1,0 +1,93 @@
+//! Restores users from a backup. Each part of a user is a write at the user's home. The parts of one user are written in order, different
+//! users in parallel.
+//!
+//! Guarantees that nothing is written if anything in the request is wrong, and that repeating a request does no harm.
+
+use crate::{
+    base::limits::{RESTORE_CONCURRENCY, RETRY_AFTER_MS},
+    edge::node::Node,
+    routing::homes::Homes,
+    wire::{call, request::HomeError},
+};
+use futures::{StreamExt, TryStreamExt, stream};
+use rollcall_api::service::{RestoreCounts, ServiceError};
+use rollcall_cluster::backup::{Item, Wrapper};
+use rollcall_presence::{EventReport, Intent, RestoreOutcome, RestorePart, UnixMs, UserId};
+
+/// Restores the users in `body`, which contains items of a backup.
+///
+/// # Errors
+/// `Malformed` when anything is wrong; nothing was written then.
+/// After `Unavailable` some users may be restored, and the request can safely be repeated.
+pub(crate) async fn restore(node: &Node, body: &[u8], overwrite: bool) -> Result<RestoreCounts, ServiceError> {
+    let users = users(body, overwrite, node.clock.unix_ms()).map_err(ServiceError::Malformed)?;
+    if !users.is_empty() {
+        node.homes.peers().links().report(EventReport::Restoring { overwrite }).await;
+    }
+    let tasks = users.into_iter().map(|user| restore_user(&node.homes, user));
+    let done: Vec<RestoreOutcome> = stream::iter(tasks)
+        .buffer_unordered(RESTORE_CONCURRENCY)
+        .try_collect::<Vec<_>>()
+        .await
+        .map(|done| done.into_iter().flatten().collect())?;
+    let restored = done.iter().filter(|done| **done == RestoreOutcome::Accepted).count() as u64;
+    Ok(RestoreCounts { restored, left_alone: done.len() as u64 - restored })
+}
+
+/// A user to restore.
+struct RestoredUser {
+    user: UserId,
+    parts: Vec<RestorePart>,
+}
+
+/// The users in the request, or the reason why the request is wrong.
+fn users(mut body: &[u8], overwrite: bool, now: UnixMs) -> Result<Vec<RestoredUser>, String> {
+    if let Some(Wrapper { description, command }) = Wrapper::detect(body) {
+        return Err(format!("the data is {description}: run `{command} FILE | rollcall restore -`"));
+    }
+    let mut users: Vec<RestoredUser> = Vec::new();
+    while !body.is_empty() {
+        let (len, item) =
+            Item::split_off(body).map_err(|e| e.to_string())?.ok_or("the last backup item is truncated")?;
+        body = &body[len..];
+        let Item::User { user, part } = item else {
+            return Err("the body must contain only the user items of a backup".into());
+        };
+        if let Some(fault) = part.validation_error(now) {
+            return Err(format!("{user}: {fault}"));
+        }
+        let metas = part.last.iter().flat_map(|kept| {
+            [Some(&kept.setting.meta), kept.profile.as_ref().map(|profile| &profile.meta)].into_iter().flatten()
+        });
+        if metas.into_iter().any(|meta| serde_json::from_str::<serde_json::Map<_, _>>(meta.as_json()).is_err()) {
+            return Err(format!("{user}: `meta` is not a JSON object"));
+        }
+        let part = RestorePart { overwrite, ..part };
+        match users.last_mut().filter(|last| last.user == user) {
+            Some(last) => last.parts.push(part),
+            None => users.push(RestoredUser { user, parts: vec![part] }),
+        }
+    }
+    Ok(users)
+}
+
+/// Restores the parts of a user. Returns the result of the last part, if it is among them.
+async fn restore_user(homes: &Homes, restored: RestoredUser) -> Result<Option<RestoreOutcome>, ServiceError> {
+    let RestoredUser { user, parts } = restored;
+    let mut done = None;
+    for part in parts {
+        let is_last = part.last.is_some();
+        let intent = Intent::Restore(Box::new(part));
+        let written = homes.request(&user, call::restore(user.clone(), intent)).await;
+        match written {
+            Ok(outcome) => done = is_last.then_some(outcome),
+            Err(HomeError::OutcomeUnknown) => {
+                let reason =
+                    "a partition leader did not respond; some users may have been restored, and it is safe to retry";
+                return Err(ServiceError::Unavailable { why: reason, after_ms: RETRY_AFTER_MS });
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(done)
+}

@@ -1,0 +1,184 @@
+//! The last report of each member, and the effective settings that follow from them. It has no clock and does no I/O.
+
+use crate::wire::settings::{ReportVersions, SettingsExchange, SettingsReport};
+use rollcall_presence::{Member, MemberState, NodeName, Placement, Visibility};
+use std::collections::BTreeMap;
+
+/// The reports that this node holds.
+pub(super) struct ReportTable {
+    own: SettingsReport,
+    /// By Raft id.
+    others: BTreeMap<u64, SettingsReport>,
+    /// What each peer held when it last responded to this process, by its Raft id.
+    acknowledged: BTreeMap<u64, ReportVersions>,
+    /// Whether this process has caught up with what changed while the node was not running.
+    caught_up: bool,
+}
+
+/// Whether a member is expected to respond. A joining one has no replicas yet.
+fn is_live(member: &Member) -> bool {
+    !member.is_down() && member.state != MemberState::Joining
+}
+
+impl ReportTable {
+    pub(super) fn new(own: SettingsReport, stored: Vec<SettingsReport>) -> Self {
+        let mut table = Self { own, others: BTreeMap::new(), acknowledged: BTreeMap::new(), caught_up: false };
+        table.merge(stored);
+        table
+    }
+
+    /// Replaces this node's report if its content has changed.
+    pub(super) fn set_own(&mut self, mut own: SettingsReport) {
+        own.version = self.own.version;
+        if own != self.own {
+            own.version.sequence += 1;
+            self.own = own;
+        }
+    }
+
+    /// Keeps the reports that are newer than those held.
+    pub(super) fn merge(&mut self, reports: Vec<SettingsReport>) {
+        for report in reports {
+            let is_newer = self.others.get(&report.raft_id).is_none_or(|held| held.version < report.version);
+            if is_newer && report.raft_id != self.own.raft_id {
+                self.others.insert(report.raft_id, report);
+            }
+        }
+    }
+
+    /// Applies the response of the peer with this Raft id.
+    pub(super) fn apply_response(&mut self, peer: u64, response: SettingsExchange) {
+        self.merge(response.reports);
+        self.acknowledged.insert(peer, response.versions);
+    }
+
+    /// Checks whether this node has caught up, and drops the reports of removed members. Nothing is dropped before the placement here
+    /// names this start: until then it may lack members.
+    pub(super) fn apply_placement(&mut self, placement: &Placement) {
+        let me = placement.members.get(&self.own.node);
+        if me.is_none_or(|me| me.raft_id != self.own.raft_id || me.generation != self.own.version.generation) {
+            return;
+        }
+        let member = |raft_id: u64| placement.members.values().find(|member| member.raft_id == raft_id);
+        self.acknowledged.retain(|raft_id, _| member(*raft_id).is_some());
+        self.others.retain(|raft_id, _| member(*raft_id).is_some());
+        let live: Vec<&Member> = self.peers(placement).map(|(_, member)| member).filter(|m| is_live(m)).collect();
+        let is_current =
+            |m: &&Member| self.others.get(&m.raft_id).is_some_and(|r| r.version.generation >= m.generation);
+        // One response is needed in any case: it has the last reports of the members that are down.
+        let has_response = live.is_empty() || live.iter().any(|member| self.acknowledged.contains_key(&member.raft_id));
+        let caught_up = has_response && live.iter().all(is_current);
+        self.caught_up |= caught_up;
+    }
+
+    /// The other members that exchange reports.
+    pub(super) fn peers<'a>(
+        &self,
+        placement: &'a Placement,
+    ) -> impl Iterator<Item = (&'a NodeName, &'a Member)> + use<'a> {
+        let own = self.own.raft_id;
+        placement.members.iter().filter(move |(_, m)| m.raft_id != own)
+    }
+
+    pub(super) fn is_caught_up(&self) -> bool {
+        self.caught_up
+    }
+
+    /// Whether the peer with this Raft id holds this node's current report.
+    pub(super) fn is_acknowledged_by(&self, peer: u64) -> bool {
+        self.acknowledged.get(&peer).and_then(|held| held.get(&self.own.raft_id)) == Some(&self.own.version)
+    }
+
+    /// All reports, this node's first.
+    pub(super) fn reports(&self) -> impl Iterator<Item = &SettingsReport> {
+        std::iter::once(&self.own).chain(self.others.values())
+    }
+
+    pub(super) fn versions(&self) -> ReportVersions {
+        self.reports().map(|report| (report.raft_id, report.version)).collect()
+    }
+
+    /// The request for the peer with this Raft id; `None` if it holds the same reports.
+    pub(super) fn request_for(&self, peer: u64) -> Option<SettingsExchange> {
+        let held = self.acknowledged.get(&peer).cloned().unwrap_or_default();
+        (held != self.versions()).then(|| self.message_for(&held))
+    }
+
+    /// The message for a node that holds these versions.
+    pub(super) fn message_for(&self, held: &ReportVersions) -> SettingsExchange {
+        let lacking = self.reports().filter(|report| held.get(&report.raft_id).is_none_or(|v| *v < report.version));
+        SettingsExchange { versions: self.versions(), reports: lacking.cloned().collect() }
+    }
+
+    /// The strictest visibility; `None` if a stricter member may be unknown. With `use_stored`, reports from before this start suffice.
+    pub(super) fn visibility(&self, placement: &Placement, use_stored: bool) -> Option<Visibility> {
+        if self.reports().any(|report| report.visibility == Visibility::Contacts) {
+            return Some(Visibility::Contacts);
+        }
+        let has_all = placement.members.contains_key(&self.own.node)
+            && self.peers(placement).all(|(_, member)| !is_live(member) || self.others.contains_key(&member.raft_id));
+        (self.caught_up || (use_stored && has_all)).then_some(Visibility::Everyone)
+    }
+
+    /// The highest `limits.history_entries` and `limits.history_age_s`; `None` until this node has caught up.
+    pub(super) fn history(&self) -> Option<(u32, u64)> {
+        let longest = |(entries, age_s): (u32, u64), report: &SettingsReport| {
+            (entries.max(report.history_entries), age_s.max(report.history_age_s))
+        };
+        self.caught_up.then(|| self.reports().fold((0, 0), longest))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::settings::tests::report;
+    use Visibility::{Contacts, Everyone};
+    use rollcall_presence::MemberPhase;
+
+    /// Members `n1`, `n2`, … with these generations and protocol versions. Generation 0 stands for a member that is down.
+    fn placement(members: &[(u64, u16)]) -> Placement {
+        let members = (1..).zip(members).map(|(raft_id, &(generation, protocol_version))| {
+            let state = if generation == 0 { MemberState::Down(MemberPhase::Staying) } else { MemberState::Up };
+            let (http, peer, version) = Default::default();
+            (
+                report(raft_id, Everyone).node,
+                Member { raft_id, generation, http, peer, version, protocol_version, state },
+            )
+        });
+        Placement { members: members.collect(), ..Placement::default() }
+    }
+
+    #[test]
+    fn a_new_node_decides_nothing_until_it_learns_of_a_member_that_is_down_from_a_live_one() {
+        let (mut new, members) =
+            (ReportTable::new(report(1, Everyone), Vec::new()), placement(&[(1, 5), (1, 5), (0, 5)]));
+        new.apply_placement(&members);
+        assert_eq!((new.visibility(&members, true), new.history()), (None, None));
+        let strict = SettingsReport { history_entries: 50, history_age_s: 1, ..report(3, Contacts) };
+        let live = ReportTable::new(report(2, Everyone), vec![strict]);
+        new.apply_response(2, live.message_for(&new.versions()));
+        new.apply_placement(&members);
+        assert_eq!((new.visibility(&members, false), new.history()), (Some(Contacts), Some((50, 6))));
+        let removed = placement(&[(1, 5), (1, 5)]);
+        new.apply_placement(&removed);
+        assert_eq!((new.visibility(&removed, false), new.history()), (Some(Everyone), Some((5, 6))));
+    }
+
+    #[test]
+    fn stored_reports_never_allow_deleting_history() {
+        let mut table = ReportTable::new(report(1, Everyone), vec![report(2, Everyone)]);
+        let members = placement(&[(1, 5), (2, 5)]);
+        table.apply_placement(&members);
+        assert_eq!((table.visibility(&members, false), table.visibility(&members, true)), (None, Some(Everyone)));
+        assert_eq!(table.history(), None);
+    }
+
+    #[test]
+    fn an_outdated_placement_drops_no_report() {
+        let mut table = ReportTable::new(report(1, Everyone), vec![report(2, Contacts)]);
+        let outdated = placement(&[(0, 5)]);
+        table.apply_placement(&outdated);
+        assert_eq!(table.visibility(&outdated, true), Some(Contacts));
+    }
+}

@@ -1,0 +1,14 @@
+//! What operators see and do: the cluster status, statistics, cluster settings and backups.
+
+pub(crate) mod backups;
+pub(crate) mod cluster_settings;
+pub(crate) mod disk_space;
+pub(crate) mod node_details;
+pub mod open_files;
+pub mod operations;
+pub(crate) mod recent_stats;
+pub(crate) mod replica_lag;
+pub(crate) mod report;
+pub(crate) mod stats_history;
+pub(crate) mod stats_sources;
+pub mod status;

@@ -1,0 +1,124 @@
+//! Disk usage, replica lag and webhook lag for the cluster status: what each node measures, and how the results are combined.
+
+use super::{disk_space, replica_lag, report::Reports};
+use crate::{
+    base::limits::REPORT_DEADLINE_MS,
+    edge::node::Node,
+    wire::{
+        peer::{PeerReply, PeerRequest},
+        stats::{GatewayReport, NodeDetails, NodeLag},
+    },
+};
+use futures::future::{join, join_all};
+use rollcall_api::wire::{GatewayStatus, WebhookStatus};
+use rollcall_presence::NodeName;
+use std::{collections::BTreeMap, time::Duration};
+
+/// The details of `node` itself.
+pub(crate) async fn of(node: &Node) -> NodeDetails {
+    let sources = node.stats_sources.get();
+    let usage = disk_space::usage(sources.map(|sources| sources.data_dir.clone())).await;
+    let lags = replica_lag::stats(node.homes.peers()).into_iter().map(|(name, lag)| {
+        (name, NodeLag { behind_ms: u64::try_from(lag.behind.as_millis()).unwrap_or(u64::MAX), entries: lag.entries })
+    });
+    let webhooks = sources.into_iter().flat_map(|sources| (sources.webhooks)());
+    NodeDetails {
+        store_bytes: usage.store_bytes,
+        disk_available_bytes: usage.disk.map(|disk| disk.available_bytes),
+        disk_size_bytes: usage.disk.map(|disk| disk.size_bytes),
+        replica_lag: lags.collect(),
+        webhooks_behind_s: webhooks.map(|(name, stats)| (name, stats.behind_s)).collect(),
+    }
+}
+
+/// The gateways of this node, and of the live nodes that respond in time.
+pub(crate) async fn gateways(node: &Node) -> BTreeMap<NodeName, Vec<GatewayStatus>> {
+    let peers = node.homes.peers();
+    let requests = peers.live().into_iter().map(|other| async move {
+        let reports = if other == *peers.this() {
+            node.gateways.lock().values().cloned().collect()
+        } else {
+            let reply =
+                peers.request(&other.node, &PeerRequest::Gateways, Duration::from_millis(REPORT_DEADLINE_MS)).await;
+            let Ok(PeerReply::Gateways(reports)) = reply else { return None };
+            reports
+        };
+        let mut gateways: Vec<_> = reports
+            .into_iter()
+            .map(|GatewayReport { name, streams, since }| GatewayStatus { name, streams, since })
+            .collect();
+        gateways.sort();
+        Some((other.node, gateways))
+    });
+    join_all(requests).await.into_iter().flatten().collect()
+}
+
+/// The details of several nodes.
+pub(crate) struct ClusterDetails(BTreeMap<NodeName, NodeDetails>);
+
+impl ClusterDetails {
+    /// The details of this node, and of the live nodes that respond in time.
+    pub(crate) async fn collect(node: &Node) -> Self {
+        let peers = node.homes.peers();
+        let others = peers.live().into_iter().skip(1).map(|other| async move {
+            match peers.request(&other.node, &PeerRequest::Details, Duration::from_millis(REPORT_DEADLINE_MS)).await {
+                Ok(PeerReply::Details(details)) => Some((other.node, *details)),
+                _ => None,
+            }
+        });
+        let (own, others) = join(of(node), join_all(others)).await;
+        Self(others.into_iter().flatten().chain([(peers.this().node.clone(), own)]).collect())
+    }
+
+    pub(crate) fn get(&self, node: &NodeName) -> Option<&NodeDetails> {
+        self.0.get(node)
+    }
+
+    /// How far the replicas on `node` are behind the leaders in `reports`. `None` if there is no leader, or one has sent no details.
+    pub(crate) fn replica_lag(&self, node: &NodeName, reports: &Reports) -> Option<NodeLag> {
+        let mut total: Option<NodeLag> = None;
+        for (leader, _) in reports.iter().filter(|(_, report)| report.partitions_led > 0) {
+            let lag = self.get(leader)?.replica_lag.get(node).copied().unwrap_or_default();
+            let total = total.get_or_insert_default();
+            total.behind_ms = total.behind_ms.max(lag.behind_ms);
+            total.entries += lag.entries;
+        }
+        total
+    }
+
+    /// Each webhook with its worst lag, sorted by name.
+    pub(crate) fn webhooks(&self) -> Vec<WebhookStatus> {
+        let mut worst: BTreeMap<&String, Option<u64>> = BTreeMap::new();
+        for (name, behind_s) in self.0.values().flat_map(|details| &details.webhooks_behind_s) {
+            let known = worst.entry(name).or_default();
+            *known = (*known).max(*behind_s);
+        }
+        worst.into_iter().map(|(name, behind_s)| WebhookStatus { name: name.clone(), behind_s }).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::peer::NodeReport;
+
+    #[test]
+    fn lags_are_combined_over_all_leaders() {
+        let [n1, n2, n3] = ["n1", "n2", "n3"].map(|name| NodeName::new(name).unwrap());
+        let details = |behind_ms, calls_behind_s| NodeDetails {
+            replica_lag: [(n3.clone(), NodeLag { behind_ms, entries: 10 })].into(),
+            webhooks_behind_s: [("calls".to_owned(), calls_behind_s), ("crm".to_owned(), None)].into(),
+            ..NodeDetails::default()
+        };
+        let cluster = ClusterDetails([(n1.clone(), details(900, Some(4))), (n2.clone(), details(300, None))].into());
+        let lag = |node: &NodeName, leaders: &[&NodeName]| {
+            let report = NodeReport { partitions_led: 1, ..NodeReport::default() };
+            cluster.replica_lag(node, &leaders.iter().map(|name| ((*name).clone(), report.clone())).collect())
+        };
+        assert_eq!(lag(&n3, &[&n1, &n2]), Some(NodeLag { behind_ms: 900, entries: 20 }));
+        assert_eq!(lag(&n1, &[&n1, &n2]), Some(NodeLag::default()));
+        assert_eq!((lag(&n1, &[&n1, &n3]), lag(&n1, &[])), (None, None), "an unknown lag is not zero");
+        let webhooks: Vec<_> = cluster.webhooks().into_iter().map(|webhook| (webhook.name, webhook.behind_s)).collect();
+        assert_eq!(webhooks, [("calls".to_owned(), Some(4)), ("crm".to_owned(), None)]);
+    }
+}

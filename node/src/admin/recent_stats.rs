@@ -1,0 +1,173 @@
+//! Fills and serves the history of statistics: takes a point of this node every five seconds, and collects those of the other nodes.
+//!
+//! All nodes take their points at multiples of five seconds on the cluster's clock, so that points with the same time can be summed.
+
+use super::{
+    report,
+    stats_history::{SAMPLE_INTERVAL_MS, WINDOW_MS},
+};
+use crate::{
+    base::limits::REPORT_DEADLINE_MS,
+    edge::node::Node,
+    home::raft_group::COMMIT_LATENCY,
+    wire::{
+        peer::{PeerReply, PeerRequest},
+        stats::{HistoryPoint, RecentPoint},
+    },
+};
+use futures::future::join_all;
+use rollcall_api::{
+    LatencyCounts,
+    wire::{ClusterFigures, FigurePoint, NodeFigures},
+};
+use rollcall_cluster::aligned_sleep;
+use rollcall_presence::{NodeName, UnixMs};
+use std::{
+    panic::AssertUnwindSafe,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use tokio::time::sleep;
+
+/// How late a point may be taken, ms. A node that was paused for longer may not know yet that others have taken over its partitions, and
+/// their users would be counted twice.
+const LATE_MAX_MS: u64 = 1_000;
+/// The age at which a point is served, ms. Those of the other nodes have arrived by then, so the latest sum is complete.
+const SETTLED_MS: u64 = LATE_MAX_MS + REPORT_DEADLINE_MS;
+
+/// What counters showed when the last point was taken.
+struct CounterValues {
+    changes: u64,
+    deliveries: u64,
+    commits: LatencyCounts,
+    cpu_ms: Option<u64>,
+    taken_at: Instant,
+}
+
+/// Takes and collects points, for as long as the node runs.
+pub(crate) async fn run(node: Arc<Node>) {
+    let commits = LatencyCounts::default();
+    let mut before = CounterValues { changes: 0, deliveries: 0, commits, cpu_ms: cpu_ms(), taken_at: Instant::now() };
+    loop {
+        aligned_sleep(Duration::from_millis(LATE_MAX_MS)).await;
+        collect(&node, |_| true).await;
+        let now = node.clock.unix_ms();
+        let due = (now + 1).next_multiple_of(SAMPLE_INTERVAL_MS);
+        sleep(Duration::from_millis(due - now)).await;
+        if node.clock.unix_ms().abs_diff(due) <= LATE_MAX_MS
+            && let Some(point) = take_point(&node, due, &mut before)
+        {
+            node.stats_history.merge([(node.homes.peers().this().node.clone(), vec![point])].into(), due);
+        }
+    }
+}
+
+fn take_point(node: &Node, at: UnixMs, before: &mut CounterValues) -> Option<HistoryPoint> {
+    // The home of a partition handles data that breaks a read. It must not stop the node here.
+    let stats = std::panic::catch_unwind(AssertUnwindSafe(|| report::stats(node, before.taken_at))).ok()?;
+    let (changes, deliveries) = (stats.commits, node.registry.delivered());
+    let now = CounterValues {
+        changes,
+        deliveries,
+        commits: COMMIT_LATENCY.counts(),
+        cpu_ms: cpu_ms(),
+        taken_at: Instant::now(),
+    };
+    let took_ms = u64::try_from(before.taken_at.elapsed().as_millis()).unwrap_or(u64::MAX).max(1);
+    let commits = now.commits.since(&before.commits);
+    let busy_ms = now.cpu_ms.zip(before.cpu_ms).map(|(now, before)| now.saturating_sub(before));
+    let base = RecentPoint {
+        at,
+        changes: now.changes.saturating_sub(before.changes),
+        deliveries: now.deliveries.saturating_sub(before.deliveries),
+        connections: node.registry.count() as u64,
+        sessions: stats.sessions,
+        commit_p50_us: commits.percentile_us(50),
+        commit_p99_us: commits.percentile_us(99),
+        cpu_permille: busy_ms.map(|busy_ms| busy_ms * 1_000 / took_ms),
+        rss_bytes: stats.rss_bytes,
+    };
+    *before = now;
+    let requests = node.stats_sources.get().map(|sources| sources.requests.take());
+    Some(HistoryPoint {
+        base,
+        online: Some(stats.online),
+        requests: requests.map(|stats| stats.requests),
+        errors: requests.map(|stats| stats.errors),
+        request_p99_us: requests.and_then(|stats| stats.p99_us),
+    })
+}
+
+/// Adds the points of the reachable members that are `wanted` and respond in time.
+async fn collect(node: &Node, wanted: impl Fn(&NodeName) -> bool) {
+    let peers = node.homes.peers();
+    let placement = peers.placement();
+    let others = placement.members.keys().filter(|name| **name != peers.this().node && peers.links().reaches(name));
+    let requests: Vec<_> = others.filter(|name| wanted(name)).map(|name| collect_from(node, name)).collect();
+    join_all(requests).await;
+}
+
+async fn collect_from(node: &Node, peer: &NodeName) {
+    let (history, now) = (&node.stats_history, node.clock.unix_ms());
+    let request = PeerRequest::History(history.request_for(peer, now));
+    let reply = node.homes.peers().request(peer, &request, Duration::from_millis(REPORT_DEADLINE_MS)).await;
+    if let Ok(PeerReply::History(points)) = reply {
+        history.merge(points, node.clock.unix_ms());
+        history.set_collected(peer, now);
+    }
+}
+
+/// The last 15 minutes of all members, and of former members that have points in that time. This waits for other nodes only until it has
+/// their history, just after a start.
+pub(crate) async fn of_cluster(node: &Node) -> ClusterFigures {
+    collect(node, |peer| !node.stats_history.has_collected(peer)).await;
+    let (peers, until) = (node.homes.peers(), node.clock.unix_ms().saturating_sub(SETTLED_MS));
+    let mut nodes = node.stats_history.between(until.saturating_sub(WINDOW_MS), until, None);
+    for name in peers.placement().members.keys().chain([&peers.this().node]) {
+        nodes.entry(name.clone()).or_default();
+    }
+    let nodes =
+        nodes.into_iter().map(|(name, points)| NodeFigures { name, points: points.iter().map(to_wire).collect() });
+    ClusterFigures { every_ms: SAMPLE_INTERVAL_MS, nodes: nodes.collect() }
+}
+
+fn to_wire(point: &HistoryPoint) -> FigurePoint {
+    let (base, ms) = (&point.base, |us: Option<u64>| us.map(|us| us as f64 / 1_000.0));
+    FigurePoint {
+        at: base.at,
+        changes: base.changes,
+        deliveries: base.deliveries,
+        connections: base.connections,
+        sessions: base.sessions,
+        commit_p50_ms: ms(base.commit_p50_us),
+        commit_p99_ms: ms(base.commit_p99_us),
+        cpu_percent: base.cpu_permille.map(|permille| permille as f64 / 10.0),
+        rss_bytes: base.rss_bytes,
+        online: point.online,
+        requests: point.requests,
+        errors: point.errors,
+        request_p99_ms: ms(point.request_p99_us),
+    }
+}
+
+/// The CPU time that this process has used, ms. Source: `/proc/self/stat`, fields 14 and 15, in hundredths of a second.
+fn cpu_ms() -> Option<u64> {
+    const TICK_MS: u64 = 10;
+    let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
+    // The second field is the process's name in brackets, and may contain spaces.
+    let mut fields = stat.rsplit_once(')')?.1.split_ascii_whitespace().skip(11);
+    let mut ticks = || fields.next()?.parse::<u64>().ok();
+    Some((ticks()? + ticks()?) * TICK_MS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn this_process_has_used_some_time() {
+        let begun = Instant::now();
+        while begun.elapsed() < Duration::from_millis(30) {}
+        assert!(cpu_ms().is_some_and(|ms| ms >= 10));
+    }
+}

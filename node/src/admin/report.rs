@@ -1,0 +1,174 @@
+//! What a node reports about itself, for the status of the whole cluster and for metrics.
+
+use super::{open_files, replica_lag};
+use crate::{
+    edge::node::Node,
+    home::{
+        RoomCounts,
+        raft_group::{self, Proposals},
+    },
+    wire::peer::{LeaderReport, NodeReport, ReportedWarning},
+};
+use futures::future::join_all;
+use rollcall_api::{
+    stats::{NodeStats, SnapshotStats},
+    warnings::Warning,
+    wire::GracePause,
+};
+use rollcall_cluster::{Role, SnapshotCounts};
+use rollcall_presence::{NodeName, PartitionId, Placement};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Instant,
+};
+
+/// The reports of several nodes.
+pub(crate) type Reports = BTreeMap<NodeName, NodeReport>;
+
+/// The report of `node`, which has run since `started`. It counts a partition as led only if its lease was confirmed just now.
+pub(crate) async fn of(node: &Node, started: Instant) -> NodeReport {
+    let mut report = NodeReport {
+        uptime_s: started.elapsed().as_secs(),
+        connections: node.registry.count() as u64,
+        rss_bytes: resident_bytes(),
+        ..NodeReport::default()
+    };
+    let homes = node.homes.partitions();
+    let confirmed = join_all(homes.iter().map(|home| home.confirm_lease())).await;
+    for (home, confirmed) in homes.iter().zip(confirmed) {
+        report.user_actors += home.live_users();
+        let Some(status) = home.group().status() else { continue };
+        report.partitions_held += 1;
+        if let Some(applied) = status.applied {
+            report.applied.push((status.id, applied));
+        }
+        // While other partitions confirmed their leases, this one may have entered the term of another leader.
+        if confirmed.is_ok() && matches!(home.role(), Role::Leader { term } if status.term <= term) {
+            report.partitions_led += 1;
+            report.sessions += home.group().read(|view| view.ledger().sessions).unwrap_or_default();
+            report.led.push(LeaderReport {
+                id: status.id,
+                term: status.term,
+                committed: status.committed,
+                users: status.users,
+                online: status.online,
+                matched: status.replicas.into_iter().map(|replica| (replica.node, replica.matched)).collect(),
+            });
+        }
+    }
+    report
+}
+
+/// The current warnings of `node`, for another node.
+pub(crate) fn warnings(node: &Node) -> Vec<ReportedWarning> {
+    let warnings = node.warnings.list(&node.registry.instance().node).into_iter();
+    warnings.map(|Warning { code, detail, nodes }| ReportedWarning { code, detail, nodes }).collect()
+}
+
+/// The metrics of `node`. Leaders are counted from `reports`, as in the cluster status. The cost does not depend on the number
+/// of connections.
+pub(crate) async fn all_stats(node: &Node, started: Instant, reports: &Reports) -> NodeStats {
+    let rooms: Vec<RoomCounts> = join_all(node.homes.partitions().iter().map(|home| home.room_counts())).await;
+    let peers = node.homes.peers();
+    let placement = peers.placement();
+    let others = || placement.members.keys().filter(|name| **name != peers.this().node);
+    let led_here = reports.get(&peers.this().node).map_or(&[][..], |report| &report.led);
+    let led: BTreeSet<PartitionId> = reports.values().flat_map(|report| &report.led).map(|led| led.id).collect();
+    let replication = peers.links().replication_stats();
+    let snapshots = |SnapshotCounts { completed, failed, bytes }| SnapshotStats { completed, failed, bytes };
+    let in_grace = join_all(node.homes.partitions().iter().map(|home| home.sessions_in_grace())).await;
+    let streams: Vec<u64> = node.gateways.lock().values().map(|gateway| gateway.streams).collect();
+    let (admission_waiting, admission_rejections) = node.gate.counts();
+    NodeStats {
+        sessions_in_grace: in_grace.iter().sum::<usize>() as u64,
+        grace_pause_ms: grace_pause(node).map_or(0, |pause| pause.remaining_ms),
+        is_overloaded: node.gate.is_overloaded(),
+        gateways: streams.len() as u64,
+        gateway_streams: streams.iter().sum(),
+        admission_waiting,
+        admission_rejections,
+        partitions_led: led_here.len() as u64,
+        partitions_under_replicated: led_here.iter().filter(|led| is_under_replicated(&placement, led.id)).count()
+            as u64,
+        partitions_leaderless: node.homes.partitions().len().saturating_sub(led.len()) as u64,
+        warnings: node.warnings.list(&peers.this().node),
+        last_backup_at: peers.links().event_summary().last_backup_at,
+        peers: others().count() as u64,
+        peers_up: others().filter(|name| peers.links().reaches(name)).count() as u64,
+        open_files_max: Some(open_files::current_limit()),
+        commit_durations: raft_group::COMMIT_LATENCY.counts(),
+        watches: node.registry.subjects().watcher_count(),
+        rooms: rooms.iter().map(|counts| counts.rooms).sum(),
+        room_members: rooms.iter().map(|counts| counts.members).sum(),
+        resyncs: node.nodes.home_sync().full_announcements(),
+        resumed_announcements: node.nodes.home_sync().resumed_announcements(),
+        feed_scans: node.homes.partitions().iter().map(|home| home.full_scans()).sum(),
+        snapshots_sent: snapshots(replication.sent),
+        snapshots_received: snapshots(replication.received),
+        replica_lag: replica_lag::stats(peers),
+        retained_log_bytes: replication.retained_log_bytes,
+        checkpoint_waits: replication.checkpoint_waits,
+        checkpoint_wait_time: replication.checkpoint_wait_time,
+        resident_bytes: replication.resident.bytes,
+        resident_limit_bytes: replication.resident.limit_bytes,
+        memory_bytes: peers.links().memory().bytes,
+        memory_limit_bytes: peers.links().memory().limit_bytes,
+        resident_users: replication.resident.users,
+        loading_replicas: replication.resident.loading_replicas,
+        evictions: replication.resident.evictions,
+        state_disk_reads: replication.resident.disk_reads,
+        ..stats(node, started)
+    }
+}
+
+/// The pause of grace periods that lasts longest.
+pub(crate) fn grace_pause(node: &Node) -> Option<GracePause> {
+    let left = node.grace.remaining(node.clock.monotonic_ms());
+    let all = [(left.start, "start"), (left.outage, "majority_lost"), (left.overload, "overload")];
+    let (remaining_ms, cause) = all.into_iter().max().filter(|(ms, _)| *ms > 0)?;
+    Some(GracePause { cause: cause.into(), remaining_ms })
+}
+
+/// The statistics that are cheap to collect.
+pub(crate) fn stats(node: &Node, started: Instant) -> NodeStats {
+    let peers = node.homes.peers();
+    // A leader without a majority keeps its role until it learns of a newer term.
+    let reaches_majority = *peers.links().reaches_majority().borrow();
+    let mut stats = NodeStats {
+        node: node.registry.instance().node.to_string(),
+        uptime_s: started.elapsed().as_secs(),
+        frames_sent: node.nodes.batches_sent(),
+        rss_bytes: resident_bytes(),
+        ..NodeStats::default()
+    };
+    for home in node.homes.partitions() {
+        stats.user_actors += home.live_users();
+        let Proposals { proposed, committed } = home.group().proposals();
+        stats.proposals += proposed;
+        stats.commits += committed;
+        let Ok(ledger) = home.group().read(|view| view.ledger()) else { continue };
+        stats.partitions_held += 1;
+        if reaches_majority && matches!(home.role(), Role::Leader { .. }) && !home.is_suspended() {
+            stats.sessions += ledger.sessions;
+            stats.online += ledger.online;
+        }
+    }
+    stats
+}
+
+/// Whether a partition has fewer voters on live nodes than it should. That is three where the cluster has three nodes, also while one is
+/// down.
+fn is_under_replicated(placement: &Placement, partition: PartitionId) -> bool {
+    let wanted = if placement.replication >= 3 && placement.members.len() >= 3 { 3 } else { 1 };
+    let is_live = |node: &NodeName| placement.members.get(node).is_some_and(|member| !member.is_down());
+    let voters = placement.assignment(partition).map(|at| at.voters.iter().filter(|node| is_live(node)).count());
+    voters.is_some_and(|live| live < wanted)
+}
+
+/// Resident memory of this process, bytes. Source: `/proc/self/statm`, second field, in pages.
+fn resident_bytes() -> Option<u64> {
+    const PAGE_BYTES: u64 = 4_096;
+    let statm = std::fs::read_to_string("/proc/self/statm").ok()?;
+    let pages: u64 = statm.split_ascii_whitespace().nth(1)?.parse().ok()?;
+    Some(pages * PAGE_BYTES)
+}

@@ -1,0 +1,437 @@
+//! One connection: its session, its watches, and the future that follows the contacts of its user.
+//!
+//! If the client closes the connection, this node ends the session. Otherwise the home does, after the grace period. A connection that is
+//! dropped without `close` counts as lost at that moment.
+
+use super::{
+    gate::{Opening, Priority},
+    outbox::{Outbox, OutboxItem, Turn},
+};
+use crate::{
+    base::{
+        injected_bugs::{self, InjectedBug},
+        limits::{END_RETRY_MS, RESTORE_PHASE_MS, SNAPSHOT_PHASE_MS, WATCH_WITHOUT_TURN_MAX},
+    },
+    edge::{
+        gateways::link::StreamLink,
+        node::Node,
+        rooms::{group_guard::GroupGuard, members::JoiningConnection},
+        rosters::following::{ConnectionGroups, change_group_scope, load_group_watches},
+        watches::{contact_changes::ContactChange, slot::WatchReason},
+    },
+    wire::{
+        announcement::HeldSession,
+        batch::PartitionRequest,
+        call,
+        grace::LostConnection,
+        request::{CheckedUser, HomeRequest},
+    },
+};
+use async_trait::async_trait;
+use futures::future::BoxFuture;
+use rollcall_api::{
+    rooms::{RoomEntry, RoomList},
+    roster::RosterList,
+    service::{Connection, Delivery, Disconnect, GroupScope, ServiceError, StreamRequest, WatchedContacts},
+    wire::EncodedPresence,
+};
+use rollcall_presence::{
+    ConnectionRef, Device, EndCause, GroupId, Intent, Meta, RoomId, Session, SessionUpdate, UnixMs, UserId,
+    gateway::StreamCommand,
+};
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    task::{Context, Poll, ready},
+    time::Duration,
+};
+use tokio::task::JoinHandle;
+
+/// How often a session's home is notified that the session is alive, ms. `last_seen` loses at most this much when this node dies.
+const TOUCH_INTERVAL_MS: u64 = 10_000;
+
+/// A connection that this node serves.
+pub struct LiveConnection {
+    pub(crate) node: Arc<Node>,
+    pub(crate) at: ConnectionRef,
+    pub(crate) outbox: Arc<Outbox>,
+    pub(crate) session: Option<HeldSession>,
+    /// `None` unless it is a stream of a gateway.
+    pub(crate) stream: Option<StreamLink>,
+    /// The device of the session.
+    device: Option<Device>,
+    reported_at: UnixMs,
+    /// When the client was last seen, by the cluster's clock. The API goes by this machine's, which may be wrong.
+    last_contact: UnixMs,
+    pub(crate) following: Option<BoxFuture<'static, ()>>,
+    pub(crate) groups: ConnectionGroups,
+    /// Set once a room has depended on a group.
+    group_guard: Option<GroupGuard>,
+    /// Held until the contacts are watched, if the connection was opened to watch them.
+    pub(crate) opening: Option<Opening>,
+    /// The contacts that came with the session with their revision and the epoch of announcements, until they are watched.
+    pub(crate) contacts: Option<((Vec<CheckedUser>, u64), u64)>,
+    /// By the monotonic clock.
+    pub(crate) opened_at: u64,
+    pub(crate) is_resumed: bool,
+    cleaned_up: bool,
+}
+
+impl LiveConnection {
+    /// The connection at `at`, which the home has accepted.
+    pub(crate) fn new(node: Arc<Node>, at: ConnectionRef, outbox: Arc<Outbox>, stream: Option<StreamLink>) -> Self {
+        let reported_at = node.clock.unix_ms();
+        Self {
+            opened_at: node.clock.monotonic_ms(),
+            contacts: None,
+            node,
+            at,
+            outbox,
+            stream,
+            session: None,
+            device: None,
+            reported_at,
+            last_contact: reported_at,
+            following: None,
+            groups: ConnectionGroups::default(),
+            group_guard: None,
+            opening: None,
+            is_resumed: false,
+            cleaned_up: false,
+        }
+    }
+
+    pub(crate) fn user(&self) -> &UserId {
+        &self.outbox.viewer().user
+    }
+
+    /// Makes `session` that of this connection.
+    pub(crate) fn hold(&mut self, Session { id, attachment, device, .. }: Session) {
+        let held = HeldSession { id, attachment: self.stream.as_ref().map_or(attachment, |stream| stream.at().epoch) };
+        self.node.registry.set_session(self.at.number, held.clone());
+        (self.session, self.device) = (Some(held), Some(device));
+    }
+
+    /// Reads the user's manual status into the outbox.
+    pub(crate) async fn track_user(&mut self) {
+        let (sync, user) = (self.node.nodes.home_sync(), &self.outbox.viewer().user);
+        if sync.track(std::slice::from_ref(user)).await.is_err() {
+            sync.announce_soon(self.node.homes.partition_of(user)); // the next announcement tracks the user
+        }
+    }
+
+    /// Whether the client is restoring what it had before a reconnect.
+    pub(super) fn is_restoring(&self) -> bool {
+        self.is_resumed && self.node.clock.monotonic_ms() < self.opened_at + RESTORE_PHASE_MS
+    }
+
+    /// The priority of a large watch.
+    pub(super) fn priority(&self) -> Priority {
+        if self.node.clock.monotonic_ms() < self.opened_at + SNAPSHOT_PHASE_MS {
+            Priority::Snapshot
+        } else {
+            Priority::Connected
+        }
+    }
+
+    /// Continues to follow contacts that were added or removed.
+    fn poll_following(&mut self, cx: &mut Context<'_>) {
+        if let Some(following) = &mut self.following
+            && following.as_mut().poll(cx).is_ready()
+        {
+            self.following = None;
+        }
+    }
+
+    /// Cleans up after the connection, once. Returns the task that ends its session, if the client has closed it.
+    fn clean_up(&mut self, ending: Disconnect) -> Option<JoinHandle<()>> {
+        if std::mem::replace(&mut self.cleaned_up, true) {
+            return None;
+        }
+        self.following = None;
+        self.groups.close(&self.node, &self.outbox);
+        if let Some(stream) = self.stream.take() {
+            self.session = None; // it lives as long as the lease, unless the gateway closes the stream
+            stream.hold_members_if_disconnected(self.user(), self.at.number);
+        }
+        self.node.leave_all_rooms(self.user(), self.at.number, matches!(ending, Disconnect::Lost { .. }));
+        let user = self.user().clone();
+        let closing = matches!(ending, Disconnect::Closed).then(|| self.node.registry.closing());
+        let touch = match (&self.session, ending) {
+            // Report to the home when the session was last seen: what it knows may be older, and this node may be gone before the grace
+            // period is over.
+            (Some(held), Disconnect::Lost { last_contact: at }) => {
+                Some(HomeRequest::Touch { user: user.clone(), session: held.id.clone(), at })
+            }
+            _ => None,
+        };
+        self.node.registry.forget(self.at.number);
+        let requests = touch.into_iter().chain([HomeRequest::Disconnect { user: user.clone(), at: self.at.clone() }]);
+        let partition = self.node.homes.partition_of(&user);
+        let (requests, watches) =
+            (requests.map(|request| PartitionRequest { partition, request }), self.outbox.watches());
+        if self.node.teardown.lock().defer(&self.outbox, watches) {
+            self.node.homes.queue(requests);
+        } else {
+            self.node.remove_watches(&self.outbox);
+            self.node.homes.send_with_unsubscribes(requests);
+        }
+        let HeldSession { id, attachment } = self.session.take()?;
+        if let Disconnect::Lost { last_contact } = ending {
+            self.node.record_lost(LostConnection { user, at: self.at.clone(), last_contact });
+            return None;
+        }
+        let attachment = Some(attachment)
+            .filter(|_| !injected_bugs::is_active(InjectedBug::ReplacedGatewayEndsSessions) || id.gateway().is_none());
+        let last_contact = self.node.clock.unix_ms();
+        let intent = Intent::EndSession { session: id, attachment, cause: EndCause::Closed, last_contact };
+        let runtime = tokio::runtime::Handle::try_current().ok()?;
+        let node = self.node.clone();
+        Some(runtime.spawn(async move {
+            node.request_until_served(partition, HomeRequest::Write { user, intent, key: None }).await;
+            drop(closing);
+        }))
+    }
+}
+
+/// Watches the users that a client has named.
+async fn watch_explicitly(
+    node: &Node,
+    outbox: &Arc<Outbox>,
+    users: &[(UserId, Option<u64>)],
+    restores: bool,
+) -> Result<(), ServiceError> {
+    let subjects = users.iter().map(|(user, _)| user.clone()).collect();
+    let checked = node.check_blocks(outbox.viewer(), subjects).await?;
+    if !users.iter().all(|(user, _)| outbox.is_watched(user)) {
+        node.admit_growth(restores)?;
+    }
+    // There must be no await between this check and the new watches, which are added before `watch` first waits.
+    node.registry.check_watch_limit(outbox, users.iter().map(|(user, _)| user))?;
+    node.watch(outbox, &checked.subjects, checked.revision, true).await?;
+    if !checked.groups.is_empty() {
+        outbox.await_own_member();
+    }
+    if checked.stale {
+        node.doubt_blocks(outbox, &checked.subjects);
+    } else if !checked.groups.is_empty() || outbox.own_member().is_some_and(|own| !own.member.groups.is_empty()) {
+        load_group_watches(node, outbox, &checked.subjects).await;
+    }
+    Ok(())
+}
+
+/// Watches added contacts, and stops watching removed ones. If the homes do not respond, the added contacts go back to the outbox for a
+/// later attempt, where an `unwatch` can still remove them.
+async fn follow(node: Arc<Node>, outbox: Arc<Outbox>, changes: BTreeMap<UserId, ContactChange>) {
+    let mut removed = Vec::new();
+    let mut added = Vec::new();
+    // Watch all of them at once, before anything is awaited, and treat all as checked at the oldest revision among them. If the viewer's
+    // home has decided anything since then, `watch` checks again.
+    let mut checked_at = u64::MAX;
+    for (user, change) in changes {
+        match change {
+            ContactChange::Added { blocked, revision } => {
+                checked_at = checked_at.min(revision);
+                added.push(CheckedUser { user, blocked });
+            }
+            ContactChange::Removed => removed.push(user),
+        }
+    }
+    let unwatched = node.unwatch(&outbox, &removed, WatchReason::Contact);
+    if !unwatched.is_empty() {
+        outbox.notify_unwatched(unwatched);
+    }
+    if added.is_empty() {
+        return;
+    }
+    if !node.registry.free_watch_capacity(&outbox, added.iter().map(|contact| &contact.user)) {
+        return;
+    }
+    let watching = async {
+        node.admit_growth(true)?;
+        node.watch(&outbox, &added, checked_at, false).await
+    };
+    match watching.await {
+        Ok(()) => {
+            load_group_watches(&node, &outbox, &added).await;
+            outbox.begin(added.iter().map(|contact| &contact.user));
+        }
+        Err(_) => {
+            outbox.requeue_contacts(added, checked_at);
+            tokio::time::sleep(Duration::from_millis(END_RETRY_MS)).await;
+        }
+    }
+}
+
+#[async_trait]
+impl Connection for LiveConnection {
+    fn poll_delivery(&mut self, cx: &mut Context<'_>) -> Poll<Delivery> {
+        loop {
+            self.poll_following(cx);
+            let delivery = match ready!(self.outbox.poll(cx, self.following.is_none())) {
+                OutboxItem::Delivery(delivery) => {
+                    if let Delivery::Presences(presences) = &delivery {
+                        self.node.registry.count_delivered(presences.len());
+                    }
+                    Some(delivery)
+                }
+                OutboxItem::Follows(changes) => {
+                    self.following = Some(Box::pin(follow(self.node.clone(), self.outbox.clone(), changes)));
+                    None
+                }
+                OutboxItem::Turn(Turn::Room(room)) => room.delivery(self.at.number),
+                OutboxItem::Turn(Turn::Roster(group)) => self.groups.delivery(&self.node, &self.outbox, &group),
+                OutboxItem::Review => {
+                    self.groups.review(&self.node, &self.outbox);
+                    None
+                }
+            };
+            if let Some(delivery) = delivery {
+                return Poll::Ready(delivery);
+            }
+        }
+    }
+
+    fn take_conflated(&mut self) -> u64 {
+        self.outbox.take_conflated()
+    }
+
+    fn poll_pending(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        self.poll_following(cx);
+        self.outbox.poll_pending(cx, self.following.is_none())
+    }
+
+    async fn watch(&mut self, users: Vec<(UserId, Option<u64>)>) -> Result<Vec<Arc<EncodedPresence>>, ServiceError> {
+        let max = self.node.limits.watches;
+        if self.outbox.explicit_with(users.iter().map(|(user, _)| user)) > max {
+            return Err(ServiceError::LimitExceeded { what: "watches", max: u64::from(max) });
+        }
+        let watching = watch_explicitly(&self.node, &self.outbox, &users, self.is_restoring());
+        if users.len() > WATCH_WITHOUT_TURN_MAX {
+            self.node.gate.turn(self.priority()).await?.run(watching).await?;
+        } else {
+            watching.await?;
+        }
+        Ok(self.outbox.snapshot(&users))
+    }
+
+    async fn contacts_snapshot(&mut self) -> Result<Vec<Arc<EncodedPresence>>, ServiceError> {
+        let _opening = self.opening.take();
+        let users: Vec<_> = self.follow_contacts(true).await?.into_iter().map(|user| (user, None)).collect();
+        Ok(self.outbox.snapshot(&users))
+    }
+
+    async fn watch_contacts(&mut self, known: Vec<(UserId, u64)>) -> Result<WatchedContacts, ServiceError> {
+        self.follow_known(known).await
+    }
+
+    fn track_contacts(&mut self) {
+        self.outbox.track_contacts();
+    }
+
+    fn take_contact_changes(&mut self) -> Vec<(UserId, bool)> {
+        self.outbox.take_contact_changes()
+    }
+
+    async fn unwatch(&mut self, users: Vec<UserId>) -> Result<(), ServiceError> {
+        self.outbox.unfollow(&users);
+        self.node.unwatch(&self.outbox, &users, WatchReason::Any);
+        Ok(())
+    }
+
+    async fn update_session(&mut self, update: SessionUpdate) -> Result<(), ServiceError> {
+        let Some(held) = &self.session else { return Err(ServiceError::UnknownSession) };
+        let user = self.user().clone();
+        if let Some(stream) = &self.stream {
+            return stream.write(&user, StreamCommand::Update(update)).await.map(drop);
+        }
+        let Some(intent) = Intent::for_session_update(held.id.clone(), update) else { return Ok(()) };
+        self.node.require_protocol(intent.min_protocol_version())?;
+        self.node.homes.request(&user, call::write(user.clone(), intent, None)).await?;
+        Ok(())
+    }
+
+    async fn reopen(&mut self, request: StreamRequest) -> Result<bool, ServiceError> {
+        self.reopen_stream(request).await
+    }
+
+    async fn join_room(&mut self, room: RoomId, entry: Option<RoomEntry>) -> Result<RoomList, ServiceError> {
+        if !self.rooms().contains(&room) {
+            self.node.admit_growth(self.is_restoring())?;
+        }
+        let device = self.device.clone().unwrap_or_else(Device::unknown);
+        let (number, outbox, session) = (self.at.number, &self.outbox, self.session.as_ref());
+        self.node.join_room(JoiningConnection { number, outbox, session, device: &device }, room, entry).await
+    }
+
+    fn set_room_state(&self, room: &RoomId, state: Meta) -> BoxFuture<'static, Result<(), ServiceError>> {
+        let (node, number, room) = (self.node.clone(), self.at.number, room.clone());
+        Box::pin(async move { node.set_room_state(number, &room, state).await })
+    }
+
+    async fn leave_room(&mut self, room: &RoomId) {
+        self.node.leave_room(self.at.number, self.session.as_ref(), room).await;
+    }
+
+    fn rooms(&self) -> Vec<RoomId> {
+        self.node.registry.rooms().of_connection(self.at.number).iter().map(|room| room.id.clone()).collect()
+    }
+
+    fn require_groups(&mut self, rooms: Vec<(RoomId, GroupId)>) {
+        match &self.group_guard {
+            Some(guard) => guard.require(rooms),
+            None if rooms.is_empty() => {}
+            None => self.group_guard = Some(GroupGuard::start(&self.node, self.at.number, self.user(), rooms)),
+        }
+    }
+
+    async fn follow_group(&mut self, group: GroupId) -> Result<RosterList, ServiceError> {
+        self.node.admit_growth(self.is_restoring())?;
+        self.groups.follow(&self.node, &self.outbox, group).await
+    }
+
+    fn unfollow_group(&mut self, group: &GroupId) {
+        self.groups.unfollow(&self.node, &self.outbox, group);
+    }
+
+    async fn set_group_scope(&mut self, scope: GroupScope) {
+        change_group_scope(&self.node, &self.outbox, scope).await;
+    }
+
+    async fn groups(&mut self) -> Result<Arc<[GroupId]>, ServiceError> {
+        ConnectionGroups::of_user(&self.node, &self.outbox).await
+    }
+
+    fn record_contact(&mut self, _: UnixMs) {
+        let at = self.node.clock.unix_ms();
+        self.last_contact = at;
+        // The difference counts in both directions: after a clock that was ahead is corrected, the session must still be reported.
+        if at.abs_diff(self.reported_at) < TOUCH_INTERVAL_MS {
+            return;
+        }
+        self.reported_at = at;
+        if let Some(held) = &self.session {
+            let (user, session) = (self.user().clone(), held.id.clone());
+            self.node.registry.record_last_seen(self.at.number, at);
+            let partition = self.node.homes.partition_of(&user);
+            self.node.homes.queue([PartitionRequest { partition, request: HomeRequest::Touch { user, session, at } }]);
+        }
+    }
+
+    async fn close(mut self: Box<Self>, ending: Disconnect) {
+        let ending = match ending {
+            Disconnect::Lost { .. } => Disconnect::Lost { last_contact: self.last_contact },
+            closed => closed,
+        };
+        if let Some(ends) = self.clean_up(ending) {
+            let _ = ends.await; // the task is canceled only when the process ends
+        }
+    }
+}
+
+impl Drop for LiveConnection {
+    fn drop(&mut self) {
+        let last_contact = self.node.clock.unix_ms();
+        drop(self.clean_up(Disconnect::Lost { last_contact }));
+    }
+}

@@ -1,0 +1,15 @@
+//! A client connection, from its admission to the end of its session, and what it still has to be sent.
+
+pub(crate) mod admission;
+pub mod connection;
+mod contacts;
+pub(crate) mod gate;
+mod lost;
+pub(crate) mod opening;
+pub(crate) mod outbox;
+#[cfg(test)]
+pub(crate) mod outbox_tests;
+mod own_status;
+mod own_user;
+pub(crate) mod registry;
+mod retry_schedule;

@@ -1,0 +1,182 @@
+//! Opens a connection: admits it, and opens or resumes its session at the user's home.
+
+use super::{
+    connection::LiveConnection,
+    gate::{Opening, Priority},
+    outbox::Outbox,
+};
+use crate::{
+    base::{limits::RETRY_AFTER_MS, token},
+    edge::{
+        gateways::link::{REPLACED, StreamLink},
+        node::Node,
+    },
+    wire::{
+        call,
+        grace::LostConnection,
+        request::{HomeError, HomeRequest, Open, Opened, RequestedSession},
+    },
+};
+use rollcall_api::{
+    service::{ConnectRequest, Connection, ServiceError, Welcome},
+    spawn_detached,
+};
+use rollcall_presence::{ConnectionRef, Intent, Rejection, UserId, Viewer};
+use std::sync::Arc;
+
+type Connected = Result<(Welcome, Box<dyn Connection>), ServiceError>;
+
+/// The place of a connection in the node's table. Dropping it frees the place, so that a failed connect never leaves an entry behind.
+pub(crate) struct ConnectionGuard {
+    node: Arc<Node>,
+    outbox: Arc<Outbox>,
+    pub(crate) at: ConnectionRef,
+    is_open: bool,
+}
+
+impl ConnectionGuard {
+    pub(crate) fn new(node: &Arc<Node>, viewer: Viewer, is_socket: bool) -> Result<Self, ServiceError> {
+        let outbox = Outbox::new(viewer);
+        let at = node.registry.admit_as(&outbox, node.clock.unix_ms(), is_socket)?;
+        Ok(Self { node: node.clone(), outbox, at, is_open: false })
+    }
+
+    /// The request that opens the connection as an observer.
+    pub(crate) fn request(&self) -> Open {
+        Open {
+            user: self.outbox.viewer().user.clone(),
+            at: self.at.clone(),
+            wanted: None,
+            follow: false,
+            track: false,
+            intent: None,
+        }
+    }
+
+    /// Opens the connection at its user's home. Also returns whether the session that it `wanted` was resumed.
+    pub(crate) async fn open(
+        mut self,
+        request: Open,
+        priority: Priority,
+        stream: Option<StreamLink>,
+    ) -> Result<(LiveConnection, bool), ServiceError> {
+        let (node, track) = (self.node.clone(), request.track);
+        if track {
+            self.outbox.follow_manual_status();
+        }
+        // Before the request, so that a home that takes over in the meantime learns it from the announcement.
+        node.registry.record_followed(self.at.number, request.follow);
+        let epoch = node.nodes.home_sync().settled_epoch(&request.user);
+        let Opened { session, resumed, contacts, state } =
+            request_session(&node, &self.outbox, request, priority).await?;
+        self.is_open = true;
+        let mut connection = LiveConnection::new(node.clone(), self.at.clone(), self.outbox.clone(), stream);
+        connection.contacts = contacts.zip(epoch);
+        if let Some(session) = session {
+            connection.hold(session);
+        }
+        if let Some(state) = state {
+            node.registry.set_user_state(state);
+        } else if track {
+            Box::pin(connection.track_user()).await;
+        }
+        Ok((connection, resumed))
+    }
+}
+
+impl Drop for ConnectionGuard {
+    fn drop(&mut self) {
+        if !self.is_open {
+            self.node.registry.forget(self.at.number);
+            // The home may know the connection already, from the request or from an announcement of this node.
+            let user = &self.outbox.viewer().user;
+            self.node.homes.send(user, HomeRequest::Disconnect { user: user.clone(), at: self.at.clone() });
+        }
+    }
+}
+
+pub(crate) async fn connect(node: &Arc<Node>, request: ConnectRequest) -> Connected {
+    node.admission.admit_connection()?;
+    let is_resume = request
+        .session
+        .as_ref()
+        .and_then(|session| session.resume.as_deref())
+        .is_some_and(|token| may_resume(node, &request.viewer.user, token));
+    let priority = if is_resume { Priority::Resume } else { Priority::NewSession };
+    node.admit_growth(is_resume)?;
+    let opening = node.gate.open(priority)?;
+    // In its own task, so that nothing stays half open if the client gives up in the middle.
+    spawn_detached(open(node.clone(), request, opening, priority)).await.ok_or(ServiceError::Internal)?
+}
+
+/// Whether a token may belong to a live session. Without a replica of the user's partition, this node must assume so.
+fn may_resume(node: &Node, user: &UserId, resume: &str) -> bool {
+    let replica = node.homes.partition(node.homes.partition_of(user));
+    let Some(Ok(Ok(record))) = replica.map(|local| local.group().read(|view| view.resident_record(user))) else {
+        return true;
+    };
+    let hash = Some(token::hash(resume));
+    record.is_some_and(|record| record.sessions.iter().any(|session| session.resume_hash == hash))
+}
+
+async fn open(node: Arc<Node>, request: ConnectRequest, opening: Opening, priority: Priority) -> Connected {
+    let turn = node.gate.turn(priority).await?;
+    node.admission.admit_connection()?;
+    node.admit_growth(priority == Priority::Resume)?;
+    let ConnectRequest { viewer, group_scope, session, watch_contacts: follow, setting: track } = request;
+    let admitted = ConnectionGuard::new(&node, viewer, true).inspect_err(|error| {
+        if matches!(error, ServiceError::Unavailable { .. }) {
+            node.gate.reject(priority); // a full node is overloaded too
+        }
+    })?;
+    admitted.outbox.set_group_scope(group_scope);
+    let minted = token::generate().map_err(|_| ServiceError::Internal)?;
+    let offered = session.as_ref().and_then(|new| new.resume.clone());
+    let wanted = session.map(|new| RequestedSession {
+        session: minted.session,
+        device: new.device,
+        resume_hash: token::hash(&minted.resume),
+        resume: new.resume.as_deref().map(token::hash),
+    });
+    let request = Open { wanted, follow, track, ..admitted.request() };
+    let (mut connection, resumed) = turn.run(admitted.open(request, priority, None)).await?;
+    opening.note_welcome();
+    connection.is_resumed = resumed;
+    connection.opening = follow.then_some(opening);
+    let session = connection.session.as_ref().map(|held| held.id.clone());
+    // A session keeps its first resume token for life. The home stores only the hash, so after a resume the client's own token is
+    // returned.
+    let resume = session.as_ref().and(if resumed { offered } else { Some(minted.resume) });
+    Ok((Welcome { session, resumed, node: node.registry.instance().node.clone(), resume }, Box::new(connection)))
+}
+
+/// When the outcome is unknown, the client gets an error that says so, and a session that may have opened ends like any lost session.
+async fn request_session(
+    node: &Node,
+    outbox: &Outbox,
+    request: Open,
+    priority: Priority,
+) -> Result<Opened, ServiceError> {
+    let (user, at, has_session) = (
+        request.user.clone(),
+        request.at.clone(),
+        request.wanted.is_some() || matches!(request.intent, Some(Intent::Lease(_))),
+    );
+    if request.follow && !node.registry.has_watch_capacity(outbox, node.limits.contacts) {
+        // Near the limit, the contacts are counted first, so that a client that is rejected is not shown online.
+        let (contacts, _) = node.homes.request(&user, call::follow(user.clone(), at.clone())).await?;
+        node.registry.check_watch_limit(outbox, contacts.iter().map(|contact| &contact.user))?;
+    }
+    let last_contact = node.clock.unix_ms();
+    let response = node.homes.request(&user, call::open(request)).await;
+    response.map_err(|error| match error {
+        HomeError::OutcomeUnknown if has_session => {
+            node.record_lost(LostConnection { user, at, last_contact });
+            let why = "the outcome is unknown: if the session was opened, it will expire automatically";
+            ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS }
+        }
+        HomeError::Busy => node.gate.reject(priority),
+        HomeError::Rejected(Rejection::OldAttachment) => REPLACED,
+        error => error.into(),
+    })
+}

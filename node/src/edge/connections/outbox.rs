@@ -1,0 +1,571 @@
+//! What a connection still has to be sent: at most one pending state for each watched user, the latest.
+//!
+//! An outbox stores no presences. A pending user is only marked, and its state is read from the subject when the socket is ready to send.
+//! A slow client therefore costs no more memory than a fast one, and always gets the latest state.
+
+use super::own_status::OwnManualStatus;
+use crate::{
+    base::limits::DELIVERY_MAX,
+    edge::{
+        rooms::room::LocalRoom,
+        rosters::watches::GroupWatches,
+        watches::{
+            contact_changes::{ContactChange, ContactsState, UnsentContacts},
+            latest::{NOTHING_SENT, WatcherProgress},
+            slot::{
+                ALWAYS, CONTACT, DIRTY, Decision, EXPLICIT, LIVE, SENT_STALE, SUBJECT_ALLOWS, UNCONFIRMED, WatchReason,
+                WatchSlot,
+            },
+            subject::{Subject, Subjects},
+        },
+    },
+    wire::request::CheckedUser,
+};
+use hashbrown::HashTable;
+use parking_lot::Mutex;
+use rollcall_api::{
+    service::{Delivery, GoodbyeReason},
+    wire::EncodedPresence,
+};
+use rollcall_presence::{GroupId, RoomId, UserId, Viewer};
+use std::{
+    collections::{BTreeMap, HashSet, VecDeque},
+    hash::{BuildHasher, RandomState},
+    sync::Arc,
+    task::{Context, Poll, Waker},
+};
+
+#[derive(Debug, Default)]
+pub(crate) struct OutboxState {
+    pub(crate) slots: Vec<Option<WatchSlot>>,
+    free: Vec<u32>,
+    /// Finds the slot of a user. The user id is stored only in the slot, so an entry takes five bytes.
+    by_user: HashTable<u32>,
+    hasher: RandomState,
+    dirty: Vec<u32>,
+    explicit: u32,
+    pub(crate) follows: BTreeMap<UserId, ContactChange>,
+    pub(crate) followed: ContactsState,
+    pub(super) unsent_contacts: UnsentContacts,
+    /// One more than the revision of the latest decision of the viewer's home, about any user; 0 before the first.
+    viewer_decided: u64,
+    pub(crate) unwatched: Vec<UserId>,
+    /// The user's own manual status, if the client is sent it.
+    pub(super) setting: Option<Box<OwnManualStatus>>,
+    /// What there is to be sent about rooms and rosters; `None` for a client that had none.
+    turns: Option<Box<TurnQueue>>,
+    /// `None` until something depends on groups.
+    pub(crate) groups: Option<Box<GroupWatches>>,
+    pub(crate) is_review_due: bool,
+    pub(super) goodbye: Option<(GoodbyeReason, u64)>,
+    waker: Option<Waker>,
+    /// How many pending states were replaced by newer ones.
+    conflated: u64,
+}
+
+/// A room or a roster that may have updates for the client. The updates are computed when the socket is ready to send.
+#[derive(Debug)]
+pub(crate) enum Turn {
+    Room(Arc<LocalRoom>),
+    Roster(GroupId),
+}
+
+#[derive(Debug, Default)]
+struct TurnQueue {
+    marked: VecDeque<Turn>,
+    /// Rooms that the client was removed from.
+    removed: VecDeque<RoomId>,
+    /// Whether these updates waited while presences were sent. They come next then.
+    has_waited: bool,
+}
+
+impl TurnQueue {
+    fn has_pending(&self) -> bool {
+        !self.marked.is_empty() || !self.removed.is_empty()
+    }
+
+    fn take_pending(&mut self) -> Option<OutboxItem> {
+        self.has_waited = false;
+        let removed = self.removed.pop_front().map(|room| OutboxItem::Delivery(Delivery::RoomRemoved(room)));
+        removed.or_else(|| self.marked.pop_front().map(OutboxItem::Turn))
+    }
+}
+
+/// Everything that one connection watches and still has to be sent.
+#[derive(Debug)]
+pub struct Outbox {
+    viewer: Viewer,
+    pub(crate) inner: Mutex<OutboxState>,
+}
+
+/// The result of a poll.
+#[derive(Debug)]
+pub(crate) enum OutboxItem {
+    /// Something to send.
+    Delivery(Delivery),
+    /// Contact changes, which must be handled first.
+    Follows(BTreeMap<UserId, ContactChange>),
+    Turn(Turn),
+    /// The viewer's groups, or the watches that depend on them, have changed.
+    Review,
+}
+
+impl Outbox {
+    /// An empty outbox for a connection of `viewer`.
+    #[must_use]
+    pub fn new(viewer: Viewer) -> Arc<Self> {
+        Arc::new(Self { viewer, inner: Mutex::default() })
+    }
+
+    /// The user of the connection.
+    #[must_use]
+    pub fn viewer(&self) -> &Viewer {
+        &self.viewer
+    }
+
+    /// Marks that the subject of a slot has a newer presence.
+    pub(crate) fn mark_changed(&self, slot: u32) {
+        self.inner.lock().mark_changed(slot);
+    }
+
+    /// Applies a decision of the subject's home about the viewer.
+    pub(crate) fn subject_decides(&self, slot: u32, decision: Decision, confirmed: bool) {
+        self.apply_subject_decision(slot, decision, confirmed, false);
+    }
+
+    /// The same. With `replaces`, the decision also replaces a different one of the same revision.
+    pub(crate) fn apply_subject_decision(&self, slot: u32, decision: Decision, confirmed: bool, replaces: bool) {
+        let mut inner = self.inner.lock();
+        let Some(Some(held)) = inner.slots.get_mut(slot as usize) else { return };
+        if replaces && held.subject_decided == decision.revision + 1 && held.is(SUBJECT_ALLOWS) != decision.allowed {
+            held.subject_decided = decision.revision;
+        }
+        // While decisions may be missing, a decision that changes nothing still matters: it may allow a newer presence.
+        let changes = held.is(SUBJECT_ALLOWS) != decision.allowed || held.subject.is_ahead();
+        let newer = held.subject_decides(decision);
+        if (confirmed && held.confirm(decision.revision)) || (newer && changes) {
+            inner.mark_changed(slot);
+        }
+        if newer && !decision.allowed {
+            inner.request_review();
+        }
+    }
+
+    /// Whether the subject's home allows the viewer to see the subject of a slot.
+    pub(crate) fn subject_allows(&self, slot: u32) -> bool {
+        self.inner.lock().slots.get(slot as usize).is_some_and(|s| s.as_ref().is_some_and(|s| s.is(SUBJECT_ALLOWS)))
+    }
+
+    /// Whether the permission to see the subject of a slot comes only from a replica.
+    pub(crate) fn is_unconfirmed(&self, slot: u32) -> bool {
+        let inner = self.inner.lock();
+        matches!(inner.slots.get(slot as usize), Some(Some(held)) if held.is(UNCONFIRMED) && !held.is(ALWAYS))
+    }
+
+    /// What the client was last sent about the subject of a slot, and what it may see.
+    pub(crate) fn progress(&self, slot: u32) -> Option<WatcherProgress> {
+        self.inner.lock().slots.get(slot as usize)?.as_ref().map(WatchSlot::progress)
+    }
+
+    /// Records what the viewer may see now, because decisions about the subject of a slot may be missing from now on.
+    pub(crate) fn keep_access(&self, slot: u32) {
+        if let Some(Some(held)) = self.inner.lock().slots.get_mut(slot as usize) {
+            held.keep_access();
+        }
+    }
+
+    /// Applies a decision of the viewer's home about whether the viewer blocks the subject.
+    pub fn viewer_decides(&self, subject: &UserId, decision: Decision) {
+        let mut inner = self.inner.lock();
+        inner.viewer_decided = inner.viewer_decided.max(decision.revision + 1);
+        let Some(slot) = inner.find(subject) else { return };
+        let Some(Some(held)) = inner.slots.get_mut(slot as usize) else { return };
+        if held.viewer_decides(decision) {
+            inner.mark_changed(slot);
+        }
+    }
+
+    /// Whether the viewer's home decided anything after `revision`. A decision about a user that was not watched yet was lost.
+    #[must_use]
+    pub fn decided_since(&self, revision: u64) -> bool {
+        self.inner.lock().viewer_decided > revision + 1
+    }
+
+    /// How many pending states were replaced by newer ones since the last call.
+    pub fn take_conflated(&self) -> u64 {
+        std::mem::take(&mut self.inner.lock().conflated)
+    }
+
+    /// Whether `user` is watched for any reason.
+    #[must_use]
+    pub fn is_watched(&self, user: &UserId) -> bool {
+        self.inner.lock().find(user).is_some()
+    }
+
+    /// How many users are watched.
+    #[must_use]
+    pub fn watches(&self) -> usize {
+        self.inner.lock().by_user.len()
+    }
+
+    /// Notes that a room or a roster has updates for the client. Each does so once until they are taken, so it has one entry.
+    pub(crate) fn mark_turn(&self, turn: Turn) {
+        let mut inner = self.inner.lock();
+        inner.turns.get_or_insert_default().marked.push_back(turn);
+        inner.wake();
+    }
+
+    /// Notifies the client that it was removed from a room.
+    pub(crate) fn notify_removed(&self, room: RoomId) {
+        let mut inner = self.inner.lock();
+        inner.turns.get_or_insert_default().removed.push_back(room);
+        inner.wake();
+    }
+
+    /// The client has joined or left a room since: a pending notice of its earlier removal is dropped.
+    pub(crate) fn forget_removed(&self, room: &RoomId) {
+        if let Some(turns) = &mut self.inner.lock().turns {
+            turns.removed.retain(|removed| removed != room);
+        }
+    }
+
+    /// Signals the connection to close.
+    pub fn goodbye(&self, reason: GoodbyeReason, after_ms: u64) {
+        let mut inner = self.inner.lock();
+        if inner.goodbye.is_none() {
+            inner.goodbye = Some((reason, after_ms));
+        }
+        inner.wake();
+    }
+
+    pub(crate) fn position(&self, slot: u32) -> Option<u32> {
+        self.inner.lock().slots.get(slot as usize)?.as_ref().map(|s| s.position)
+    }
+
+    pub(crate) fn moved(&self, slot: u32, position: u32) {
+        if let Some(Some(held)) = self.inner.lock().slots.get_mut(slot as usize) {
+            held.position = position;
+        }
+    }
+
+    /// How many users would be watched explicitly if `users` were added.
+    #[must_use]
+    pub fn explicit_with<'a>(&self, users: impl Iterator<Item = &'a UserId>) -> u32 {
+        let inner = self.inner.lock();
+        let new = users.filter(|u| !inner.slot(u).is_some_and(|s| s.is(EXPLICIT))).count();
+        inner.explicit + u32::try_from(new).unwrap_or(u32::MAX)
+    }
+
+    /// Makes room for the first `count` watches at once. A table that grows step by step reads each subject again every time.
+    pub(crate) fn reserve(&self, count: usize) {
+        let mut inner = self.inner.lock();
+        if inner.slots.is_empty() {
+            inner.slots.reserve_exact(count);
+            inner.by_user = HashTable::with_capacity(count);
+        }
+    }
+
+    /// Watches `user` for one more reason. The client is sent nothing about the user before the snapshot. Returns `true` if the user was
+    /// not watched for this reason before.
+    pub fn add(self: &Arc<Self>, subjects: &Subjects, user: &UserId, explicit: bool) -> bool {
+        let flag = if explicit { EXPLICIT } else { CONTACT };
+        {
+            let mut inner = self.inner.lock();
+            let slot = inner.find(user);
+            if let Some(held) = slot.and_then(|s| inner.slots[s as usize].as_mut()) {
+                let first = !held.is(flag);
+                held.put(flag, true);
+                inner.explicit += u32::from(first && explicit);
+                return first;
+            }
+        }
+        let always = if self.viewer.service || self.viewer.user == *user { ALWAYS } else { 0 };
+        subjects.add(user, self, |subject, position| self.inner.lock().insert(subject, position, flag | always));
+        true
+    }
+
+    /// The subject of `user`, if this connection watches it.
+    #[must_use]
+    pub fn subject(&self, user: &UserId) -> Option<Arc<Subject>> {
+        self.inner.lock().slot(user).map(|slot| slot.subject.clone())
+    }
+
+    /// Applies the first decisions of both homes, unless newer ones have come in the meantime. `stale` means that no home has confirmed the
+    /// subject's decision.
+    pub fn granted(&self, subject: &UserId, by_viewer: Decision, by_subject: Decision, stale: bool) {
+        let mut inner = self.inner.lock();
+        let Some(slot) = inner.find(subject) else { return };
+        let Some(Some(held)) = inner.slots.get_mut(slot as usize) else { return };
+        let viewer_is_new = held.viewer_decides(by_viewer);
+        let subject_is_new = held.subject_decides(by_subject);
+        let confirms = !stale && held.confirm(by_subject.revision);
+        held.put(UNCONFIRMED, stale || held.is(UNCONFIRMED));
+        if stale {
+            held.subject.set_unverified();
+        }
+        if held.needs_group() {
+            inner.request_review();
+        }
+        if viewer_is_new || subject_is_new || confirms {
+            inner.mark_changed(slot);
+        }
+    }
+
+    /// The `users` whose latest presence is newer than the viewer's permission to see them. With `confirmed`, users whose permission
+    /// comes from a replica are left out.
+    #[must_use]
+    pub fn outdated(&self, users: &[CheckedUser], confirmed: bool) -> Vec<CheckedUser> {
+        let inner = self.inner.lock();
+        let is_outdated = |slot: &WatchSlot| slot.is_outdated() && !(confirmed && slot.is(UNCONFIRMED));
+        users.iter().filter(|checked| inner.slot(&checked.user).is_some_and(is_outdated)).cloned().collect()
+    }
+
+    /// The presences of `users`, whose changes are sent from now on. If the client knows a version of a user, that user is included only
+    /// if there is a newer version, or as version 0 if the client may no longer see it.
+    pub fn snapshot(&self, users: &[(UserId, Option<u64>)]) -> Vec<Arc<EncodedPresence>> {
+        let inner = &mut *self.inner.lock();
+        if !inner.unwatched.is_empty() {
+            // These are watched again.
+            let users: HashSet<&UserId> = users.iter().map(|(user, _)| user).collect();
+            inner.unwatched.retain(|user| !users.contains(user));
+        }
+        let mut snapshot = Vec::with_capacity(users.len());
+        for (user, known) in users {
+            let Some(slot) = inner.find(user) else { continue };
+            let Some(Some(held)) = inner.slots.get_mut(slot as usize) else { continue };
+            held.put(LIVE, true);
+            let access = held.group_access(inner.groups.as_deref_mut(), &self.viewer);
+            let Some(presence) = held.snapshot(*known, access).map(|presence| held.as_sent(presence)) else { continue };
+            held.sent(&presence);
+            if let Some(known) = known.filter(|known| (1..*known).contains(&presence.version)) {
+                // The client knows a newer version than this node can confirm. Send it nothing older until this node has caught up.
+                held.sent_version = known;
+                held.put(SENT_STALE, false);
+            }
+            let is_newer = |known| presence.version > known || (presence.version == 0 && known > 0);
+            if known.is_none_or(|known| is_newer(known) || (presence.stale && presence.version == known)) {
+                snapshot.push(presence);
+            }
+        }
+        inner.shrink();
+        snapshot
+    }
+
+    /// Starts to send changes of `users`, and first their current state.
+    pub fn begin<'a>(&self, users: impl Iterator<Item = &'a UserId>) {
+        let mut inner = self.inner.lock();
+        for user in users {
+            let Some(slot) = inner.find(user) else { continue };
+            if let Some(Some(held)) = inner.slots.get_mut(slot as usize)
+                && !held.is(LIVE)
+            {
+                held.put(LIVE, true);
+                inner.mark_changed(slot);
+            }
+        }
+    }
+
+    /// Removes the reasons `reason` for watching `user`. Returns `true` if this connection no longer watches the user. Calls `forgotten` if
+    /// no other connection does either.
+    pub fn remove(
+        &self,
+        subjects: &Subjects,
+        user: &UserId,
+        reason: WatchReason,
+        forgotten: impl FnOnce(&UserId),
+    ) -> bool {
+        let (subject, slot) = {
+            let mut inner = self.inner.lock();
+            let Some(slot) = inner.find(user) else { return false };
+            let Some(held) = inner.slots[slot as usize].as_mut() else { return false };
+            let (was_explicit, left) = (held.is(EXPLICIT), held.flags & (EXPLICIT | CONTACT) & !reason.flags());
+            if left != 0 {
+                held.put(reason.flags(), false);
+                inner.explicit -= u32::from(was_explicit && left & EXPLICIT == 0);
+                return false;
+            }
+            (held.subject.clone(), slot)
+        };
+        subjects.remove(&subject, self, slot, forgotten);
+        self.inner.lock().remove_slot(slot);
+        true
+    }
+
+    /// All watched users.
+    #[must_use]
+    pub fn watched(&self) -> Vec<UserId> {
+        self.inner.lock().slots.iter().flatten().map(|s| s.subject.user().clone()).collect()
+    }
+
+    /// Ready if there is anything to do for the socket; otherwise wakes the task once there is. Takes nothing out.
+    pub fn poll_pending(&self, cx: &Context<'_>, follow: bool) -> Poll<()> {
+        let mut inner = self.inner.lock();
+        let follows = (follow && !inner.follows.is_empty()) || !inner.unsent_contacts.changes.is_empty();
+        let setting = inner.setting.as_ref().is_some_and(|own| own.is_new());
+        let turns = inner.turns.as_ref().is_some_and(|turns| turns.has_pending());
+        let presences = !inner.unwatched.is_empty() || !inner.dirty.is_empty();
+        if inner.goodbye.is_some() || follows || setting || turns || presences || inner.is_review_due {
+            return Poll::Ready(());
+        }
+        inner.register_waker(cx);
+        Poll::Pending
+    }
+
+    /// The next thing to do for the socket; if there is none, wakes the task once there is. Contact changes are returned only if `follow`
+    /// is set.
+    pub(crate) fn poll(&self, cx: &Context<'_>, follow: bool) -> Poll<OutboxItem> {
+        let mut inner = self.inner.lock();
+        if let Some((reason, after_ms)) = inner.goodbye {
+            return Poll::Ready(OutboxItem::Delivery(Delivery::Goodbye { reason, after_ms }));
+        }
+        if inner.is_review_due {
+            return Poll::Ready(OutboxItem::Review);
+        }
+        if follow && !inner.follows.is_empty() {
+            return Poll::Ready(OutboxItem::Follows(std::mem::take(&mut inner.follows)));
+        }
+        if let Some(setting) = inner.setting.as_mut().and_then(|own| own.take()) {
+            return Poll::Ready(OutboxItem::Delivery(Delivery::ManualStatus(setting)));
+        }
+        if !inner.unwatched.is_empty() {
+            return Poll::Ready(OutboxItem::Delivery(Delivery::Unwatched(std::mem::take(&mut inner.unwatched))));
+        }
+        if !inner.unsent_contacts.changes.is_empty() {
+            return Poll::Ready(OutboxItem::Delivery(Delivery::Contacts(inner.unsent_contacts.take())));
+        }
+        // A busy connection always has presences to send. Rooms and rosters therefore take turns with them.
+        if let Some(item) = inner.turns.as_mut().filter(|turns| turns.has_waited).and_then(|turns| turns.take_pending())
+        {
+            return Poll::Ready(item);
+        }
+        let presences = inner.take_dirty(&self.viewer);
+        if !presences.is_empty() {
+            if let Some(turns) = &mut inner.turns {
+                turns.has_waited = turns.has_pending();
+            }
+            return Poll::Ready(OutboxItem::Delivery(Delivery::Presences(presences)));
+        }
+        if let Some(item) = inner.turns.as_mut().and_then(|turns| turns.take_pending()) {
+            return Poll::Ready(item);
+        }
+        inner.register_waker(cx);
+        Poll::Pending
+    }
+}
+
+impl OutboxState {
+    pub(crate) fn find(&self, user: &UserId) -> Option<u32> {
+        let of = |slot: &u32| {
+            self.slots.get(*slot as usize).is_some_and(|s| s.as_ref().is_some_and(|s| s.subject.user() == user))
+        };
+        self.by_user.find(self.hasher.hash_one(user), of).copied()
+    }
+
+    fn slot(&self, user: &UserId) -> Option<&WatchSlot> {
+        self.slots[self.find(user)? as usize].as_ref()
+    }
+
+    /// Frees the unused capacity that growing by doubling has left. Called after a snapshot.
+    fn shrink(&mut self) {
+        self.slots.shrink_to_fit();
+        self.dirty.shrink_to_fit();
+    }
+
+    fn register_waker(&mut self, cx: &Context<'_>) {
+        if !self.waker.as_ref().is_some_and(|w| w.will_wake(cx.waker())) {
+            self.waker = Some(cx.waker().clone());
+        }
+    }
+
+    pub(super) fn wake(&mut self) {
+        if let Some(waker) = self.waker.take() {
+            waker.wake();
+        }
+    }
+
+    pub(crate) fn request_review(&mut self) {
+        self.is_review_due = true;
+        self.wake();
+    }
+
+    pub(crate) fn mark_changed(&mut self, slot: u32) {
+        let Some(Some(held)) = self.slots.get_mut(slot as usize) else { return };
+        if held.is(DIRTY) || !held.is(LIVE) {
+            self.conflated += u64::from(held.is(DIRTY));
+            return;
+        }
+        tracing::trace!(target: "rollcall::path", hop = "Outbox::mark_changed");
+        held.put(DIRTY, true);
+        self.dirty.push(slot);
+        self.wake();
+    }
+
+    fn insert(&mut self, subject: Arc<Subject>, position: u32, flag: u16) -> u32 {
+        let user = subject.user().clone();
+        let held = WatchSlot {
+            subject,
+            sent_version: NOTHING_SENT,
+            subject_decided: 0,
+            viewer_decided: 0,
+            position,
+            flags: flag,
+        };
+        let slot = match self.free.pop() {
+            Some(slot) => {
+                self.slots[slot as usize] = Some(held);
+                slot
+            }
+            None => {
+                self.slots.push(Some(held));
+                u32::try_from(self.slots.len() - 1).unwrap_or(u32::MAX)
+            }
+        };
+        let (slots, hasher) = (&self.slots, &self.hasher);
+        let hash_of = |slot: &u32| slots[*slot as usize].as_ref().map_or(0, |s| hasher.hash_one(s.subject.user()));
+        self.by_user.insert_unique(hasher.hash_one(&user), slot, hash_of);
+        self.explicit += u32::from(flag & EXPLICIT != 0);
+        slot
+    }
+
+    fn remove_slot(&mut self, slot: u32) {
+        let Some(held) = self.slots.get_mut(slot as usize).and_then(Option::take) else { return };
+        self.explicit -= u32::from(held.is(EXPLICIT));
+        let hash = self.hasher.hash_one(held.subject.user());
+        if let Ok(found) = self.by_user.find_entry(hash, |of| *of == slot) {
+            found.remove();
+        }
+        if self.groups.as_ref().is_some_and(|groups| groups.tracks(held.subject.user())) {
+            self.request_review();
+        }
+        self.dirty.retain(|d| *d != slot);
+        self.free.push(slot);
+    }
+
+    /// Takes out the pending states of at most [`DELIVERY_MAX`] users, as they are now.
+    fn take_dirty(&mut self, viewer: &Viewer) -> Vec<Arc<EncodedPresence>> {
+        let mut presences = Vec::new();
+        let mut scanned = 0;
+        // Users without a change are skipped, so that they do not delay the others.
+        while let Some(slot) = self.dirty.get(scanned).copied().filter(|_| presences.len() < DELIVERY_MAX) {
+            scanned += 1;
+            let Some(Some(held)) = self.slots.get_mut(slot as usize) else { continue };
+            if !held.is(DIRTY) {
+                continue; // its state was sent with a snapshot
+            }
+            held.put(DIRTY, false);
+            let access = held.group_access(self.groups.as_deref_mut(), viewer);
+            let Some(presence) = held.pending_presence(access).map(|presence| held.as_sent(presence)) else { continue };
+            let sent = Some(held.sent_version).filter(|sent| *sent != NOTHING_SENT);
+            let is_outdated = self.groups.as_mut().is_some_and(|groups| groups.is_outdated(&presence, sent));
+            if is_outdated || (presence.stale && held.was_sent_more_than(&presence)) {
+                continue;
+            }
+            if presence.version != held.sent_version || presence.stale != held.is(SENT_STALE) {
+                held.sent(&presence);
+                presences.push(presence);
+            }
+        }
+        self.dirty.drain(..scanned);
+        presences
+    }
+}

@@ -1,0 +1,510 @@
+//! All connections of this node by number, and the delivery of updates from homes to them.
+
+use super::outbox::Outbox;
+use crate::{
+    base::limits::RETRY_AFTER_MS,
+    edge::{
+        rooms::{room::Loss, table::LocalRooms, tracked_users::TrackedUsers},
+        watches::{contact_changes::ContactChange, latest::KnownDecisions, slot::Decision, subject::Subjects},
+    },
+    wire::{
+        announcement::HeldSession,
+        request::{CheckedUser, Permission, Update},
+        resume::BucketDigest,
+        user_state::UserState,
+    },
+};
+use parking_lot::Mutex;
+use rollcall_api::service::{GoodbyeReason, ServiceError};
+use rollcall_presence::{ConnectionRef, NodeInstance, PartitionId, UnixMs, UserId, partition_of};
+use std::{
+    collections::{HashMap, HashSet},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+};
+
+/// How many connections and watches are allowed on this node.
+#[derive(Debug, Clone, Copy)]
+pub struct ConnectionLimits {
+    /// Connections on this node.
+    pub node: u32,
+    /// Connections of one user on this node.
+    pub user: u32,
+    /// Watches of one user on this node, over all the user's connections.
+    pub watches_of_user: u32,
+}
+
+/// A connection in the registry.
+#[derive(Debug, Clone)]
+pub struct RegisteredConnection {
+    /// Its number.
+    pub number: u64,
+    /// What it watches and still has to be sent.
+    pub outbox: Arc<Outbox>,
+    /// Its session, if it has one.
+    pub session: Option<HeldSession>,
+    /// Whether it follows the changes of its user's contacts.
+    pub follows: bool,
+    /// When it was last seen, as reported to its home.
+    pub last_contact: UnixMs,
+    /// `false` if it is only a part of a gateway's socket.
+    is_socket: bool,
+}
+
+/// The connections of a partition's users.
+#[derive(Debug)]
+pub struct PartitionConnections {
+    /// The connections.
+    pub connections: Vec<RegisteredConnection>,
+    /// The number that the next connection will get. A lower number that is missing here belongs to a connection that is gone.
+    pub below: u64,
+}
+
+#[derive(Debug, Default)]
+struct ConnectionTable {
+    by_number: HashMap<u64, RegisteredConnection>,
+    by_user: HashMap<UserId, Vec<u64>>,
+    by_partition: HashMap<PartitionId, HashSet<u64>>,
+    digests: HashMap<PartitionId, BucketDigest>,
+    sockets: usize,
+}
+
+/// All connections of this node and all users that they watch.
+#[derive(Debug)]
+pub struct ConnectionRegistry {
+    instance: NodeInstance,
+    limits: ConnectionLimits,
+    next: AtomicU64,
+    partitions: u16,
+    table: Mutex<ConnectionTable>,
+    subjects: Subjects,
+    rooms: LocalRooms,
+    pub(crate) tracked: Arc<TrackedUsers>,
+    /// For each partition: whether a presence was stored that no home has confirmed.
+    pub(crate) unconfirmed: Vec<AtomicBool>,
+    /// One reference is held here, and one more for each session that ends because its client closed it.
+    closing: Arc<()>,
+    /// Presences that were handed to connections.
+    delivered: AtomicU64,
+}
+
+impl ConnectionRegistry {
+    /// An empty registry for this node, `instance`, in a cluster with `partitions` partitions.
+    #[must_use]
+    pub fn new(instance: NodeInstance, limits: ConnectionLimits, partitions: u16) -> Arc<Self> {
+        Arc::new(Self {
+            instance,
+            limits,
+            next: AtomicU64::new(1),
+            partitions,
+            table: Mutex::default(),
+            subjects: Subjects::new(partitions),
+            rooms: LocalRooms::new(partitions),
+            tracked: TrackedUsers::new(partitions),
+            unconfirmed: (0..partitions).map(|_| AtomicBool::new(false)).collect(),
+            closing: Arc::new(()),
+            delivered: AtomicU64::new(0),
+        })
+    }
+
+    /// Counts presences that are handed to a connection.
+    pub(crate) fn count_delivered(&self, presences: usize) {
+        self.delivered.fetch_add(presences as u64, Ordering::Relaxed);
+    }
+
+    /// The number of presences that were handed to connections since the start.
+    pub(crate) fn delivered(&self) -> u64 {
+        self.delivered.load(Ordering::Relaxed)
+    }
+
+    /// A reference to hold while a session ends because its client closed it. [`have_all_ended`](Self::have_all_ended) is `false` until
+    /// it is dropped.
+    #[must_use]
+    pub fn closing(&self) -> Arc<()> {
+        self.closing.clone()
+    }
+
+    /// This node.
+    #[must_use]
+    pub fn instance(&self) -> &NodeInstance {
+        &self.instance
+    }
+
+    /// The users that this node's connections watch.
+    #[must_use]
+    pub fn subjects(&self) -> &Subjects {
+        &self.subjects
+    }
+
+    /// The rooms that this node's connections are in.
+    #[must_use]
+    pub(crate) fn rooms(&self) -> &LocalRooms {
+        &self.rooms
+    }
+
+    /// Admits a connection and gives it its number.
+    ///
+    /// # Errors
+    /// `LimitExceeded` when the user has too many connections, `Unavailable` when the node has. Nothing has changed then.
+    pub fn admit(&self, outbox: &Arc<Outbox>, now: UnixMs) -> Result<ConnectionRef, ServiceError> {
+        self.admit_as(outbox, now, true)
+    }
+
+    /// The same for a part of a gateway. Only one of them `is_socket`: it counts toward the node's limit, and gets the node's goodbye.
+    pub(crate) fn admit_as(
+        &self,
+        outbox: &Arc<Outbox>,
+        now: UnixMs,
+        is_socket: bool,
+    ) -> Result<ConnectionRef, ServiceError> {
+        let mut table = self.table.lock();
+        if is_socket && table.sockets >= self.limits.node as usize {
+            let reason = "this node has reached its connection limit (limits.connections)";
+            return Err(ServiceError::Unavailable { why: reason, after_ms: RETRY_AFTER_MS });
+        }
+        let user = &outbox.viewer().user;
+        let max = self.limits.user;
+        if table.by_user.get(user).is_some_and(|of| of.len() >= max as usize) {
+            return Err(ServiceError::LimitExceeded { what: "connections", max: u64::from(max) });
+        }
+        let number = self.next.fetch_add(1, Ordering::Relaxed); // while the table is locked, see `of_partition`
+        table.by_user.entry(user.clone()).or_insert_with(|| Vec::with_capacity(1)).push(number);
+        table.by_partition.entry(partition_of(user, self.partitions)).or_default().insert(number);
+        let admitted = RegisteredConnection {
+            number,
+            outbox: outbox.clone(),
+            session: None,
+            follows: false,
+            last_contact: now,
+            is_socket,
+        };
+        table.sockets += usize::from(is_socket);
+        self.toggle(&mut table.digests, &admitted);
+        table.by_number.insert(number, admitted);
+        Ok(ConnectionRef { instance: self.instance.clone(), number })
+    }
+
+    /// Checks that a connection may watch `users` in addition to all that its user's connections watch. There is no limit for services.
+    ///
+    /// # Errors
+    /// `LimitExceeded` when that is more than one user may watch on this node.
+    pub fn check_watch_limit<'a>(
+        &self,
+        outbox: &Outbox,
+        users: impl Iterator<Item = &'a UserId>,
+    ) -> Result<(), ServiceError> {
+        let viewer = outbox.viewer();
+        if viewer.service {
+            return Ok(());
+        }
+        let new = {
+            let inner = outbox.inner.lock();
+            users.filter(|user| inner.find(user).is_none()).count()
+        };
+        let watched = self.watched_by(&viewer.user);
+        let max = self.limits.watches_of_user;
+        if new > 0 && watched + new > max as usize {
+            return Err(ServiceError::LimitExceeded { what: "watches per user", max: u64::from(max) });
+        }
+        Ok(())
+    }
+
+    /// Whether the user of `outbox` may watch any `more` users.
+    pub fn has_watch_capacity(&self, outbox: &Outbox, more: u32) -> bool {
+        let viewer = outbox.viewer();
+        let max = self.limits.watches_of_user as usize;
+        viewer.service || self.watched_by(&viewer.user).saturating_add(more as usize) <= max
+    }
+
+    /// How many watches all connections of a user have.
+    fn watched_by(&self, user: &UserId) -> usize {
+        self.open_connections(user).iter().map(|of| of.outbox.watches()).sum()
+    }
+
+    /// Makes room for new contacts of the user of `outbox`. If there is none, the newest connections that follow contacts are closed
+    /// until there is. All of the user's connections get the contacts at about the same time, and must not all close. Returns `false` if
+    /// `outbox` itself is closed: its client reconnects, and then gets an error that says why it cannot follow its contacts.
+    pub(crate) fn free_watch_capacity<'a>(
+        &self,
+        outbox: &Arc<Outbox>,
+        users: impl Iterator<Item = &'a UserId> + Clone,
+    ) -> bool {
+        while self.check_watch_limit(outbox, users.clone()).is_err() {
+            let follows = |of: &RegisteredConnection| of.follows && !of.outbox.ignores_contacts();
+            let newest = self.open_connections(&outbox.viewer().user).into_iter().rfind(follows);
+            let newest = newest.map_or_else(|| outbox.clone(), |of| of.outbox);
+            newest.goodbye(GoodbyeReason::Slow, RETRY_AFTER_MS);
+            if Arc::ptr_eq(&newest, outbox) {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// The connections of a user that are not about to close, oldest first.
+    pub(crate) fn open_connections(&self, user: &UserId) -> Vec<RegisteredConnection> {
+        let all: Vec<RegisteredConnection> = {
+            let table = self.table.lock();
+            let numbers = table.by_user.get(user).into_iter().flatten();
+            numbers.filter_map(|number| table.by_number.get(number).cloned()).collect()
+        };
+        all.into_iter().filter(|of| !of.outbox.is_leaving()).collect()
+    }
+
+    /// Adds a connection to the digest of its partition, or removes it.
+    fn toggle(&self, digests: &mut HashMap<PartitionId, BucketDigest>, of: &RegisteredConnection) {
+        let partition = partition_of(&of.outbox.viewer().user, self.partitions);
+        digests.entry(partition).or_default().connection(of.number, of.session.as_ref(), of.follows);
+    }
+
+    fn update(&self, number: u64, change: impl FnOnce(&mut RegisteredConnection)) {
+        let ConnectionTable { by_number, digests, .. } = &mut *self.table.lock();
+        if let Some(of) = by_number.get_mut(&number) {
+            self.toggle(digests, of);
+            change(of);
+            self.toggle(digests, of);
+        }
+    }
+
+    /// Remembers the session of a connection.
+    pub fn set_session(&self, number: u64, session: HeldSession) {
+        self.update(number, |of| of.session = Some(session));
+    }
+
+    /// Remembers whether a connection follows its user's contacts.
+    pub fn record_followed(&self, number: u64, follows: bool) {
+        self.update(number, |of| of.follows = follows);
+    }
+
+    /// Whether a connection follows its user's contacts.
+    #[must_use]
+    pub fn follows(&self, number: u64) -> bool {
+        self.table.lock().by_number.get(&number).is_some_and(|of| of.follows)
+    }
+
+    /// Remembers when a connection was last seen.
+    pub fn record_last_seen(&self, number: u64, at: UnixMs) {
+        if let Some(of) = self.table.lock().by_number.get_mut(&number) {
+            of.last_contact = at;
+        }
+    }
+
+    /// Forgets a connection.
+    pub fn forget(&self, number: u64) {
+        let mut table = self.table.lock();
+        let Some(gone) = table.by_number.remove(&number) else { return };
+        self.toggle(&mut table.digests, &gone);
+        table.sockets -= usize::from(gone.is_socket);
+        let user = &gone.outbox.viewer().user;
+        if let Some(of) = table.by_partition.get_mut(&partition_of(user, self.partitions)) {
+            of.remove(&number);
+        }
+        if let Some(of) = table.by_user.get_mut(user) {
+            of.retain(|n| *n != number);
+            if of.is_empty() {
+                table.by_user.remove(user);
+            }
+        }
+    }
+
+    /// The connections of a partition's users.
+    #[must_use]
+    pub fn of_partition(&self, partition: PartitionId) -> PartitionConnections {
+        let table = self.table.lock();
+        let numbers = table.by_partition.get(&partition).into_iter().flatten();
+        let connections = numbers.filter_map(|n| table.by_number.get(n).cloned()).collect();
+        // Numbers are given out under the same lock.
+        PartitionConnections { connections, below: self.next.load(Ordering::Relaxed) }
+    }
+
+    /// The users of a partition that this node tracks: those with room members, and those whose clients are sent their manual status.
+    #[must_use]
+    pub fn tracked_users(&self, partition: PartitionId) -> Vec<UserId> {
+        let following =
+            self.of_partition(partition).connections.into_iter().filter(|of| of.outbox.follows_manual_status());
+        let mut users = self.tracked.of_partition(partition);
+        users.extend(following.map(|of| of.outbox.viewer().user.clone()));
+        users.sort_unstable();
+        users.dedup();
+        users
+    }
+
+    /// A digest of all connections and watches that concern the home of a partition.
+    #[must_use]
+    pub fn digest(&self, partition: PartitionId) -> BucketDigest {
+        let connections = self.table.lock().digests.get(&partition).cloned().unwrap_or_default();
+        connections.difference(&self.subjects.digest(partition))
+    }
+
+    /// Whether this node has a connection of one of the partition's users.
+    #[must_use]
+    pub fn serves(&self, partition: PartitionId) -> bool {
+        self.table.lock().by_partition.get(&partition).is_some_and(|of| !of.is_empty())
+    }
+
+    /// How many sockets there are.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.table.lock().sockets
+    }
+
+    /// Whether there are no connections, and no client waits for the end of its session.
+    #[must_use]
+    pub fn have_all_ended(&self) -> bool {
+        self.count() == 0 && Arc::strong_count(&self.closing) == 1
+    }
+
+    /// Signals all connections to close.
+    pub fn goodbye_all(&self, reason: GoodbyeReason, after_ms: impl Fn() -> u64) {
+        for outbox in self.outboxes() {
+            outbox.goodbye(reason, after_ms());
+        }
+    }
+
+    /// One outbox for each socket.
+    #[must_use]
+    pub fn outboxes(&self) -> Vec<Arc<Outbox>> {
+        self.table.lock().by_number.values().filter(|r| r.is_socket).map(|r| r.outbox.clone()).collect()
+    }
+
+    /// The outbox of the connection with this number.
+    #[must_use]
+    pub fn outbox(&self, number: u64) -> Option<Arc<Outbox>> {
+        self.table.lock().by_number.get(&number).map(|r| r.outbox.clone())
+    }
+
+    /// Handles an update from a home. `decisions` says how much this node knows of what the home had decided before. Returns the user of
+    /// a presence that no connection here watches.
+    pub fn deliver(&self, update: Update, decisions: KnownDecisions) -> Option<UserId> {
+        match update {
+            Update::Presence { presence, revision } => match self.subjects.get(&presence.user) {
+                Some(subject) => subject.set_presence(&presence, revision, false, decisions),
+                None => return Some(presence.user),
+            },
+            Update::SubjectDecision { subject, viewers, revision } => {
+                self.decide(&subject, viewers, revision, decisions, |_| ());
+            }
+            Update::MemberDecision { subject, viewers, revision } => {
+                self.decide(&subject, viewers, revision, decisions, Outbox::await_own_member);
+            }
+            Update::SubjectDeleted { subject: user, allowed, revision } => {
+                if let Some(subject) = self.subjects.get(&user) {
+                    if allowed && decisions == KnownDecisions::Partial {
+                        subject.mark_unconfirmed();
+                    }
+                    subject.decide(revision, true, |outbox| {
+                        let own = outbox.viewer().service || outbox.viewer().user == user;
+                        (!own).then_some(allowed)
+                    });
+                }
+            }
+            Update::ViewerDecision { number, subjects, revision } => {
+                if let Some(outbox) = self.outbox(number).filter(|o| !o.viewer().service) {
+                    for Permission { user, allowed } in subjects {
+                        outbox.viewer_decides(&user, Decision { allowed, revision });
+                    }
+                }
+            }
+            Update::Follow { number, added, removed, revision } => {
+                if let Some(outbox) = self.outbox(number) {
+                    let added = added
+                        .into_iter()
+                        .map(|CheckedUser { user, blocked }| (user, ContactChange::Added { blocked, revision }));
+                    outbox.follow(removed.into_iter().map(|u| (u, ContactChange::Removed)).chain(added), revision);
+                }
+            }
+            Update::User(state) => self.set_user_state(*state),
+            Update::Room(update) => self.rooms.update(*update),
+            Update::Replaced { number } => self.close_connection(number, GoodbyeReason::Replaced),
+            Update::Revoked { number } => self.close_connection(number, GoodbyeReason::Revoked),
+            Update::Lost { number } => self.close_connection(number, GoodbyeReason::Isolated),
+        }
+        None
+    }
+
+    /// Applies the decisions of a subject's home. `before_denial` is called for each connection whose viewer is denied.
+    fn decide(
+        &self,
+        subject: &UserId,
+        viewers: Vec<Permission>,
+        revision: u64,
+        decisions: KnownDecisions,
+        before_denial: fn(&Outbox),
+    ) {
+        let Some(subject) = self.subjects.get(subject) else { return };
+        if decisions == KnownDecisions::Partial && viewers.iter().any(|viewer| viewer.allowed) {
+            subject.mark_unconfirmed();
+        }
+        let viewers: HashMap<UserId, bool> = viewers.into_iter().map(|viewer| (viewer.user, viewer.allowed)).collect();
+        subject.decide(revision, true, |outbox| {
+            let allowed = *viewers.get(&outbox.viewer().user).filter(|_| !outbox.viewer().service)?;
+            if !allowed {
+                before_denial(outbox);
+            }
+            Some(allowed)
+        });
+    }
+
+    /// Applies the state of a tracked user.
+    pub(crate) fn set_user_state(&self, UserState { user, revision, setting, connections, snapshot }: UserState) {
+        for outbox in connections.into_iter().filter_map(|number| self.outbox(number)) {
+            outbox.set_manual_status(setting.clone(), revision);
+        }
+        self.tracked.set(&user, snapshot, revision);
+    }
+
+    /// Signals a connection to close.
+    pub(crate) fn close_connection(&self, number: u64, reason: GoodbyeReason) {
+        if let Some(outbox) = self.outbox(number) {
+            outbox.goodbye(reason, 0);
+        }
+        if reason == GoodbyeReason::Revoked {
+            // A client that does not read delays the goodbye. Its members must not wait for that.
+            self.rooms().of_connection(number).iter().for_each(|room| room.mark_lost(number, Loss::Revoked));
+        }
+    }
+}
+
+impl Outbox {
+    /// Whether the connection is about to close.
+    fn is_leaving(&self) -> bool {
+        self.inner.lock().goodbye.is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::edge::connections::outbox_tests::user;
+    use rollcall_presence::{NodeName, Viewer};
+
+    #[test]
+    fn a_contact_too_many_ends_the_newest_connection_and_no_other() {
+        let instance = NodeInstance { node: NodeName::new("n1").unwrap(), generation: 1 };
+        let limits = ConnectionLimits { node: 9, user: 9, watches_of_user: 9 };
+        let sockets = ConnectionRegistry::new(instance, limits, 1);
+        let connect = |contacts: &[&str]| {
+            let outbox = Outbox::new(Viewer { user: user("alice"), service: false });
+            let at = sockets.admit(&outbox, 0).unwrap();
+            for contact in contacts {
+                outbox.add(sockets.subjects(), &user(contact), false);
+            }
+            if !contacts.is_empty() {
+                sockets.record_followed(at.number, true);
+            }
+            outbox
+        };
+        let following = [(); 3].map(|()| connect(&["b", "c", "d"]));
+        let observer = connect(&[]);
+        let come = [user("e")];
+        for outbox in &following {
+            if sockets.free_watch_capacity(outbox, come.iter()) {
+                outbox.add(sockets.subjects(), &come[0], false);
+            }
+        }
+        assert_eq!(following.each_ref().map(|outbox| outbox.is_leaving()), [false, false, true]);
+        assert!(!observer.is_leaving());
+    }
+}

@@ -1,0 +1,7 @@
+//! Gateways: their leases, and the streams that they carry.
+
+mod connect;
+pub(crate) mod link;
+mod streams;
+
+pub(crate) use connect::connect;

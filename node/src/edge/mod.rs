@@ -1,0 +1,11 @@
+//! The client's node: connections, and what each watches, joins and follows. It reaches homes only through `routing`.
+
+pub mod connections;
+pub(crate) mod gateways;
+mod memory;
+pub(crate) mod node;
+mod reads;
+mod rooms;
+pub(crate) mod rosters;
+pub(crate) mod sync;
+mod watches;

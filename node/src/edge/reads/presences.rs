@@ -1,0 +1,178 @@
+//! Reads presences and profiles for a viewer, from the viewer's home and the subjects' homes.
+//!
+//! Users that stay hidden after that are read once more if the viewer is in a group. Unknown, blocked and unrelated users all take both
+//! steps, so that the response time does not tell them apart.
+
+use crate::{
+    base::limits::{PROFILE_READ_CONCURRENCY, SUBJECTS_PER_REQUEST},
+    edge::rosters::member::Times,
+    process::service::NodeService,
+    wire::{
+        call::{self, Call},
+        request::{CheckedUser, GroupViewer, HomeError},
+    },
+};
+use futures::future::{try_join, try_join_all};
+use rollcall_api::service::{GroupScope, ServiceError, VisiblePresence};
+use rollcall_presence::{PartitionId, Profile, PublicPresence, UserId, Viewer, visibility::viewer_allows};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A request for presences at one home. Its response says whether they are stale.
+type PresenceCall = Call<(Vec<PublicPresence>, bool)>;
+
+/// Hides a presence if the viewer blocks its user. It stays as stale as it was.
+fn mask(viewer: &Viewer, blocked: bool, seen: &mut VisiblePresence) {
+    if !viewer_allows(&seen.presence.user, viewer, blocked) {
+        seen.presence = PublicPresence::never_seen(seen.presence.user.clone());
+    }
+}
+
+impl NodeService {
+    /// Whether the viewer still has the groups that it was read with. That needs no request if its home `confirmed` them a moment ago.
+    async fn has_groups(&self, of: &GroupViewer, confirmed: Option<Times>) -> Result<bool, ServiceError> {
+        if confirmed.is_some_and(|at| at.lease_left_ms(&*self.node.clock) > 0) {
+            return Ok(true);
+        }
+        let user = &of.viewer.user;
+        let current = self.request(user, call::user_groups(user.clone(), None, u32::MAX)).await?;
+        Ok(of.groups.iter().all(|group| current.iter().any(|(other, _)| other == group)))
+    }
+
+    pub(crate) async fn read_profiles(
+        &self,
+        viewer: &Viewer,
+        scope: &GroupScope,
+        users: &[UserId],
+    ) -> Result<Vec<Profile>, ServiceError> {
+        let began = Times::now(&*self.node.clock);
+        // Each user is read only once. Otherwise a query that repeats a user would multiply any difference in time.
+        let distinct: BTreeSet<UserId> = users.iter().cloned().collect();
+        let mut checked = self.node.check_blocks(viewer, distinct.into_iter().collect()).await?;
+        checked.groups.retain(|group| scope.includes(group));
+        if checked.stale {
+            return Err(HomeError::NoHome.into());
+        }
+        let (member, mut profiles) = (GroupViewer { viewer: viewer.clone(), groups: checked.groups }, BTreeMap::new());
+        for batch in checked.subjects.chunks(PROFILE_READ_CONCURRENCY) {
+            let read = try_join_all(batch.iter().map(|subject| self.read_profile(&member, subject))).await?;
+            profiles.extend(batch.iter().map(|subject| &subject.user).zip(read));
+        }
+        if !member.groups.is_empty() && !Box::pin(self.has_groups(&member, Some(began))).await? {
+            return Err(HomeError::NoHome.into());
+        }
+        Ok(users.iter().map(|user| profiles[user].clone()).collect())
+    }
+
+    async fn read_profile(
+        &self,
+        of: &GroupViewer,
+        CheckedUser { user, blocked }: &CheckedUser,
+    ) -> Result<Profile, ServiceError> {
+        let is_allowed = viewer_allows(user, &of.viewer, *blocked);
+        let mut profile =
+            self.request(user, call::profile(of.viewer.clone(), user.clone())).await?.filter(|_| is_allowed);
+        if profile.is_none() && !of.groups.is_empty() {
+            profile = self.request(user, call::group_profile(of.clone(), user.clone())).await?.filter(|_| is_allowed);
+        }
+        Ok(profile.unwrap_or_else(Profile::empty))
+    }
+
+    pub(crate) async fn read_presences(
+        &self,
+        viewer: &Viewer,
+        scope: &GroupScope,
+        users: &[UserId],
+    ) -> Result<Vec<VisiblePresence>, ServiceError> {
+        #[cfg(feature = "planted-faults")]
+        if let Some(early) = self.early_return(viewer, users).await? {
+            return Ok(early);
+        }
+        let reading = self.subjects(users, |subjects| call::presences(viewer.clone(), subjects));
+        if viewer.service {
+            // No block binds a service.
+            return reading.await;
+        }
+        let began = Times::now(&*self.node.clock);
+        let (mut checked, mut all) = try_join(self.node.check_blocks(viewer, users.to_vec()), reading).await?;
+        checked.groups.retain(|group| scope.includes(group));
+        for (seen, subject) in all.iter_mut().zip(&checked.subjects) {
+            seen.stale |= checked.stale;
+            mask(viewer, subject.blocked, seen);
+        }
+        if checked.groups.is_empty() || all.iter().all(|seen| seen.presence.version > 0) {
+            return Ok(all);
+        }
+        let hidden: Vec<_> =
+            all.iter_mut().zip(checked.subjects).filter(|(seen, _)| seen.presence.version == 0).collect();
+        let users: Vec<UserId> = hidden.iter().map(|(_, subject)| subject.user.clone()).collect();
+        let member = GroupViewer { viewer: viewer.clone(), groups: checked.groups };
+        let shared =
+            Box::pin(self.subjects(&users, |subjects| call::group_presences(member.clone(), subjects))).await?;
+        // A replica may have missed that the viewer left. If its home cannot confirm otherwise, the users stay hidden.
+        let is_confirmed = Box::pin(self.has_groups(&member, (!checked.stale).then_some(began))).await == Ok(true);
+        for ((seen, subject), shared) in hidden.into_iter().zip(shared) {
+            seen.stale |= shared.stale || !is_confirmed;
+            if is_confirmed {
+                seen.presence = shared.presence;
+                mask(viewer, subject.blocked, seen);
+            }
+        }
+        Ok(all)
+    }
+
+    /// The presences that the subjects' homes return, in the order of `users`.
+    async fn subjects(
+        &self,
+        users: &[UserId],
+        call: impl Fn(Vec<UserId>) -> PresenceCall + Sync,
+    ) -> Result<Vec<VisiblePresence>, ServiceError> {
+        if let [user] = users {
+            // Most reads are of one user, and need no table.
+            return self.subjects_of_one_home(user, call(vec![user.clone()])).await;
+        }
+        let mut by_partition: BTreeMap<PartitionId, Vec<usize>> = BTreeMap::new();
+        for (index, user) in users.iter().enumerate() {
+            by_partition.entry(self.node.homes.partition_of(user)).or_default().push(index);
+        }
+        let mut requests = Vec::new();
+        for of in by_partition.values().flat_map(|of| of.chunks(SUBJECTS_PER_REQUEST)) {
+            let call = call(of.iter().map(|index| users[*index].clone()).collect());
+            requests.push(
+                async move { Ok::<_, ServiceError>((of, self.subjects_of_one_home(&users[of[0]], call).await?)) },
+            );
+        }
+        let mut all: Vec<Option<VisiblePresence>> = vec![None; users.len()];
+        for (of, seen) in try_join_all(requests).await? {
+            for (index, seen) in of.iter().zip(seen) {
+                all[*index] = Some(seen);
+            }
+        }
+        all.into_iter().collect::<Option<Vec<VisiblePresence>>>().ok_or(ServiceError::Internal)
+    }
+
+    async fn subjects_of_one_home(
+        &self,
+        first: &UserId,
+        call: PresenceCall,
+    ) -> Result<Vec<VisiblePresence>, ServiceError> {
+        let (presences, stale) = self.request(first, call).await?;
+        Ok(presences.into_iter().map(|presence| VisiblePresence { presence, stale }).collect())
+    }
+
+    /// The injected bug that the response time measurement must catch: subjects that the viewer blocks are not requested at all, so
+    /// the response comes early.
+    #[cfg(feature = "planted-faults")]
+    async fn early_return(
+        &self,
+        viewer: &Viewer,
+        users: &[UserId],
+    ) -> Result<Option<Vec<VisiblePresence>>, ServiceError> {
+        let checked = self.node.check_blocks(viewer, users.to_vec()).await?;
+        let all = checked.subjects.iter().all(|subject| subject.blocked);
+        let unseen = |user: &UserId| VisiblePresence {
+            presence: PublicPresence::never_seen(user.clone()),
+            stale: checked.stale,
+        };
+        Ok(all.then(|| users.iter().map(unseen).collect()))
+    }
+}

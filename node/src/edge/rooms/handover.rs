@@ -1,0 +1,82 @@
+//! Keeps a session that moves to another node from being in a room twice.
+//!
+//! A room's home knows counted members only as one number per node, so the previous node must give the session up.
+
+use super::room::{Departure, LocalRoom, Loss};
+use crate::{
+    base::limits::{DRAIN_BATCH, LEASE_POLL_MS, ROOM_STOPPING_MS},
+    edge::node::Node,
+    wire::{announcement::HeldSession, peer::PeerMessage, room::RoomRequest},
+};
+use futures::future::join_all;
+use rollcall_presence::{GatewayId, NodeInstance, RoomId, UserId, gateway::Lease};
+use std::{sync::Arc, time::Duration};
+
+impl Node {
+    /// Notifies the other nodes if a resumed session has joined or left a room. If the message is lost, the old member expires with its
+    /// grace period.
+    pub(super) fn announce_moved_session(&self, room: &RoomId, session: Option<&HeldSession>) {
+        let peers = self.homes.peers();
+        let Some(session) = session.filter(|session| session.is_resumed()) else { return };
+        let message = PeerMessage::SessionMoved { room: room.clone(), session: session.clone() };
+        for other in peers.live().into_iter().skip(1) {
+            peers.send(&other.node, &message);
+        }
+    }
+
+    /// Records that the node `holder` has a session now, and discards the member of an older connection of it.
+    pub(crate) fn release_moved_session(self: &Arc<Self>, id: &RoomId, session: &HeldSession, holder: &NodeInstance) {
+        let Some(room) = self.registry.rooms().get(id) else { return };
+        room.relocate(&session.id, holder);
+        let Some(number) = room.predecessor(session) else { return };
+        let node = self.clone();
+        tokio::spawn(async move { node.discard_member(&room, number).await });
+    }
+
+    /// Removes a member whose session has ended or moved, and reports that to the room's home at once.
+    pub(super) async fn discard_member(self: &Arc<Self>, room: &Arc<LocalRoom>, number: u64) {
+        let _changing = room.lock_member(number).await;
+        self.registry.rooms().leave(number, &room.id);
+        match room.remove(number) {
+            Departure::Listed(session) => self.report_left(room, session).await,
+            Departure::Counted => self.report_count(&room.id).await,
+            Departure::Watcher | Departure::Absent => {}
+        }
+    }
+
+    /// Makes the homes stop counting the counted members of this node. Call it before a stopping node sends its clients to other nodes:
+    /// it will be gone when they join there.
+    pub(crate) async fn withdraw_counted_members(&self) {
+        let rooms = self.registry.rooms();
+        rooms.set_stopping();
+        let partitions = self.homes.partitions().iter().map(|home| home.id()).filter(|id| rooms.has_any_of(*id));
+        let requests =
+            partitions.map(|id| self.homes.request_room(id, RoomRequest::Stopping(self.registry.instance().clone())));
+        // A home that does not respond stops counting them when this node is declared dead.
+        let _ = tokio::time::timeout(Duration::from_millis(ROOM_STOPPING_MS), join_all(requests)).await;
+    }
+
+    /// Keeps the members of a stream whose gateway was disconnected, and returns their rooms.
+    pub(crate) fn hold_members(&self, user: &UserId, number: u64) -> Vec<Arc<LocalRoom>> {
+        let rooms = self.registry.rooms().take_connection(number);
+        rooms.iter().for_each(|room| room.mark_lost(number, Loss::Gateway));
+        self.registry.tracked.mark_changed(user);
+        rooms
+    }
+
+    /// Discards what is left of such members once their gateway has ended, or has named its members on a connection after `epoch`.
+    pub(crate) async fn release_members(
+        self: Arc<Self>,
+        gateway: GatewayId,
+        epoch: u32,
+        members: Vec<(Arc<LocalRoom>, u64)>,
+    ) {
+        let is_synced = |lease: Lease| lease.epoch > epoch && lease.unsynced_since.is_none();
+        while !self.lease(gateway).await.is_ok_and(|lease| lease.is_none_or(is_synced)) {
+            tokio::time::sleep(Duration::from_millis(LEASE_POLL_MS)).await;
+        }
+        for batch in members.chunks(DRAIN_BATCH) {
+            join_all(batch.iter().map(|(room, number)| self.discard_member(room, *number))).await;
+        }
+    }
+}

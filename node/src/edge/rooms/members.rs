@@ -1,0 +1,294 @@
+//! Adds connections to rooms and removes them.
+
+use super::room::{Departure, LocalMember, LocalRoom, Loss};
+use crate::{
+    base::limits::{HOME_POLL_MS, HOME_WAIT_MS, RETRY_AFTER_MS},
+    edge::{connections::outbox::Outbox, node::Node},
+    routing::peers::PeerError,
+    wire::{
+        announcement::HeldSession,
+        call::{self, Call, ReportResult},
+        peer::{PeerReply, PeerRequest},
+        request::HomeError,
+        room::{Membership, RoomReply, RoomRequest},
+    },
+};
+use futures::future::join_all;
+use rollcall_api::{
+    rooms::{RoomEntry, RoomList},
+    service::ServiceError,
+};
+use rollcall_presence::{Device, MemberState, Meta, NodeName, RoomId, UserId};
+use std::{sync::Arc, time::Duration};
+use tokio::{sync::RwLockReadGuard, time::Instant};
+
+/// A connection that enters rooms.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct JoiningConnection<'a> {
+    pub(crate) number: u64,
+    pub(crate) outbox: &'a Arc<Outbox>,
+    /// `None` for a connection that only watches.
+    pub(crate) session: Option<&'a HeldSession>,
+    pub(crate) device: &'a Device,
+}
+
+/// A report that the room's home has taken. An announcement waits until this is dropped, so that it includes what the report has changed.
+pub(super) struct AcceptedReport<'a> {
+    room: Arc<LocalRoom>,
+    membership: Option<Membership>,
+    reporting: Option<RwLockReadGuard<'a, ()>>,
+}
+
+pub(super) fn unavailable(reason: &'static str) -> ServiceError {
+    ServiceError::Unavailable { why: reason, after_ms: RETRY_AFTER_MS }
+}
+
+impl Node {
+    /// Adds a connection to a room, or changes its membership. Returns the member list for the client.
+    pub(crate) async fn join_room(
+        &self,
+        of: JoiningConnection<'_>,
+        id: RoomId,
+        entry: Option<RoomEntry>,
+    ) -> Result<RoomList, ServiceError> {
+        let known = self.registry.rooms().get(&id).and_then(|room| room.local(of.number));
+        let joined_at = known.as_ref().filter(|local| local.entry.is_some()).map(|local| local.joined_at);
+        let changing = known.map(|local| local.changing).unwrap_or_default();
+        let _changing = changing.lock().await;
+        let max = self.limits.rooms;
+        if self.registry.rooms().count_without(of.number, &id) >= max as usize {
+            return Err(ServiceError::LimitExceeded { what: "rooms per connection", max: u64::from(max) });
+        }
+        let mut wanted = LocalMember::new(of.outbox.clone(), of.session.cloned(), of.device.clone());
+        wanted.changing = changing.clone();
+        wanted.joined_at = joined_at.unwrap_or_else(|| self.clock.unix_ms());
+        let user = &of.outbox.viewer().user;
+        if entry.is_some() {
+            wanted._tracking = Some(Arc::new(self.registry.tracked.add(user, (id.clone(), of.number))));
+            let snapshot = self.nodes.home_sync().track(std::slice::from_ref(user)).await?.pop().unwrap_or_default();
+            wanted = wanted.shown_as(&snapshot).ok_or(ServiceError::UnknownSession)?;
+        }
+        wanted.entry = entry;
+        let taken = self.report_with_retry(&id, of.number, Some(&wanted)).await?;
+        let AcceptedReport { room, membership, reporting: _reporting } = taken;
+        let list = room.upsert(of.number, wanted, membership);
+        of.outbox.forget_removed(&id);
+        self.registry.rooms().enter(of.number, room);
+        // The user may have turned invisible while the request was in flight.
+        self.registry.tracked.mark_changed(user);
+        self.announce_moved_session(&id, of.session);
+        Ok(list)
+    }
+
+    /// Shows others a member in another way. Its connection may leave meanwhile.
+    pub(super) async fn republish(
+        self: &Arc<Self>,
+        id: &RoomId,
+        number: u64,
+        wanted: LocalMember,
+    ) -> Result<(), ServiceError> {
+        let session = wanted.session.clone();
+        let AcceptedReport { room, membership, reporting } = self.report_with_retry(id, number, Some(&wanted)).await?;
+        let is_there = room.update_existing(number, wanted, membership);
+        drop(reporting);
+        if let (false, Some(session)) = (is_there, session) {
+            self.report_left(&room, session).await;
+        }
+        Ok(())
+    }
+
+    /// Replaces the state of a member.
+    pub(crate) async fn set_room_state(&self, number: u64, id: &RoomId, state: Meta) -> Result<(), ServiceError> {
+        let room = self.registry.rooms().get(id).ok_or(ServiceError::NotInRoom)?;
+        let _changing = room.lock_member(number).await.ok_or(ServiceError::NotInRoom)?;
+        let local = room.local(number);
+        let Some((mut wanted, entry)) = local.and_then(|local| local.entry.clone().map(|entry| (local, entry))) else {
+            return Err(ServiceError::NotInRoom);
+        };
+        let entry = RoomEntry { state, ..entry };
+        wanted.entry = Some(entry.clone());
+        let taken = self.report_with_retry(id, number, Some(&wanted)).await?;
+        taken.room.set_entry(number, entry);
+        Ok(())
+    }
+
+    /// Removes a connection and its session from a room. Its client gets no further updates of the room. Only if the home does not respond,
+    /// it learns it later.
+    pub(crate) async fn leave_room(self: &Arc<Self>, number: u64, session: Option<&HeldSession>, id: &RoomId) {
+        let rooms = self.registry.rooms();
+        let outbox = self.registry.outbox(number);
+        let _changing = match rooms.get(id) {
+            Some(room) => room.lock_member(number).await,
+            None => None,
+        };
+        rooms.leave(number, id);
+        if let Some(outbox) = &outbox {
+            outbox.forget_removed(id);
+        }
+        let departure = rooms.get(id).map_or(Departure::Absent, |room| room.remove(number));
+        match (departure, session) {
+            (Departure::Listed(session), _) => self.report_left(&rooms.open(id), session).await,
+            (Departure::Counted, _) => self.report_count(id).await,
+            // An earlier connection may have left the session in the room, perhaps on another node.
+            (Departure::Absent, Some(session)) => {
+                let room = rooms.open(id);
+                room.remove_session(&session.id);
+                self.report_left(&room, session.clone()).await;
+                self.announce_moved_session(id, Some(session));
+            }
+            _ => {}
+        }
+    }
+
+    /// Reports to a room's home how many members are only counted here. If it does not respond, the next check of the room repeats it.
+    pub(super) async fn report_count(&self, id: &RoomId) {
+        // Connection 0 does not exist: only the count is reported.
+        let sending = self.report_with_retry(id, 0, None);
+        let _ = tokio::time::timeout(Duration::from_millis(HOME_WAIT_MS), sending).await;
+    }
+
+    /// Removes a connection from a room. The home is notified immediately if it was a listed member. The next check of the room reports a
+    /// changed count.
+    pub(super) async fn remove_member(self: &Arc<Self>, room: &Arc<LocalRoom>, number: u64) {
+        let _changing = room.lock_member(number).await;
+        if let Departure::Listed(session) = room.remove(number) {
+            self.report_left(room, session).await;
+        }
+    }
+
+    /// Reports to a room's home that a session has left. Retries until the home acknowledges it.
+    pub(super) async fn report_left(self: &Arc<Self>, room: &Arc<LocalRoom>, session: HeldSession) {
+        let (node, room) = (self.clone(), room.clone());
+        let order = self.registry.rooms().next_order();
+        let sending = async move {
+            loop {
+                let reply = {
+                    let _reporting = node.registry.rooms().reporting(room.partition).await;
+                    let report = room.leaving(node.registry.instance(), order, session.clone());
+                    node.homes.request_room(room.partition, RoomRequest::Report(report)).await
+                };
+                match reply {
+                    Ok(RoomReply::NotReady) => tokio::time::sleep(Duration::from_millis(HOME_POLL_MS)).await,
+                    Ok(_) => return,
+                    Err(_) => tokio::time::sleep(Duration::from_millis(RETRY_AFTER_MS)).await,
+                }
+            }
+        };
+        // In a task of its own, so that the home learns it even if the client does not wait.
+        let _ = tokio::time::timeout(Duration::from_millis(HOME_WAIT_MS), tokio::spawn(sending)).await;
+    }
+
+    /// Reports a connection as `wanted` to the room's home, and waits while the home still waits for the announcements of other nodes.
+    pub(super) async fn report_with_retry(
+        &self,
+        id: &RoomId,
+        number: u64,
+        wanted: Option<&LocalMember>,
+    ) -> Result<AcceptedReport<'_>, ServiceError> {
+        let rooms = self.registry.rooms();
+        let (partition, began) = (rooms.partition_of(id), Instant::now());
+        loop {
+            {
+                let reporting = rooms.reporting(partition).await;
+                let room = rooms.open(id);
+                let order = rooms.next_order();
+                let report = room.report(self.registry.instance(), order, number, wanted);
+                let (counted, known) = (report.counted, report.known);
+                let Call { request, reply: expected } = call::room_report(report);
+                let reply = self.homes.request_room(partition, request).await.inspect_err(|error| {
+                    if *error != HomeError::Busy {
+                        self.nodes.home_sync().announce_soon(partition); // if the report took effect, an announcement undoes it
+                    }
+                })?;
+                if reply != RoomReply::NotReady {
+                    return match expected.extract(reply)? {
+                        ReportResult::Accepted { membership, delta, total } => {
+                            room.count_reported(order, counted);
+                            room.apply_response(delta, total, known);
+                            Ok(AcceptedReport { room, membership, reporting })
+                        }
+                        ReportResult::Full { max } => {
+                            Err(ServiceError::LimitExceeded { what: "members in this room", max })
+                        }
+                        ReportResult::Outdated => Err(ServiceError::UnknownSession),
+                    };
+                }
+            }
+            if began.elapsed() >= Duration::from_millis(HOME_WAIT_MS) {
+                return Err(unavailable("the room's new partition leader is still rebuilding the member list"));
+            }
+            // Without holding up the announcement that the home waits for.
+            tokio::time::sleep(Duration::from_millis(HOME_POLL_MS)).await;
+        }
+    }
+
+    /// The rooms of a connection that has ended: its members stay for the grace period if it was lost, and leave now otherwise.
+    pub(crate) fn leave_all_rooms(self: &Arc<Self>, user: &UserId, number: u64, is_lost: bool) {
+        let rooms = self.registry.rooms().take_connection(number);
+        if rooms.is_empty() {
+            return;
+        }
+        if is_lost {
+            rooms.iter().for_each(|room| room.mark_lost(number, Loss::Since(self.clock.monotonic_ms())));
+            self.registry.tracked.mark_changed(user);
+        } else if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            let node = self.clone();
+            runtime.spawn(async move {
+                join_all(rooms.iter().map(|room| node.remove_member(room, number))).await;
+            });
+        }
+    }
+
+    /// Removes all connections of a user on this node from a room.
+    pub(crate) async fn remove_from_room(self: &Arc<Self>, id: &RoomId, user: &UserId) {
+        let Some(room) = self.registry.rooms().get(id) else { return };
+        for number in room.numbers_of(user) {
+            let _changing = room.lock_member(number).await;
+            self.expel(&room, number).await;
+        }
+    }
+
+    /// Removes a member against its will, and notifies its client. The caller holds the member's lock.
+    pub(super) async fn expel(self: &Arc<Self>, room: &Arc<LocalRoom>, number: u64) {
+        let id = &room.id;
+        let outbox = room.local(number).and_then(|local| local.outbox);
+        self.registry.rooms().leave(number, id);
+        let departure = room.remove(number);
+        // Only now, so that the client gets no update of the room afterwards.
+        if let (Some(outbox), false) = (&outbox, matches!(departure, Departure::Absent)) {
+            outbox.notify_removed(id.clone());
+        }
+        match departure {
+            Departure::Listed(session) => self.report_left(room, session).await,
+            Departure::Counted => self.report_count(id).await,
+            Departure::Watcher | Departure::Absent => {}
+        }
+    }
+
+    /// Removes all connections of a user, on every node, from a room.
+    pub(crate) async fn remove_everywhere(self: &Arc<Self>, id: &RoomId, user: &UserId) -> Result<(), ServiceError> {
+        self.remove_from_room(id, user).await;
+        let removal = PeerRequest::RemoveFromRoom { room: id.clone(), user: user.clone() };
+        let others = self.homes.peers().live().into_iter().skip(1);
+        let requests = others.map(|other| {
+            let removal = &removal;
+            async move {
+                match self.homes.peers().request(&other.node, removal, Duration::from_millis(HOME_WAIT_MS)).await {
+                    Ok(reply) => reply == PeerReply::Done,
+                    Err(error) => error == PeerError::Unreachable && self.is_drained(&other.node),
+                }
+            }
+        });
+        let is_confirmed = join_all(requests).await.into_iter().all(|is_done| is_done);
+        // Members whose node has stopped or died exist only at the home. Remove them even if a node did not respond.
+        let request = call::remove_from_room(id.clone(), user.clone());
+        self.read_rooms(self.registry.rooms().partition_of(id), request, None).await?;
+        if is_confirmed { Ok(()) } else { Err(HomeError::OutcomeUnknown.into()) }
+    }
+
+    /// Whether a node sends its clients away, as it does before an orderly stop.
+    fn is_drained(&self, node: &NodeName) -> bool {
+        let state = self.homes.peers().placement().members.get(node).map(|member| member.state);
+        matches!(state, Some(MemberState::Draining | MemberState::Drained))
+    }
+}

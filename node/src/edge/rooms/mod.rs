@@ -1,0 +1,15 @@
+//! Rooms on the client's node: its own members, its copy of each list, and the queries of backends.
+
+mod announce;
+pub(crate) mod group_guard;
+mod handover;
+mod maintenance;
+pub(crate) mod members;
+mod mirror;
+mod node_losses;
+mod queries;
+pub(crate) mod room;
+mod staleness;
+pub(crate) mod table;
+pub(crate) mod tracked_users;
+mod tracking;

@@ -1,0 +1,115 @@
+//! Applies changes of users to their members: invisibility, device privacy, ended sessions and deletion.
+
+use super::room::LocalRoom;
+use crate::{base::limits::GRACE_CHECK_MS, edge::node::Node, home::Orphan};
+use futures::future::join_all;
+use rollcall_api::service::ServiceError;
+use rollcall_cluster::aligned_sleep;
+use rollcall_presence::{PartitionId, UserId};
+use std::{
+    collections::{BTreeMap, btree_map::Entry},
+    sync::Arc,
+    time::Duration,
+};
+use tokio::task::JoinHandle;
+
+/// Users to read, each with its orphans in the rooms that this node is the home of.
+type DueUsers = BTreeMap<UserId, Vec<Orphan>>;
+
+impl Node {
+    /// Updates the members whose users have changed. Call it on every tick.
+    pub(crate) fn update_members(self: &Arc<Self>) {
+        for (id, number) in self.registry.tracked.take_changed() {
+            if let Some(room) = self.registry.rooms().get(&id) {
+                self.update_member(room, number);
+            }
+        }
+    }
+
+    fn update_member(self: &Arc<Self>, room: Arc<LocalRoom>, number: u64) {
+        let Some(local) = room.local(number) else { return };
+        // While another change is in progress, leave the member to the next tick.
+        let Ok(changing) = local.changing.try_lock_owned() else {
+            return self.registry.tracked.mark_changed(&local.user);
+        };
+        let Some(local) = room.local(number).filter(|local| local.entry.is_some()) else { return };
+        let Some(wanted) = self.registry.tracked.get(&local.user).map(|user| local.clone().shown_as(&user)) else {
+            return;
+        };
+        match &wanted {
+            Some(wanted) if (wanted.is_hidden, &wanted.device) == (local.is_hidden, &local.device) => return,
+            None if local.loss.is_none() => return, // its connection is about to be closed
+            _ => {}
+        }
+        let node = self.clone();
+        tokio::spawn(async move {
+            let is_obsolete = match wanted {
+                // The home rejects the member if a newer connection of the session has joined or left the room.
+                Some(wanted) => node.republish(&room.id, number, wanted).await == Err(ServiceError::UnknownSession),
+                None => true,
+            };
+            drop(changing);
+            if is_obsolete && local.loss.is_some() {
+                node.discard_member(&room, number).await;
+            } else {
+                node.registry.tracked.mark_changed(&local.user); // in case it has failed
+            }
+        });
+    }
+
+    /// Reads the users whose changes do not arrive: those of a home that this node is cut off from, and those of orphans. Never returns.
+    pub(crate) async fn refresh_tracked_users(self: Arc<Self>) {
+        // One read per partition at a time, so that an unavailable home delays only its own users.
+        let mut reads: BTreeMap<PartitionId, JoinHandle<()>> = BTreeMap::new();
+        loop {
+            aligned_sleep(Duration::from_millis(GRACE_CHECK_MS)).await;
+            for (partition, users) in self.due_users().await {
+                if reads.get(&partition).is_none_or(JoinHandle::is_finished) {
+                    reads.insert(partition, tokio::spawn(self.clone().refresh(users)));
+                } else {
+                    users.keys().for_each(|user| self.registry.tracked.mark_outdated(user));
+                }
+            }
+        }
+    }
+
+    async fn due_users(&self) -> BTreeMap<PartitionId, DueUsers> {
+        let (homes, tracked) = (self.homes.partitions(), &self.registry.tracked);
+        let orphans = join_all(homes.iter().map(|home| home.room_orphans())).await.into_iter().flatten();
+        let cut_off = homes.iter().map(|home| home.id()).filter(|id| self.nodes.home_sync().is_cut_off(*id));
+        let own = cut_off.flat_map(|id| tracked.of_partition(id)).chain(tracked.take_outdated());
+        let mut due: BTreeMap<PartitionId, DueUsers> = BTreeMap::new();
+        for (user, orphan) in
+            own.map(|user| (user, None)).chain(orphans.map(|orphan| (orphan.user.clone(), Some(orphan))))
+        {
+            due.entry(self.homes.partition_of(&user)).or_default().entry(user).or_default().extend(orphan);
+        }
+        due
+    }
+
+    async fn refresh(self: Arc<Self>, due: DueUsers) {
+        let users: Vec<UserId> = due.keys().cloned().collect();
+        let Ok(snapshots) = self.nodes.home_sync().track(&users).await else {
+            return users.iter().for_each(|user| self.registry.tracked.mark_outdated(user));
+        };
+        let mut synced_on = BTreeMap::new();
+        for (orphans, snapshot) in due.into_values().zip(snapshots) {
+            for orphan in orphans {
+                for gateway in snapshot.sessions.iter().filter_map(|session| session.id.gateway()) {
+                    if let Entry::Vacant(entry) = synced_on.entry(gateway) {
+                        let lease =
+                            self.lease(gateway).await.ok().flatten().filter(|lease| lease.unsynced_since.is_none());
+                        entry.insert(lease.map(|lease| lease.held_by.instance));
+                    }
+                }
+                // A gateway that has named all its members on another node has given up this one.
+                let has_moved = |gateway| matches!(synced_on.get(&gateway), Some(Some(node)) if *node != orphan.node);
+                let mut snapshot = snapshot.clone();
+                snapshot.sessions.retain(|session| !session.id.gateway().is_some_and(has_moved));
+                if let Some(home) = self.homes.partition(self.homes.partition_of_room(&orphan.room)) {
+                    home.update_room_orphan(orphan, snapshot);
+                }
+            }
+        }
+    }
+}

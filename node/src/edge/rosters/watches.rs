@@ -1,0 +1,100 @@
+//! The watches of one connection that the subjects' contacts do not permit, and whether a shared group does.
+
+use super::member::{Member, OwnMember};
+use rollcall_api::{service::GroupScope, wire::EncodedPresence};
+use rollcall_presence::{PublicPresence, UserId, Viewer};
+use std::{collections::BTreeMap, sync::Arc};
+
+/// What groups let a viewer see of a user.
+#[derive(Debug)]
+pub(crate) enum GroupAccess {
+    /// Nothing.
+    Denied,
+    /// It is not known yet, or cannot be confirmed. The client keeps what it has.
+    Withheld,
+    /// This presence.
+    Shown(Arc<EncodedPresence>),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct GroupWatch {
+    /// `None` until the home has responded.
+    pub(super) member: Option<Arc<Member>>,
+    /// The last presence that a group permitted.
+    shown: Option<Arc<EncodedPresence>>,
+    /// The highest version that the client has had.
+    highest: u64,
+}
+
+/// What a denied watch shows until the viewer's groups are known.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(super) enum UntilKnown {
+    /// The never-seen user: nothing suggests that a group is involved.
+    #[default]
+    Denied,
+    /// What the client has.
+    Withheld,
+    /// The never-seen user, marked as stale: the viewer's home is silent.
+    Stale,
+}
+
+/// The part of an outbox that concerns groups.
+#[derive(Debug, Default)]
+pub(crate) struct GroupWatches {
+    /// The connection's key in the directory and in rosters.
+    pub(super) id: Option<u64>,
+    /// The groups that the connection's token may use.
+    pub(super) scope: GroupScope,
+    /// The viewer with all stored groups, of which a new token may use others. `None` until the viewer's home has responded.
+    pub(super) stored: Option<OwnMember>,
+    /// The same within `scope`. Watches, rosters and rooms are all decided by this.
+    pub(super) own: Option<OwnMember>,
+    pub(super) until_known: UntilKnown,
+    pub(super) subjects: BTreeMap<UserId, GroupWatch>,
+}
+
+impl GroupWatches {
+    pub(super) fn has_groups(&self) -> bool {
+        self.own.as_ref().is_some_and(|own| !own.member.groups.is_empty())
+    }
+
+    /// Whether the feed delivers `user` too.
+    pub(crate) fn tracks(&self, user: &UserId) -> bool {
+        self.subjects.contains_key(user)
+    }
+
+    /// Whether `presence` is older than one that the client has had, such as the version `sent`. The feed may be ahead of the home's
+    /// batches, or behind them.
+    pub(crate) fn is_outdated(&mut self, presence: &EncodedPresence, sent: Option<u64>) -> bool {
+        let Some(watch) = self.subjects.get_mut(&presence.user) else { return false };
+        watch.highest = watch.highest.max(sent.unwrap_or(0));
+        (1..watch.highest).contains(&presence.version)
+    }
+
+    /// What `viewer` may see of `user` now. The client was last sent `sent_version`.
+    pub(crate) fn access(&mut self, viewer: &Viewer, user: &UserId, sent_version: u64) -> GroupAccess {
+        let own = match (&self.own, self.until_known) {
+            (Some(own), _) if !own.member.groups.is_empty() => own,
+            (Some(_), _) | (None, UntilKnown::Denied) => return GroupAccess::Denied,
+            (None, UntilKnown::Withheld) => return GroupAccess::Withheld,
+            (None, UntilKnown::Stale) => {
+                let hidden = PublicPresence::never_seen(user.clone());
+                return GroupAccess::Shown(Arc::new(EncodedPresence::new(&hidden, true)));
+            }
+        };
+        let Some(GroupWatch { member: Some(member), shown, .. }) = self.subjects.get_mut(user) else {
+            return GroupAccess::Withheld;
+        };
+        if !member.is_visible_through_groups(viewer, &own.member) {
+            return GroupAccess::Denied;
+        }
+        if own.lease.is_valid() {
+            return GroupAccess::Shown(shown.insert(member.presence.clone()).clone());
+        }
+        // The viewer may have left. Repeating what the client has reveals nothing, and can mark it as stale.
+        match shown.as_ref().filter(|shown| shown.version == sent_version) {
+            Some(shown) => GroupAccess::Shown(Arc::new(shown.with_stale(shown.stale || own.member.presence.stale))),
+            None => GroupAccess::Withheld,
+        }
+    }
+}

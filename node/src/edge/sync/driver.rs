@@ -1,0 +1,340 @@
+//! Executes what each [`PartitionSync`] decides: announces to the homes, compares with them, and marks presences as stale.
+//!
+//! Events may come from any task. They only change values under their partition's lock; the resulting work runs in tasks of its own, with a
+//! limited number of announcements at once.
+
+use super::{
+    partition_sync::{Compared, PartitionSync, SyncEffect, SyncEvent},
+    stale_marks::StaleMarks,
+};
+use crate::{
+    base::limits::{ANNOUNCE_CONCURRENCY, PAUSE_RECOVERY_MS, PAUSE_THRESHOLD_MS, SYNC_DEADLINE_MS},
+    edge::{connections::registry::ConnectionRegistry, watches::latest::KnownDecisions},
+    routing::homes::Homes,
+    time::clock::Clock,
+    wire::{
+        leader_term::LeaderTerm,
+        peer::{AnnouncementStep, PeerReply, PeerRequest, UpdateBatch},
+        resume::HomeDigest,
+    },
+};
+use futures::FutureExt as _;
+use parking_lot::Mutex;
+use rollcall_api::service::GoodbyeReason;
+use rollcall_cluster::{Pressure, Role, panic_text};
+use rollcall_presence::{NodeName, PartitionId, UserId};
+use std::{
+    collections::HashSet,
+    panic::AssertUnwindSafe,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+use tokio::sync::Semaphore;
+
+/// Keeps all homes informed about this node's connections and watches.
+pub struct HomeSync {
+    /// One lock each, so that no partition holds up the batches of the others.
+    partitions: Vec<Mutex<PartitionSync>>,
+    /// Users that homes sent presences of, although no connection here watches them. The homes are notified.
+    unwatched_users: Mutex<HashSet<UserId>>,
+    stale_marks: Mutex<StaleMarks>,
+    pub(crate) homes: Arc<Homes>,
+    pub(crate) registry: Arc<ConnectionRegistry>,
+    clock: Arc<dyn Clock>,
+    announce_permits: Arc<Semaphore>,
+    /// Whether this node was unreachable, paused or declared dead, and has not announced everything since.
+    was_isolated: AtomicBool,
+    /// The time of the last tick in ms, by the monotonic clock and by the wall clock: the monotonic clock stands still while a machine is
+    /// suspended.
+    ticked_at: [AtomicU64; 2],
+    /// When this node last noticed that it had been paused or declared dead, ms of the monotonic clock.
+    resumed_at: AtomicU64,
+    /// How often this node had been declared dead at the last check.
+    deaths: AtomicU64,
+    /// The announcements that were completed, by kind.
+    pub(super) full_announcements: AtomicU64,
+    pub(super) resumed_announcements: AtomicU64,
+}
+
+/// The home changed or was lost before the announcement was complete.
+pub(crate) struct HomeLost;
+
+/// Runs `work`, and returns `None` if it panics. The partition's sync must learn the end of everything that it started, or it would wait
+/// forever.
+async fn catch_panic<T>(partition: PartitionId, work: impl Future<Output = T>) -> Option<T> {
+    let done = AssertUnwindSafe(work).catch_unwind().await;
+    done.inspect_err(|panic| {
+        tracing::error!(%partition, why = panic_text(&**panic), "connection and watch sync panicked; retrying");
+    })
+    .ok()
+}
+
+impl HomeSync {
+    /// Nothing is announced yet.
+    #[must_use]
+    pub fn new(homes: Arc<Homes>, registry: Arc<ConnectionRegistry>, clock: Arc<dyn Clock>) -> Arc<Self> {
+        let (now, unix_ms) = (clock.monotonic_ms(), clock.unix_ms());
+        let count = homes.partitions().len() as u64;
+        let spread = |n: u64| crate::base::limits::COMPARE_INTERVAL_MS * n / count.max(1);
+        Arc::new(Self {
+            partitions: (0..count).map(|n| Mutex::new(PartitionSync::new(now, spread(n)))).collect(),
+            unwatched_users: Mutex::default(),
+            stale_marks: Mutex::default(),
+            homes,
+            registry,
+            clock,
+            announce_permits: Arc::new(Semaphore::new(ANNOUNCE_CONCURRENCY)),
+            was_isolated: AtomicBool::new(false),
+            ticked_at: [AtomicU64::new(now), AtomicU64::new(unix_ms)],
+            resumed_at: AtomicU64::new(0),
+            deaths: AtomicU64::new(0),
+            full_announcements: AtomicU64::new(0),
+            resumed_announcements: AtomicU64::new(0),
+        })
+    }
+
+    pub(super) fn on(self: &Arc<Self>, partition: PartitionId, event: SyncEvent) {
+        let Some(mut sync) = self.partitions.get(usize::from(partition.0)).map(Mutex::lock) else { return };
+        // Still under the lock, so that effects are executed in the order in which they were decided.
+        for effect in sync.on(event, self.clock.monotonic_ms()) {
+            self.execute(partition, effect);
+        }
+        if sync.is_lost() {
+            self.stale_marks.lock().cancel_fresh(partition);
+        }
+    }
+
+    /// How much this node knows of the decisions that the home had made before it sent a batch; `None` if the batch is outdated.
+    fn decisions(&self, partition: PartitionId, leader_term: &LeaderTerm, number: u64) -> Option<KnownDecisions> {
+        let sync = self.partitions.get(usize::from(partition.0))?.lock();
+        if sync.is_outdated(leader_term, number) {
+            return None;
+        }
+        Some(if sync.has_all_decisions(leader_term, number) {
+            KnownDecisions::Complete
+        } else {
+            KnownDecisions::Partial
+        })
+    }
+
+    fn on_all(self: &Arc<Self>, event: &SyncEvent) {
+        for partition in self.homes.partitions() {
+            self.on(partition.id(), event.clone());
+        }
+    }
+
+    /// Handles a batch from a home.
+    pub fn receive(self: &Arc<Self>, batch: UpdateBatch) {
+        tracing::trace!(target: "rollcall::path", hop = "HomeSync::receive");
+        let UpdateBatch { partition, leader_term, number, updates } = batch;
+        if updates.is_empty() {
+            self.on(partition, SyncEvent::VisibilityChanged);
+        }
+        if number > 0 {
+            self.on(partition, SyncEvent::UpdateBatch(leader_term.clone(), number));
+        }
+        let Some(decisions) = self.decisions(partition, &leader_term, number) else { return };
+        let unwatched_users: Vec<UserId> =
+            updates.into_iter().filter_map(|update| self.registry.deliver(update, decisions)).collect();
+        if decisions == KnownDecisions::Partial
+            && self.decisions(partition, &leader_term, number) != Some(KnownDecisions::Partial)
+        {
+            self.registry.complete_decisions(partition); // the missing part has arrived in the meantime
+        }
+        if !unwatched_users.is_empty() {
+            self.unwatched_users.lock().extend(unwatched_users);
+        }
+    }
+
+    /// A node reports that it is now the home of a partition.
+    pub fn term_started(self: &Arc<Self>, partition: PartitionId, leader_term: LeaderTerm) {
+        self.on(partition, SyncEvent::TermStarted(leader_term));
+    }
+
+    /// Has this node's own home of `partition` check all watches here again.
+    pub fn visibility_changed(self: &Arc<Self>, partition: PartitionId) {
+        self.on(partition, SyncEvent::VisibilityChanged);
+    }
+
+    /// The link to a node was established or lost.
+    pub fn set_linked(self: &Arc<Self>, peer: &NodeName, is: bool) {
+        let peer = peer.clone();
+        self.on_all(&if is { SyncEvent::Linked(peer) } else { SyncEvent::Unlinked(peer) });
+    }
+
+    /// This node reaches a majority of the cluster again, or no longer does.
+    pub fn set_reaches_majority(self: &Arc<Self>, is: bool) {
+        if !is {
+            self.was_isolated.store(true, Ordering::Release);
+        }
+        self.on_all(&SyncEvent::ReachesMajority(is));
+    }
+
+    /// Makes the next comparison with every home due now.
+    pub fn compare_soon(self: &Arc<Self>) {
+        self.on_all(&SyncEvent::CompareSoon);
+    }
+
+    /// Whether everything is announced, to homes that could confirm their lease.
+    #[must_use]
+    pub fn is_settled(&self) -> bool {
+        self.partitions.iter().all(|sync| sync.lock().is_settled())
+    }
+
+    /// A number that changes with every announcement. `None` while one to the home of `user` is due or in flight.
+    pub(crate) fn settled_epoch(&self, user: &UserId) -> Option<u64> {
+        let is_settled = self.partitions.get(usize::from(self.homes.partition_of(user).0))?.lock().is_settled();
+        is_settled.then(|| self.full_announcements() + self.resumed_announcements())
+    }
+
+    /// Schedules an announcement, without casting doubt on the partition's presences.
+    pub(crate) fn announce_soon(&self, partition: PartitionId) {
+        if let Some(sync) = self.partitions.get(usize::from(partition.0)) {
+            sync.lock().announce_soon(self.clock.monotonic_ms());
+        }
+    }
+
+    /// Whether the updates of a partition's home have failed to arrive.
+    pub(crate) fn is_cut_off(&self, partition: PartitionId) -> bool {
+        self.partitions.get(usize::from(partition.0)).is_some_and(|sync| sync.lock().is_lost())
+    }
+
+    /// Whether the next announcement to the home of `partition` can be a resumed one.
+    #[must_use]
+    pub fn can_resume(&self, partition: PartitionId) -> bool {
+        self.partitions.get(usize::from(partition.0)).is_some_and(|sync| sync.lock().can_resume())
+    }
+
+    /// How many full announcements this node has completed.
+    #[must_use]
+    pub fn full_announcements(&self) -> u64 {
+        self.full_announcements.load(Ordering::Relaxed)
+    }
+
+    /// How many resumed announcements this node has completed.
+    #[must_use]
+    pub fn resumed_announcements(&self) -> u64 {
+        self.resumed_announcements.load(Ordering::Relaxed)
+    }
+
+    /// Advances the time. Call it every [`TICK_MS`](crate::base::limits::TICK_MS).
+    pub fn tick(self: &Arc<Self>) {
+        let now = self.clock.monotonic_ms();
+        let clocks = [now, self.clock.unix_ms()];
+        let passed =
+            clocks.iter().zip(&self.ticked_at).map(|(now, at)| now.saturating_sub(at.swap(*now, Ordering::Relaxed)));
+        // `fold` instead of `any`, so that both times are updated.
+        if passed.fold(0, u64::max) > PAUSE_THRESHOLD_MS {
+            self.mark_resumed(now);
+        }
+        self.check_declared_dead();
+        for partition in self.homes.partitions() {
+            let leader = match partition.role() {
+                Role::Leader { .. } => Some(self.registry.instance().node.clone()),
+                Role::Follower { leader } => leader,
+            };
+            let (id, in_use) = (partition.id(), self.registry.has_any_of(partition.id()));
+            self.on(id, SyncEvent::Leader(leader));
+            if self.registry.take_unconfirmed(id) {
+                self.on(id, SyncEvent::Unconfirmed);
+            }
+            self.on(id, SyncEvent::Tick { in_use });
+        }
+        self.stale_marks.lock().tick();
+        // After a pause, this node first has to find out which links are gone.
+        let has_recovered = now.saturating_sub(self.resumed_at.load(Ordering::Relaxed)) >= PAUSE_RECOVERY_MS;
+        if self.was_isolated.load(Ordering::Acquire) && has_recovered && self.is_settled() {
+            self.was_isolated.store(false, Ordering::Release);
+        }
+        for unwatched_user in std::mem::take(&mut *self.unwatched_users.lock()) {
+            self.registry.subjects().unless_watched(&unwatched_user, || self.homes.queue_unsubscribe(&unwatched_user));
+        }
+        self.homes.flush_queues();
+    }
+
+    /// Other nodes may have declared this node dead. Until everything is announced, sessions that ended may have ended because of that,
+    /// not because their clients ended them.
+    fn mark_resumed(&self, now: u64) {
+        self.resumed_at.store(now, Ordering::Relaxed);
+        self.was_isolated.store(true, Ordering::Release);
+    }
+
+    /// Checks whether this node was declared dead. Its own clocks cannot detect that.
+    pub(crate) fn check_declared_dead(&self) {
+        let deaths = self.homes.peers().links().deaths();
+        if self.deaths.swap(deaths, Ordering::AcqRel) != deaths {
+            tracing::warn!(
+                "this node was declared dead; clients that lost their sessions will be instructed to reconnect"
+            );
+            self.mark_resumed(self.clock.monotonic_ms());
+            self.registry.rooms().set_outdated();
+        }
+    }
+
+    /// The reason to give to a connection whose session no longer exists. A client whose session was revoked must not reconnect. A client
+    /// whose session ended because this node was declared dead must reconnect. This node may see the effects before it learns that it was
+    /// declared dead, so catch up with the placement first.
+    pub(super) async fn ended(&self) -> GoodbyeReason {
+        let was_isolated = || self.was_isolated.load(Ordering::Acquire);
+        if !was_isolated() {
+            let is_caught_up = self.homes.peers().links().catch_up().await;
+            self.check_declared_dead();
+            if is_caught_up && !was_isolated() {
+                return GoodbyeReason::Revoked;
+            }
+        }
+        GoodbyeReason::Isolated
+    }
+
+    fn execute(self: &Arc<Self>, partition: PartitionId, effect: SyncEffect) {
+        match effect {
+            SyncEffect::Stale(stale) => {
+                tracing::debug!(%partition, stale, "partition staleness changed");
+                let subjects = self.registry.subjects().of_partition(partition);
+                self.stale_marks.lock().begin(partition, stale, subjects);
+            }
+            SyncEffect::Decided => self.registry.complete_decisions(partition),
+            SyncEffect::Announce(from) => {
+                let this = self.clone();
+                tokio::spawn(async move {
+                    // With little memory, only one partition has its pages built at a time.
+                    let has_room = this.homes.peers().links().memory().pressure() == Pressure::Normal;
+                    let permits = if has_room { 1 } else { ANNOUNCE_CONCURRENCY as u32 };
+                    let Ok(_permit) = this.announce_permits.acquire_many(permits).await else { return };
+                    let announced = catch_panic(partition, this.announce(partition, from)).await.and_then(Result::ok);
+                    let Some(announced) = announced else { return this.on(partition, SyncEvent::NotAnnounced) };
+                    this.on(partition, announced);
+                    this.on(partition, SyncEvent::CompareSoon); // only a comparison gives a new resume point
+                });
+            }
+            SyncEffect::Compare => {
+                let this = self.clone();
+                tokio::spawn(async move {
+                    let compared = catch_panic(partition, this.compare(partition)).await.flatten();
+                    this.on(partition, compared.map(Box::new).map_or(SyncEvent::NotCompared, SyncEvent::Compared));
+                });
+            }
+        }
+    }
+
+    pub(crate) async fn request_once(
+        &self,
+        partition: PartitionId,
+        request: PeerRequest,
+    ) -> Result<PeerReply, HomeLost> {
+        let pending = self.homes.request_once(partition, &request, Duration::from_millis(SYNC_DEADLINE_MS));
+        pending.await.ok_or(HomeLost)
+    }
+
+    async fn compare(&self, partition: PartitionId) -> Option<Compared> {
+        let own = self.registry.digest(partition);
+        let PeerReply::Digest(reply) = self.send_step(partition, AnnouncementStep::Digest).await.ok()? else {
+            return None;
+        };
+        let HomeDigest { leader_term, number, point, digest, stale } = *reply;
+        Some(Compared { leader_term, number, point, difference: own.difference(&digest), stale })
+    }
+}

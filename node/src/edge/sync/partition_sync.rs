@@ -1,0 +1,376 @@
+//! Decides for one partition when to announce to its home, when to compare with it, and when its users are stale. It is pure: events and
+//! the time go in, effects come out.
+//!
+//! It retries until a home that can confirm its lease has received everything, and concludes nothing from silence except that
+//! presences may be stale.
+
+use super::comparison::{Comparison, Verdict};
+use crate::{
+    base::limits::{COMPARE_INTERVAL_MS, COMPARE_RETRY_MS, HOME_LOST_MS, SYNC_RETRY_MS},
+    wire::{
+        leader_term::LeaderTerm,
+        resume::{BucketDigest, ResumePoint},
+    },
+};
+use rollcall_presence::NodeName;
+
+/// The result of one exchange of digests.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Compared {
+    /// The home.
+    pub(crate) leader_term: LeaderTerm,
+    /// The number of the last batch that the home has sent.
+    pub(crate) number: u64,
+    /// The point that the batches reach; `None` if the home names none.
+    pub(crate) point: Option<ResumePoint>,
+    /// The connections and watches that only one side knows.
+    pub(crate) difference: BucketDigest,
+    /// Whether the home could not confirm its lease.
+    pub(crate) stale: bool,
+}
+
+/// What has happened.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum SyncEvent {
+    /// Another node leads the partition, or no leader is known anymore.
+    Leader(Option<NodeName>),
+    /// A node reports that it is now the home.
+    TermStarted(LeaderTerm),
+    /// A batch arrived, with its number; 0 if it came from this node itself.
+    UpdateBatch(LeaderTerm, u64),
+    /// The link to a node was established.
+    Linked(NodeName),
+    /// The link to a node was lost.
+    Unlinked(NodeName),
+    /// This node reaches a majority of the cluster again, or no longer does.
+    ReachesMajority(bool),
+    /// The home knows all connections and watches, and its decisions about who may see its users are applied. It remains to check which
+    /// users the viewers block.
+    Decided {
+        /// The home.
+        leader_term: LeaderTerm,
+        /// The number of the last batch that the home had sent when the announcement began.
+        number: u64,
+        /// Whether the home could not confirm its lease.
+        stale: bool,
+    },
+    /// The whole announcement is complete.
+    Announced {
+        /// The home.
+        leader_term: LeaderTerm,
+        /// The number of the last batch that the home had sent when the announcement began.
+        number: u64,
+        /// Whether the home could not confirm its lease.
+        stale: bool,
+    },
+    /// The home cannot resume from the point, so it checks everything under its own visibility.
+    NotResumed,
+    /// The home was not reached, or changed in the meantime.
+    NotAnnounced,
+    /// The home responded to a comparison.
+    Compared(Box<Compared>),
+    /// The home did not respond to a comparison.
+    NotCompared,
+    /// A presence was stored that no home has confirmed: it came through another node, from a replica, or from a home without a lease.
+    Unconfirmed,
+    /// The effective visibility of the home has changed: its earlier decisions may be wrong.
+    VisibilityChanged,
+    /// There is a reason to compare earlier than planned.
+    CompareSoon,
+    /// Time has passed.
+    Tick {
+        /// Whether this node has connections or watches for the partition. Otherwise there is nothing to compare.
+        in_use: bool,
+    },
+}
+
+/// What the caller must do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SyncEffect {
+    /// Announce all connections and watches, and resume from this point if there is one.
+    Announce(Option<ResumePoint>),
+    /// Compare digests.
+    Compare,
+    /// Mark the partition's users as stale, or as fresh again.
+    Stale(bool),
+    /// Note that all of the home's decisions about the partition's users are known.
+    Decided,
+}
+
+/// The batches received from one home, without a gap from the first to the last. An announcement may be in flight at the same time.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct BatchNumbers {
+    leader_term: LeaderTerm,
+    first: u64,
+    last: u64,
+}
+
+/// The state of the synchronization with one partition's home.
+#[derive(Debug)]
+pub(crate) struct PartitionSync {
+    leader: Option<NodeName>,
+    leader_term: Option<LeaderTerm>,
+    batches: Option<BatchNumbers>,
+    reaches_majority: bool,
+    /// When everything must be announced, if it must be.
+    announce_at: Option<u64>,
+    busy: bool,
+    compare_at: u64,
+    comparing: bool,
+    comparison: Option<Comparison>,
+    /// Where the last successful comparison began. A message that was lost since then concerns only later changes.
+    resume_point: Option<ResumePoint>,
+    lost_at: Option<u64>,
+    stale: bool,
+    /// Whether batches were lost, or came from a home that did not know everything, and no announcement has repaired that yet.
+    behind: bool,
+    /// When the partition's users are marked as stale once more. Presences that a home sent before it knew everything were not marked the
+    /// first time.
+    mark_at: Option<u64>,
+}
+
+impl PartitionSync {
+    /// Nothing is announced yet. `spread_ms` keeps the partitions from comparing all at the same time.
+    #[must_use]
+    pub(crate) fn new(now: u64, spread_ms: u64) -> Self {
+        Self {
+            leader: None,
+            leader_term: None,
+            batches: None,
+            reaches_majority: true,
+            announce_at: None,
+            busy: false,
+            compare_at: now + COMPARE_INTERVAL_MS + spread_ms,
+            comparing: false,
+            comparison: None,
+            resume_point: None,
+            lost_at: Some(now),
+            stale: false,
+            behind: false,
+            mark_at: None,
+        }
+    }
+
+    /// Whether everything is announced, to a home that could confirm its lease.
+    #[must_use]
+    pub(crate) fn is_settled(&self) -> bool {
+        self.announce_at.is_none() && !self.busy && self.lost_at.is_none()
+    }
+
+    pub(crate) fn announce_soon(&mut self, now: u64) {
+        self.announce_at.get_or_insert(now + SYNC_RETRY_MS);
+    }
+
+    /// Whether the home was lost, and no announcement has succeeded since.
+    pub(crate) fn is_lost(&self) -> bool {
+        self.lost_at.is_some()
+    }
+
+    /// Whether there is a resume point.
+    #[must_use]
+    pub(crate) fn can_resume(&self) -> bool {
+        self.resume_point.is_some()
+    }
+
+    /// Whether this node knows all decisions that the home had made before it sent batch `number`, the last one received.
+    #[must_use]
+    pub(crate) fn has_all_decisions(&self, leader_term: &LeaderTerm, number: u64) -> bool {
+        // This node loses no batches to itself, once its own home knows all its connections and watches.
+        if number == 0 { self.leader_term.as_ref() == Some(leader_term) } else { !self.behind }
+    }
+
+    /// Whether a batch comes late from an earlier leader term of this node as the home. The later home, to which everything was announced,
+    /// has sent this node the same.
+    #[must_use]
+    pub(crate) fn is_outdated(&self, leader_term: &LeaderTerm, number: u64) -> bool {
+        number == 0 && self.leader_term.as_ref().is_some_and(|known| known.is_after(leader_term))
+    }
+
+    /// Handles an event.
+    pub(crate) fn on(&mut self, event: SyncEvent, now: u64) -> Vec<SyncEffect> {
+        match event {
+            SyncEvent::Leader(leader) => self.set_leader(leader, now),
+            SyncEvent::TermStarted(leader_term) => {
+                if self.leader_term.as_ref() != Some(&leader_term) {
+                    self.leader = Some(leader_term.instance.node);
+                    self.announce_at = Some(now);
+                }
+            }
+            SyncEvent::UpdateBatch(leader_term, number) => self.received(leader_term, number, now),
+            SyncEvent::Linked(peer) if self.leader.as_ref() == Some(&peer) => self.announce_at = Some(now),
+            SyncEvent::Unlinked(peer) if self.leader.as_ref() == Some(&peer) => self.mark_lost(now),
+            // That node may have become the home without this node hearing of it.
+            SyncEvent::Linked(_) => self.compare_at = now,
+            SyncEvent::Unlinked(_) => {}
+            SyncEvent::ReachesMajority(reaches_majority) => {
+                self.reaches_majority = reaches_majority;
+                if reaches_majority {
+                    self.announce_at = Some(now);
+                } else {
+                    self.mark_lost(now);
+                }
+            }
+            SyncEvent::Decided { leader_term, number, stale } => {
+                if self.has_no_gap(&leader_term, number) {
+                    self.leader_term = Some(leader_term);
+                    return if stale { Vec::new() } else { vec![SyncEffect::Decided] };
+                }
+            }
+            SyncEvent::Announced { leader_term, number, stale } => {
+                return self.announced(leader_term, number, stale, now);
+            }
+            SyncEvent::NotResumed => self.resume_point = None,
+            SyncEvent::NotAnnounced => {
+                self.busy = false;
+                // A home that was found in the meantime is not kept waiting.
+                self.announce_at = self.announce_at.or(Some(now + SYNC_RETRY_MS));
+                self.mark_lost(now);
+            }
+            SyncEvent::Compared(compared) => self.compared(&compared, now),
+            SyncEvent::NotCompared => {
+                self.comparing = false;
+                self.compare_at = now + COMPARE_RETRY_MS;
+                self.mark_lost(now);
+                self.announce_at = self.announce_at.or(Some(now + SYNC_RETRY_MS));
+            }
+            SyncEvent::Unconfirmed => {
+                self.mark_lost(now);
+                self.announce_at = self.announce_at.or(Some(now + SYNC_RETRY_MS));
+            }
+            SyncEvent::VisibilityChanged => {
+                (self.leader_term, self.resume_point, self.announce_at) = (None, None, Some(now));
+            }
+            SyncEvent::CompareSoon => self.compare_at = now,
+            SyncEvent::Tick { in_use } => return self.tick(in_use, now),
+        }
+        Vec::new()
+    }
+
+    fn mark_lost(&mut self, now: u64) {
+        self.lost_at = self.lost_at.or(Some(now));
+        if self.stale {
+            self.mark_at = self.mark_at.or(Some(now + HOME_LOST_MS));
+        }
+    }
+
+    fn set_leader(&mut self, leader: Option<NodeName>, now: u64) {
+        if self.leader == leader {
+            return;
+        }
+        match &leader {
+            Some(_) => self.announce_at = Some(now),
+            None => {
+                self.mark_lost(now);
+                // Search for a home.
+                self.announce_at = self.announce_at.or(Some(now + SYNC_RETRY_MS));
+            }
+        }
+        self.leader = leader;
+    }
+
+    fn received(&mut self, leader_term: LeaderTerm, number: u64, now: u64) {
+        if number == 0 {
+            return;
+        }
+        match &mut self.batches {
+            Some(batches) if batches.leader_term == leader_term && number <= batches.last + 1 => {
+                batches.last = batches.last.max(number);
+                return;
+            }
+            // It comes late from an earlier home. The later home has reported what became of it.
+            Some(batches) if batches.leader_term.is_after(&leader_term) => return,
+            _ => self.batches = Some(BatchNumbers { leader_term, first: number, last: number }),
+        }
+        self.behind = true;
+        if !self.busy {
+            self.announce_at = Some(now);
+        }
+    }
+
+    /// Whether every batch has arrived that the home sent after `number`, the last one before an announcement began. Nothing is missing
+    /// then.
+    fn has_no_gap(&mut self, leader_term: &LeaderTerm, number: u64) -> bool {
+        self.behind = match &mut self.batches {
+            Some(batches) if batches.leader_term == *leader_term => {
+                batches.last = batches.last.max(number);
+                batches.first > number + 1
+            }
+            Some(batches) if batches.leader_term.is_after(leader_term) => true,
+            _ => {
+                self.batches = Some(BatchNumbers { leader_term: leader_term.clone(), first: number + 1, last: number });
+                false
+            }
+        };
+        !self.behind
+    }
+
+    fn announced(&mut self, leader_term: LeaderTerm, number: u64, stale: bool, now: u64) -> Vec<SyncEffect> {
+        self.busy = false;
+        self.comparing = false;
+        self.compare_at = now + COMPARE_INTERVAL_MS;
+        let has_no_gap = self.has_no_gap(&leader_term, number);
+        if !has_no_gap {
+            self.announce_at = Some(now + SYNC_RETRY_MS);
+        }
+        self.leader = Some(leader_term.instance.node.clone());
+        self.leader_term = Some(leader_term);
+        if stale || !self.reaches_majority {
+            self.mark_lost(now);
+            self.announce_at = self.announce_at.or(Some(now + COMPARE_RETRY_MS));
+            return Vec::new();
+        }
+        if !has_no_gap {
+            return Vec::new(); // the presences here may be older than a lost batch
+        }
+        self.lost_at = None;
+        self.mark_at = None;
+        // Even if the partition as a whole was not stale, a single presence may have come from a replica.
+        self.stale = false;
+        vec![SyncEffect::Stale(false)]
+    }
+
+    fn compared(&mut self, Compared { leader_term, number, point, difference, stale }: &Compared, now: u64) {
+        self.comparing = false;
+        self.compare_at = now + COMPARE_RETRY_MS;
+        if *stale {
+            return self.mark_lost(now);
+        }
+        if self.lost_at.is_some() || self.leader_term.as_ref() != Some(leader_term) {
+            self.announce_at = Some(now);
+        }
+        if !self.is_settled() {
+            return;
+        }
+        let received = self.batches.as_ref().filter(|p| p.leader_term == *leader_term).map_or(0, |p| p.last);
+        match self.comparison.get_or_insert_with(|| Comparison::new(*number, *point)).add(difference, received) {
+            Verdict::Undecided => {}
+            Verdict::Diverged => self.announce_at = Some(now),
+            Verdict::Agreed(point) => {
+                (self.comparison, self.resume_point, self.compare_at) = (None, point, now + COMPARE_INTERVAL_MS);
+            }
+        }
+    }
+
+    fn tick(&mut self, in_use: bool, now: u64) -> Vec<SyncEffect> {
+        let mut effects = Vec::new();
+        if !self.busy && self.announce_at.is_some_and(|at| at <= now) {
+            self.announce_at = None;
+            self.busy = true;
+            self.comparison = None;
+            effects.push(SyncEffect::Announce(self.resume_point));
+        } else if in_use && !self.busy && !self.comparing && self.leader.is_some() && self.compare_at <= now {
+            self.comparing = true;
+            effects.push(SyncEffect::Compare);
+        }
+        let is_lost = !self.stale && self.lost_at.is_some_and(|at| now.saturating_sub(at) >= HOME_LOST_MS);
+        if is_lost || self.mark_at.is_some_and(|at| at <= now) {
+            (self.stale, self.mark_at) = (true, None);
+            effects.push(SyncEffect::Stale(true));
+        }
+        effects
+    }
+}
+
+#[cfg(test)]
+#[path = "partition_sync_tests.rs"]
+mod tests;

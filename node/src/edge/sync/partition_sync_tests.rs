@@ -1,0 +1,301 @@
+//! When a partition's sync announces, compares, and marks presences as stale.
+
+use super::*;
+use crate::edge::sync::comparison::{OVERTAKING_DIGESTS_MAX, SAME_DIFFERENCES_MAX};
+use rollcall_presence::{NodeInstance, Visibility};
+
+fn node(name: &str) -> NodeName {
+    NodeName::new(name).unwrap()
+}
+
+fn leader_term(name: &str, number: u64) -> LeaderTerm {
+    LeaderTerm { instance: NodeInstance { node: node(name), generation: 1 }, term: number, number }
+}
+
+const TICK: SyncEvent = SyncEvent::Tick { in_use: true };
+const ANNOUNCE: SyncEffect = SyncEffect::Announce(None);
+
+fn point(revision: u64) -> ResumePoint {
+    ResumePoint { revision, visibility: Visibility::Contacts }
+}
+
+/// A digest from n1, which has sent `number` batches up to `revision`. `difference` is that of the first bucket.
+fn compared(number: u64, revision: u64, difference: u64) -> SyncEvent {
+    let mut buckets = BucketDigest::default();
+    buckets.0[0] = difference;
+    let (leader_term, point) = (leader_term("n1", 1), Some(point(revision)));
+    SyncEvent::Compared(Box::new(Compared { leader_term, number, point, difference: buckets, stale: false }))
+}
+
+/// A sync that has announced everything to n1 at time 0.
+fn settled() -> PartitionSync {
+    let mut sync = PartitionSync::new(0, 0);
+    sync.on(SyncEvent::Leader(Some(node("n1"))), 0);
+    assert_eq!(sync.on(TICK, 0), [ANNOUNCE]);
+    let announced = SyncEvent::Announced { leader_term: leader_term("n1", 1), number: 0, stale: false };
+    // This also makes presences fresh that came from a replica.
+    assert_eq!(sync.on(announced, 0), [SyncEffect::Stale(false)]);
+    assert!(sync.is_settled());
+    sync
+}
+
+#[test]
+fn everything_is_announced_to_a_new_home_once() {
+    let mut sync = settled();
+    assert!(sync.on(TICK, 1).is_empty());
+    sync.on(SyncEvent::TermStarted(leader_term("n2", 2)), 1);
+    sync.on(SyncEvent::Leader(Some(node("n2"))), 1);
+    assert_eq!(sync.on(TICK, 1), [ANNOUNCE]);
+    assert!(sync.on(TICK, 2).is_empty(), "one at a time");
+    sync.on(SyncEvent::Announced { leader_term: leader_term("n2", 2), number: 0, stale: false }, 3);
+    sync.on(SyncEvent::TermStarted(leader_term("n2", 2)), 4);
+    assert!(sync.on(TICK, 5).is_empty(), "it is known already");
+}
+
+#[test]
+fn a_home_taken_up_again_in_the_same_term_hears_everything_again() {
+    let mut sync = settled();
+    sync.on(SyncEvent::TermStarted(LeaderTerm { number: 2, ..leader_term("n1", 1) }), 1);
+    assert_eq!(sync.on(TICK, 1), [ANNOUNCE]);
+}
+
+#[test]
+fn a_gap_between_batches_is_repaired_and_none_is_not() {
+    let mut sync = settled();
+    for number in [1, 2, 3, 3] {
+        sync.on(SyncEvent::UpdateBatch(leader_term("n1", 1), number), 1);
+    }
+    assert!(sync.on(TICK, 1).is_empty());
+    sync.on(SyncEvent::UpdateBatch(leader_term("n1", 1), 5), 1);
+    assert_eq!(sync.on(TICK, 1), [ANNOUNCE]);
+}
+
+#[test]
+fn a_gap_while_announcing_is_repaired_too() {
+    let mut sync = settled();
+    sync.on(SyncEvent::Linked(node("n1")), 1);
+    assert_eq!(sync.on(TICK, 1), [ANNOUNCE]);
+    sync.on(SyncEvent::UpdateBatch(leader_term("n1", 1), 7), 1);
+    let announced = sync.on(SyncEvent::Announced { leader_term: leader_term("n1", 1), number: 5, stale: false }, 1);
+    assert_eq!(announced, [], "what is held may be older than 6, and is not to be called fresh");
+    assert_eq!(sync.on(TICK, 1 + SYNC_RETRY_MS), [ANNOUNCE], "6 is missing");
+    sync.on(SyncEvent::UpdateBatch(leader_term("n1", 1), 8), 2);
+    sync.on(SyncEvent::Announced { leader_term: leader_term("n1", 1), number: 7, stale: false }, 2);
+    assert!(sync.on(TICK, 2 + SYNC_RETRY_MS).is_empty());
+}
+
+#[test]
+fn a_lost_last_batch_shows_when_digests_are_compared() {
+    let mut sync = settled();
+    let mut now = COMPARE_INTERVAL_MS;
+    for _ in 0..OVERTAKING_DIGESTS_MAX {
+        assert_eq!(sync.on(TICK, now), [SyncEffect::Compare]);
+        sync.on(compared(1, 9, 0), now);
+        now += COMPARE_RETRY_MS;
+    }
+    assert_eq!(sync.on(TICK, now), [ANNOUNCE]);
+}
+
+#[test]
+fn what_is_the_same_on_both_sides_is_left_alone() {
+    let mut sync = settled();
+    assert_eq!(sync.on(TICK, COMPARE_INTERVAL_MS), [SyncEffect::Compare]);
+    sync.on(compared(0, 9, 0), COMPARE_INTERVAL_MS);
+    assert!(sync.on(TICK, COMPARE_INTERVAL_MS + COMPARE_RETRY_MS).is_empty());
+    assert!(settled().on(SyncEvent::Tick { in_use: false }, COMPARE_INTERVAL_MS).is_empty(), "nothing is in use");
+}
+
+#[test]
+fn what_is_held_is_stale_while_its_home_is_lost_and_fresh_once_it_was_told_again() {
+    let mut sync = settled();
+    sync.on(SyncEvent::Unlinked(node("n2")), 10);
+    assert!(sync.on(TICK, 10 + HOME_LOST_MS).is_empty(), "another node's link");
+    sync.on(SyncEvent::Unlinked(node("n1")), 20);
+    assert!(sync.on(TICK, 19 + HOME_LOST_MS).is_empty(), "a home may move meanwhile");
+    assert_eq!(sync.on(TICK, 20 + HOME_LOST_MS), [SyncEffect::Stale(true)]);
+    sync.on(SyncEvent::Linked(node("n1")), 9_000);
+    assert_eq!(sync.on(TICK, 9_000), [ANNOUNCE]);
+    let announced = SyncEvent::Announced { leader_term: leader_term("n1", 1), number: 0, stale: false };
+    assert_eq!(sync.on(announced, 9_001), [SyncEffect::Stale(false)]);
+}
+
+#[test]
+fn a_node_that_is_cut_off_believes_no_home_not_even_itself() {
+    let mut sync = settled();
+    sync.on(SyncEvent::ReachesMajority(false), 0);
+    sync.on(SyncEvent::Leader(Some(node("n3"))), 1);
+    assert_eq!(sync.on(TICK, 1), [ANNOUNCE]);
+    assert!(sync.on(SyncEvent::Announced { leader_term: leader_term("n3", 1), number: 0, stale: false }, 2).is_empty());
+    assert!(sync.on(SyncEvent::Tick { in_use: false }, HOME_LOST_MS).contains(&SyncEffect::Stale(true)));
+    sync.on(SyncEvent::ReachesMajority(true), HOME_LOST_MS);
+    sync.on(SyncEvent::NotAnnounced, HOME_LOST_MS);
+    assert_eq!(sync.on(TICK, HOME_LOST_MS + SYNC_RETRY_MS), [ANNOUNCE]);
+    let announced = SyncEvent::Announced { leader_term: leader_term("n3", 1), number: 0, stale: false };
+    assert_eq!(sync.on(announced, 9_000), [SyncEffect::Stale(false)]);
+}
+
+#[test]
+fn a_home_that_cannot_confirm_itself_is_asked_again() {
+    let mut sync = settled();
+    sync.on(SyncEvent::Linked(node("n1")), 0);
+    assert_eq!(sync.on(TICK, 0), [ANNOUNCE]);
+    sync.on(SyncEvent::Announced { leader_term: leader_term("n1", 1), number: 0, stale: true }, 0);
+    assert!(!sync.is_settled());
+    assert_eq!(sync.on(TICK, COMPARE_RETRY_MS), [ANNOUNCE]);
+}
+
+#[test]
+fn what_no_home_confirmed_is_announced_again_and_fresh_after_that() {
+    let mut sync = settled();
+    sync.on(SyncEvent::Unconfirmed, 5);
+    assert!(!sync.is_settled());
+    assert_eq!(sync.on(TICK, 5 + SYNC_RETRY_MS), [ANNOUNCE]);
+    let announced = SyncEvent::Announced { leader_term: leader_term("n1", 1), number: 0, stale: false };
+    assert_eq!(sync.on(announced, 400), [SyncEffect::Stale(false)]);
+}
+
+#[test]
+fn what_no_home_confirms_becomes_stale_as_a_whole_in_the_end() {
+    let mut sync = settled();
+    sync.on(SyncEvent::Unconfirmed, 5);
+    assert_eq!(sync.on(TICK, 5 + SYNC_RETRY_MS), [ANNOUNCE]);
+    sync.on(SyncEvent::NotAnnounced, 400);
+    assert!(sync.on(TICK, 5 + HOME_LOST_MS).contains(&SyncEffect::Stale(true)));
+}
+
+#[test]
+fn a_node_that_is_linked_again_may_be_the_home_by_now() {
+    let mut sync = settled();
+    sync.on(SyncEvent::Linked(node("n2")), 10);
+    assert_eq!(sync.on(TICK, 10), [SyncEffect::Compare]);
+}
+
+#[test]
+fn a_home_of_which_nobody_told_is_looked_for_at_a_pace() {
+    let mut sync = settled();
+    sync.on(SyncEvent::Leader(None), 10);
+    assert!(sync.on(TICK, 9 + SYNC_RETRY_MS).is_empty());
+    assert_eq!(sync.on(TICK, 10 + SYNC_RETRY_MS), [ANNOUNCE]);
+    sync.on(SyncEvent::NotAnnounced, 1_000);
+    assert!(sync.on(TICK, 999 + SYNC_RETRY_MS).is_empty());
+    assert_eq!(sync.on(TICK, 1_000 + SYNC_RETRY_MS), [ANNOUNCE]);
+    let announced = SyncEvent::Announced { leader_term: leader_term("n2", 2), number: 0, stale: false };
+    assert_eq!(sync.on(announced, 1_400), [SyncEffect::Stale(false)]);
+    assert!(sync.is_settled());
+}
+
+#[test]
+fn what_came_while_all_was_stale_is_marked_when_the_home_is_lost_again() {
+    let mut sync = settled();
+    sync.on(SyncEvent::Unlinked(node("n1")), 0);
+    assert_eq!(sync.on(TICK, HOME_LOST_MS), [SyncEffect::Stale(true)]);
+    // The home is back and serves requests, but is lost again before the announcement to it is complete.
+    sync.on(SyncEvent::Linked(node("n1")), 3_000);
+    sync.on(SyncEvent::Unlinked(node("n1")), 3_050);
+    assert_eq!(sync.on(TICK, 3_100), [ANNOUNCE]);
+    assert!(sync.on(TICK, 3_049 + HOME_LOST_MS).is_empty());
+    assert_eq!(sync.on(TICK, 3_050 + HOME_LOST_MS), [SyncEffect::Stale(true)]);
+    assert!(sync.on(TICK, 3_051 + HOME_LOST_MS).is_empty(), "once a loss");
+    sync.on(SyncEvent::NotAnnounced, 6_000);
+    assert!(sync.on(TICK, 6_000 + HOME_LOST_MS).contains(&SyncEffect::Stale(true)), "it is lost still");
+}
+
+#[test]
+fn what_comes_after_a_gap_is_followed_only_once_the_home_has_heard_everything() {
+    let (mut sync, home) = (settled(), leader_term("n1", 1));
+    let decided = |number| SyncEvent::Decided { leader_term: leader_term("n1", 1), number, stale: false };
+    sync.on(SyncEvent::UpdateBatch(home.clone(), 1), 1);
+    assert!(sync.has_all_decisions(&home, 1));
+    sync.on(SyncEvent::UpdateBatch(home.clone(), 3), 1);
+    assert!(!sync.has_all_decisions(&home, 3), "2 is missing");
+    assert_eq!(sync.on(TICK, 1), [ANNOUNCE]);
+    // Another batch is lost after the home has said how many it had sent.
+    sync.on(SyncEvent::UpdateBatch(home.clone(), 5), 2);
+    assert!(sync.on(decided(3), 2).is_empty());
+    assert!(!sync.has_all_decisions(&home, 5), "4 is missing");
+    sync.on(SyncEvent::Announced { leader_term: home.clone(), number: 3, stale: false }, 2);
+    assert_eq!(sync.on(TICK, 2 + SYNC_RETRY_MS), [ANNOUNCE]);
+    assert_eq!(sync.on(decided(5), 400), [SyncEffect::Decided]);
+    sync.on(SyncEvent::UpdateBatch(home.clone(), 6), 400);
+    assert!(sync.has_all_decisions(&home, 6), "before its watchers' homes were queried, too");
+}
+
+#[test]
+fn a_home_that_cannot_be_told_is_followed_as_long_as_nothing_is_missing() {
+    let (mut sync, home) = (settled(), leader_term("n1", 1));
+    sync.on(SyncEvent::Unlinked(node("n1")), 0);
+    for number in 1..5 {
+        sync.on(SyncEvent::Unconfirmed, number * 1_000);
+        assert!(sync.on(TICK, number * 1_000 + SYNC_RETRY_MS).contains(&ANNOUNCE));
+        sync.on(SyncEvent::UpdateBatch(home.clone(), number), number * 1_000 + SYNC_RETRY_MS);
+        assert!(sync.has_all_decisions(&home, number), "{number}");
+        sync.on(SyncEvent::NotAnnounced, number * 1_000 + SYNC_RETRY_MS);
+    }
+}
+
+#[test]
+fn a_new_home_is_followed_once_it_has_heard_everything_and_what_an_old_one_sent_comes_late() {
+    let (mut sync, old, new) = (settled(), leader_term("n1", 1), leader_term("n2", 2));
+    assert!(!sync.has_all_decisions(&new, 0), "be it this very node");
+    sync.on(SyncEvent::TermStarted(new.clone()), 1);
+    assert_eq!(sync.on(TICK, 1), [ANNOUNCE]);
+    sync.on(SyncEvent::UpdateBatch(new.clone(), 1), 1);
+    assert!(!sync.has_all_decisions(&new, 1));
+    assert_eq!(
+        sync.on(SyncEvent::Decided { leader_term: new.clone(), number: 0, stale: false }, 2),
+        [SyncEffect::Decided]
+    );
+    assert!(sync.has_all_decisions(&new, 1) && sync.has_all_decisions(&new, 0));
+    sync.on(SyncEvent::Announced { leader_term: new.clone(), number: 0, stale: false }, 2);
+    assert!(sync.is_outdated(&old, 0) && !sync.is_outdated(&new, 0), "what this node applies late as a home of before");
+    sync.on(SyncEvent::UpdateBatch(old, 9), 3);
+    assert!(sync.on(TICK, 3).is_empty(), "nothing is missing");
+    sync.on(SyncEvent::UpdateBatch(new.clone(), 2), 4);
+    assert!(sync.has_all_decisions(&new, 2));
+}
+
+#[test]
+fn differences_that_come_and_go_cause_no_announcement() {
+    let mut sync = settled();
+    for round in 0..20 {
+        let now = COMPARE_INTERVAL_MS + round * COMPARE_RETRY_MS;
+        assert_eq!(sync.on(TICK, now), [SyncEffect::Compare]);
+        sync.on(compared(0, round, 1 + round), now);
+    }
+    assert!(sync.is_settled());
+}
+
+#[test]
+fn a_lasting_difference_is_repaired_from_the_last_agreement() {
+    let mut sync = settled();
+    sync.on(compared(0, 5, 0), 1);
+    (0..SAME_DIFFERENCES_MAX).for_each(|_| drop(sync.on(compared(0, 9, 1), 2)));
+    assert_eq!(sync.on(TICK, 2), [SyncEffect::Announce(Some(point(5)))]);
+}
+
+#[test]
+fn a_new_home_is_given_the_point_at_which_the_last_agreement_began() {
+    let mut sync = settled();
+    sync.on(compared(0, 5, 1), 1);
+    sync.on(compared(3, 9, 0), 2);
+    sync.on(SyncEvent::TermStarted(leader_term("n2", 2)), 3);
+    assert_eq!(sync.on(TICK, 3), [SyncEffect::Announce(Some(point(5)))], "the batches up to 9 have not arrived");
+}
+
+#[test]
+fn the_resume_point_does_not_pass_a_gap() {
+    let mut sync = settled();
+    sync.on(compared(0, 5, 0), 1);
+    sync.on(SyncEvent::UpdateBatch(leader_term("n1", 1), 2), 2);
+    sync.on(compared(2, 9, 0), 2);
+    assert_eq!(sync.on(TICK, 2), [SyncEffect::Announce(Some(point(5)))]);
+}
+
+#[test]
+fn a_change_of_visibility_needs_a_full_announcement() {
+    let mut sync = settled();
+    sync.on(compared(0, 5, 0), 1);
+    sync.on(SyncEvent::VisibilityChanged, 2);
+    sync.on(compared(0, 5, 0), 2);
+    assert_eq!(sync.on(TICK, 2), [ANNOUNCE]);
+}

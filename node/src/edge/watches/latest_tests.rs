@@ -1,0 +1,187 @@
+//! What watchers are sent while this node may miss some of the home's decisions about who may see a user.
+
+use super::{latest::KnownDecisions, subject::Subjects};
+use crate::edge::connections::{
+    outbox::Outbox,
+    outbox_tests::{Watch, allowed_at, presence, sent, unblocked, user},
+};
+use rollcall_presence::Viewer;
+
+#[test]
+fn what_came_ahead_of_the_homes_decisions_is_for_those_allowed_since() {
+    let watch = Watch::of(&["alice"]);
+    let alice = watch.subjects.get(&user("alice")).unwrap();
+    alice.set_presence(&presence("alice", 5), 5, false, KnownDecisions::Partial);
+    assert_eq!(watch.versions(), [], "bob was allowed at revision 1: that may have ended");
+    alice.set_stale(true);
+    assert_eq!(watch.versions(), [sent("alice", 1)], "what he received is stale");
+    let carol =
+        Watch { outbox: Outbox::new(Viewer { user: user("carol"), service: false }), subjects: Subjects::default() };
+    assert!(carol.outbox.add(&watch.subjects, &user("alice"), false));
+    carol.outbox.granted(&user("alice"), allowed_at(1), allowed_at(5), false);
+    carol.outbox.begin([user("alice")].iter());
+    assert_eq!(carol.versions(), [sent("alice", 5)], "she was allowed at that revision");
+    // The home's own batch comes later. It is of an earlier revision than the response that was read.
+    watch.set_presence("alice", 5, 4);
+    assert_eq!(watch.versions(), [sent("alice", 5)]);
+}
+
+#[test]
+fn each_watcher_is_told_that_what_it_holds_is_stale_whatever_came_after_it() {
+    let bob = Watch::of(&["alice"]);
+    let alice = bob.subjects.get(&user("alice")).unwrap();
+    alice.set_presence(&presence("alice", 5), 5, false, KnownDecisions::Partial);
+    let carol =
+        Watch { outbox: Outbox::new(Viewer { user: user("carol"), service: false }), subjects: Subjects::default() };
+    assert!(carol.outbox.add(&bob.subjects, &user("alice"), false));
+    carol.outbox.granted(&user("alice"), allowed_at(1), allowed_at(5), false);
+    carol.outbox.begin([user("alice")].iter());
+    assert_eq!(carol.versions(), [sent("alice", 5)], "she was allowed at that revision");
+    for version in 6..100 {
+        alice.set_presence(&presence("alice", version), version, false, KnownDecisions::Partial);
+        assert!(alice.count_before() <= 3, "no more than watchers hold, and the one before");
+    }
+    assert_eq!((bob.versions(), carol.versions()), (vec![], vec![]), "either permission may have ended");
+    alice.set_stale(true);
+    assert_eq!((bob.versions(), carol.versions()), (vec![sent("alice", 1)], vec![sent("alice", 5)]));
+    alice.complete_decisions();
+    assert_eq!((bob.versions(), carol.versions()), (vec![sent("alice", 99)], vec![sent("alice", 99)]));
+    assert_eq!(alice.count_before(), 0);
+}
+
+#[test]
+fn what_was_pending_when_decisions_went_missing_is_still_told() {
+    let watch = Watch::of(&["alice"]);
+    let alice = watch.subjects.get(&user("alice")).unwrap();
+    watch.set_presence("alice", 5, 5);
+    alice.set_presence(&presence("alice", 6), 6, false, KnownDecisions::Partial);
+    alice.set_presence(&presence("alice", 7), 7, false, KnownDecisions::Partial);
+    assert_eq!(watch.versions(), [sent("alice", 5)], "bob was allowed that one for certain");
+    alice.complete_decisions();
+    watch.set_presence("alice", 8, 8);
+    alice.mark_unconfirmed();
+    assert_eq!(watch.versions(), [sent("alice", 8)]);
+    watch.set_presence("alice", 9, 9);
+    alice.mark_unconfirmed();
+    watch.decide("alice", false, 10);
+    watch.decide("alice", true, 12);
+    assert_eq!(watch.versions(), [], "what was before the permission ended is not sent after it");
+}
+
+#[test]
+fn whom_a_replica_allows_is_shown_nothing_newer_until_the_home_has_said_the_same() {
+    let watch = Watch::of(&["alice"]);
+    watch.set_presence("alice", 12, 12);
+    let join = |name: &str, known: Option<u64>| {
+        let outbox = Outbox::new(Viewer { user: user(name), service: false });
+        assert!(outbox.add(&watch.subjects, &user("alice"), true));
+        outbox.granted(&user("alice"), allowed_at(1), allowed_at(10), true);
+        let outdated = |confirmed| outbox.outdated(&[unblocked("alice")], confirmed).len();
+        assert_eq!((outdated(false), outdated(true)), (1, 0), "the replica may have caught up");
+        let shown: Vec<_> = outbox.snapshot(&[(user("alice"), known)]).iter().map(|p| (p.version, p.stale)).collect();
+        (Watch { outbox, subjects: Subjects::default() }, shown)
+    };
+    let ((carol, unknown), (dave, nothing), (erin, same)) =
+        (join("carol", None), join("dave", Some(11)), join("erin", Some(12)));
+    assert_eq!((unknown, nothing, same), (vec![(0, true)], vec![], vec![]), "alice may have hidden at 11");
+    let alice = watch.subjects.get(&user("alice")).unwrap();
+    alice.set_stale(true);
+    assert_eq!((carol.versions(), dave.versions(), erin.versions()), (vec![], vec![], vec![sent("alice", 12)]));
+    watch.set_presence("alice", 13, 13);
+    assert_eq!((carol.versions(), dave.versions()), (vec![], vec![]), "her home does not know that they watch");
+    alice.decide(12, false, |_| Some(true));
+    assert_eq!((carol.versions(), dave.versions()), (vec![], vec![]), "it has no lease");
+    watch.decide("alice", true, 13);
+    assert_eq!((carol.versions(), dave.versions()), (vec![sent("alice", 13)], vec![sent("alice", 13)]));
+    watch.set_presence("alice", 14, 14);
+    assert_eq!(carol.versions(), [sent("alice", 14)]);
+}
+
+#[test]
+fn whom_a_replica_allows_is_shown_what_it_holds() {
+    let watch = Watch::of(&["alice"]);
+    watch.set_presence("alice", 12, 12);
+    let alice = watch.subjects.get(&user("alice")).unwrap();
+    for (name, version) in [("carol", 9), ("dave", 10), ("erin", 11), ("fred", 11)] {
+        let outbox = Outbox::new(Viewer { user: user(name), service: false });
+        assert!(outbox.add(&watch.subjects, &user("alice"), true));
+        alice.set_presence(&presence("alice", version), version, true, KnownDecisions::Ahead);
+        outbox.granted(&user("alice"), allowed_at(1), allowed_at(version), true);
+        let snapshot = outbox.snapshot(&[(user("alice"), None)]);
+        assert_eq!((snapshot[0].version, snapshot[0].stale), (version, true));
+    }
+    assert_eq!((watch.versions(), alice.count_before()), (vec![sent("alice", 12)], 3));
+}
+
+#[test]
+fn a_home_without_its_lease_holds_up_nobody_whom_it_allowed_before() {
+    let watch = Watch::of(&["alice"]);
+    watch.subjects.get(&user("alice")).unwrap().decide(3, false, |_| Some(true));
+    watch.set_presence("alice", 4, 4);
+    assert_eq!(watch.versions(), [sent("alice", 4)]);
+}
+
+#[test]
+fn who_asks_a_replica_anew_is_not_shown_what_the_home_may_have_hidden() {
+    let watch = Watch::of(&["alice"]);
+    watch.subjects.get(&user("alice")).unwrap().set_presence(&presence("alice", 12), 12, false, KnownDecisions::Ahead);
+    watch.outbox.granted(&user("alice"), allowed_at(1), allowed_at(0), true);
+    assert!(watch.outbox.snapshot(&[(user("alice"), Some(1))]).is_empty(), "the end of the permission was lost, maybe");
+    assert_eq!(watch.outbox.snapshot(&[(user("alice"), None)])[0].version, 1);
+}
+
+#[test]
+fn what_a_replica_allowed_counts_once_the_home_says_so_at_the_same_revision() {
+    let watch = Watch::of(&["alice"]);
+    watch.outbox.granted(&user("alice"), allowed_at(1), allowed_at(10), true);
+    watch.set_presence("alice", 11, 11);
+    assert_eq!(watch.versions(), []);
+    watch.decide("alice", true, 10);
+    assert_eq!(watch.versions(), [sent("alice", 11)]);
+}
+
+#[test]
+fn what_was_asked_for_waits_for_the_homes_own_word() {
+    let watch = Watch::of(&["alice"]);
+    let alice = watch.subjects.get(&user("alice")).unwrap();
+    alice.set_presence(&presence("alice", 5), 5, false, KnownDecisions::Ahead);
+    assert_eq!(watch.outbox.outdated(&[unblocked("alice")], false), [unblocked("alice")]);
+    // The home serves a request that was sent before it made its decision.
+    alice.confirm(Some(1), 4);
+    alice.complete_decisions();
+    assert_eq!(watch.versions(), [], "the end of the permission may be on its way");
+    alice.confirm(Some(5), 6);
+    alice.complete_decisions();
+    assert_eq!(watch.versions(), [sent("alice", 5)]);
+}
+
+#[test]
+fn a_permission_that_is_renewed_shows_what_came_ahead_of_it() {
+    let watch = Watch::of(&["alice"]);
+    watch.subjects.get(&user("alice")).unwrap().set_presence(&presence("alice", 5), 5, false, KnownDecisions::Ahead);
+    assert_eq!(watch.versions(), []);
+    watch.decide("alice", true, 5);
+    assert_eq!(watch.versions(), [sent("alice", 5)]);
+}
+
+#[test]
+fn who_is_allowed_after_a_gap_is_not_shown_what_was_before() {
+    let watch = Watch::of(&["alice"]);
+    let alice = watch.subjects.get(&user("alice")).unwrap();
+    watch.decide("alice", false, 2);
+    watch.set_presence("alice", 3, 3);
+    assert_eq!(watch.versions(), [sent("alice", 0)]);
+    // The batch with version 6 was lost.
+    alice.mark_unconfirmed();
+    watch.decide("alice", true, 7);
+    assert_eq!(watch.versions(), []);
+    alice.set_presence(&presence("alice", 6), 8, false, KnownDecisions::Partial);
+    assert_eq!(watch.versions(), []);
+    watch.decide("alice", true, 9);
+    alice.confirm(Some(6), 9);
+    assert_eq!(watch.versions(), [sent("alice", 6)]);
+    alice.set_presence(&presence("alice", 10), 10, false, KnownDecisions::Partial);
+    assert_eq!(watch.versions(), []);
+    alice.complete_decisions();
+    assert_eq!(watch.versions(), [sent("alice", 10)]);
+}

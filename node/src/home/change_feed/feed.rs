@@ -1,0 +1,187 @@
+//! Lists the users of a partition that have changed: from memory if possible, otherwise by a scan
+//! of the store.
+//!
+//! A presence's version is the revision of the partition that made it, so "who has changed since" needs no list of its own.
+
+use crate::{
+    base::limits::{CHANGES_SCAN_MS, CHANGES_SCAN_USERS, CHANGES_STEP_USERS, CHANGES_WAIT_MS, SUBJECTS_PER_REQUEST},
+    home::partition::HomePartition,
+    wire::{
+        change_feed::{ChangesReply, ChangesRequest},
+        request::{HomeError, HomeReply},
+    },
+};
+use rollcall_cluster::{ReadError, View};
+use rollcall_presence::{PublicPresence, Status, UserId, limits::RESTORED_VERSION_GAP};
+use std::{collections::HashSet, sync::atomic::Ordering, time::Duration};
+
+/// The presence of a user as it is now. One without a record was deleted with the change that led to `revision`.
+fn presence_at(view: &View<'_>, user: &UserId, revision: u64) -> Result<PublicPresence, ReadError> {
+    Ok(match view.record(user)? {
+        Some(record) => PublicPresence::of(user, &record),
+        None => PublicPresence { version: revision, ..PublicPresence::never_seen(user.clone()) },
+    })
+}
+
+impl HomePartition {
+    /// Serves a change feed request.
+    pub(crate) async fn serve_changes(&self, request: ChangesRequest) -> Result<HomeReply, HomeError> {
+        self.confirm_lease().await?;
+        let reply = match request {
+            ChangesRequest::Now => ChangesReply::At(self.revision()?),
+            ChangesRequest::After(revision) => self.changes_after(revision).await?,
+            ChangesRequest::UpdateWebhook { webhook, update } => {
+                ChangesReply::At(self.serve_webhook_update(&webhook, update).await?)
+            }
+            ChangesRequest::ClaimReset { webhook, node } => ChangesReply::At(self.claim_reset(webhook, node)?),
+            ChangesRequest::WebhookState { webhook } => {
+                let rooms = self.occupancy()?.subscriptions.remove(&webhook).unwrap_or_default().rooms;
+                ChangesReply::WebhookState(Box::new((self.webhook_state(&webhook)?, rooms)))
+            }
+            ChangesRequest::Since { revision, after, is_shown } => {
+                self.changed_since(revision, after, is_shown).await?
+            }
+        };
+        Ok(HomeReply::Changes(Box::new(reply)))
+    }
+
+    /// The current presences of `users`. A deleted user has the version of the deletion, or the current revision once that is forgotten.
+    pub(crate) fn current_presences(&self, users: &[UserId]) -> Result<Vec<PublicPresence>, HomeError> {
+        let read = |view: &View<'_>| -> Result<Vec<PublicPresence>, ReadError> {
+            let mut presences = users.iter().map(|user| presence_at(view, user, 0)).collect::<Result<Vec<_>, _>>()?;
+            if presences.iter().any(|presence| presence.version == 0) {
+                let deleted = view.deleted_users(0, usize::MAX)?;
+                for presence in presences.iter_mut().filter(|presence| presence.version == 0) {
+                    let deletion = deleted.iter().rfind(|(_, user)| *user == presence.user);
+                    presence.version = deletion.map_or(view.ledger().revision, |(revision, _)| *revision);
+                }
+            }
+            Ok(presences)
+        };
+        Ok(self.group.read(read)??)
+    }
+
+    /// The current revision of the partition.
+    pub(crate) fn revision(&self) -> Result<u64, HomeError> {
+        Ok(self.group.read(|view| view.ledger().revision)?)
+    }
+
+    /// Whether all changes since `revision` are known. Versions jump when a user is restored or lost replicas are given
+    /// up, and deletions are forgotten after a day.
+    fn is_known_since(&self, revision: u64) -> Result<bool, HomeError> {
+        let (current, forgotten) = self.group.read(|view| (view.ledger().revision, view.pruned_deletion()))?;
+        Ok((forgotten?..=current).contains(&revision) && current - revision < RESTORED_VERSION_GAP)
+    }
+
+    /// The changes after `revision`, oldest first. Waits a while for one if there is none.
+    async fn changes_after(&self, revision: u64) -> Result<ChangesReply, HomeError> {
+        let latest = self.mailbox.ask(|state, cx| {
+            state.changes.note_reader(cx.now.monotonic_ms);
+            state.changes.latest()
+        });
+        let mut latest = latest.await?;
+        if !self.is_known_since(revision)? {
+            return Ok(ChangesReply::Unknown);
+        }
+        let wait = latest.wait_for(|latest| *latest > revision);
+        let _ = tokio::time::timeout(Duration::from_millis(CHANGES_WAIT_MS), wait).await.map(drop);
+        let changes = self.mailbox.ask(move |state, _| state.changes.after(revision, SUBJECTS_PER_REQUEST)).await?;
+        // A restore may have happened during the wait.
+        if !self.is_known_since(revision)? {
+            return Ok(ChangesReply::Unknown);
+        }
+        let Some(changes) = changes else {
+            return Ok(ChangesReply::Evicted);
+        };
+        let up_to = changes.last().map_or(revision, |(last, _)| *last);
+        // Each user once, with the latest state.
+        let mut seen = HashSet::new();
+        let latest: Vec<&(u64, UserId)> = changes.iter().rev().filter(|(_, user)| seen.insert(user)).collect();
+        let presences = self.group.read(|view| {
+            latest.iter().rev().map(|(revision, user)| presence_at(view, user, *revision)).collect::<Result<_, _>>()
+        })??;
+        Ok(ChangesReply::Changed { presences, up_to, next: None })
+    }
+
+    /// A page of the users that have changed since `revision`, in the order of their ids. With `is_shown`, only users that are not offline.
+    /// The first page also has deleted users.
+    async fn changed_since(
+        &self,
+        revision: u64,
+        after: Option<UserId>,
+        is_shown: bool,
+    ) -> Result<ChangesReply, HomeError> {
+        // `up_to` is determined before anything is read from the store, so that what is read includes it.
+        let from = after.clone();
+        let page = self.mailbox.ask(move |state, cx| {
+            state.changes.note_reader(cx.now.monotonic_ms);
+            if is_shown { None } else { state.changes.since(revision, from.as_ref()) }
+        });
+        let page = page.await?;
+        let up_to = page.as_ref().map_or_else(|| self.revision(), |page| Ok(page.up_to))?;
+        // A client that requests all shown users starts over, so it needs no deletions.
+        if !is_shown && !self.is_known_since(revision)? {
+            return Ok(ChangesReply::Unknown);
+        }
+        let mut presences = Vec::new();
+        if after.is_none() && !is_shown {
+            presences = self.group.read(|view| {
+                let gone = view.deleted_users(revision, usize::MAX)?;
+                gone.iter().map(|(revision, user)| presence_at(view, user, *revision)).collect::<Result<Vec<_>, _>>()
+            })??;
+        }
+        let next = match page {
+            Some(page) => {
+                self.read_presences(&page.users, &mut presences).await?;
+                page.next
+            }
+            None => self.scan(revision, after, is_shown, &mut presences).await?,
+        };
+        Ok(ChangesReply::Changed { presences, up_to, next })
+    }
+
+    /// Appends the presences of `users`. One that was deleted in the meantime is skipped: the deletion is a later change.
+    async fn read_presences(&self, users: &[UserId], presences: &mut Vec<PublicPresence>) -> Result<(), HomeError> {
+        for step in users.chunks(CHANGES_STEP_USERS) {
+            self.group.read(|view| {
+                for user in step {
+                    presences.extend(view.record(user)?.map(|record| PublicPresence::of(user, &record)));
+                }
+                Ok::<_, ReadError>(())
+            })??;
+            tokio::task::yield_now().await;
+        }
+        Ok(())
+    }
+
+    /// Scans the store for one page of changed users, and appends their presences. Returns the user after which the next page begins.
+    async fn scan(
+        &self,
+        revision: u64,
+        mut after: Option<UserId>,
+        is_shown: bool,
+        presences: &mut Vec<PublicPresence>,
+    ) -> Result<Option<UserId>, HomeError> {
+        self.full_scans.fetch_add(u64::from(after.is_none()), Ordering::Relaxed);
+        let until = self.clock.monotonic_ms() + CHANGES_SCAN_MS;
+        for _ in 0..CHANGES_SCAN_USERS / CHANGES_STEP_USERS {
+            let found = self.group.read(|view| view.changed_users(revision, after.as_ref(), CHANGES_STEP_USERS))??;
+            presences.extend(found.presences.into_iter().filter(|one| !is_shown || one.status != Status::Offline));
+            if found.is_end {
+                return Ok(None);
+            }
+            after = found.last;
+            if presences.len() >= SUBJECTS_PER_REQUEST || self.clock.monotonic_ms() >= until {
+                break;
+            }
+            tokio::task::yield_now().await;
+        }
+        Ok(after)
+    }
+
+    /// How many scans of all users of the partition the change feed and webhooks have started on this node.
+    #[must_use]
+    pub fn full_scans(&self) -> u64 {
+        self.full_scans.load(Ordering::Relaxed)
+    }
+}

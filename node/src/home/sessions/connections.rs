@@ -1,0 +1,99 @@
+//! The connections of a partition's users, on any node. This is soft state: the nodes that hold the sockets announce it.
+
+use crate::wire::{announcement::HeldSession, resume::BucketDigest};
+use rollcall_presence::{ConnectionRef, NodeInstance, UserId};
+use std::collections::{HashMap, HashSet};
+
+/// A connection of a user, on any node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct UserConnection {
+    /// Its node, and its number there.
+    pub(crate) at: ConnectionRef,
+    /// Its session, if it has one.
+    pub(crate) session: Option<HeldSession>,
+    /// Whether it is notified when the user's contacts change.
+    pub(crate) follows: bool,
+}
+
+impl UserConnection {
+    fn toggle_in(&self, digest: &mut BucketDigest) {
+        digest.connection(self.at.number, self.session.as_ref(), self.follows);
+    }
+}
+
+/// The connections of a partition's users.
+#[derive(Debug, Default)]
+pub(crate) struct UserConnections {
+    by_user: HashMap<UserId, Vec<UserConnection>>,
+    /// The users that have a connection on each node, and the digest of those connections.
+    by_node: HashMap<NodeInstance, (HashSet<UserId>, BucketDigest)>,
+}
+
+impl UserConnections {
+    /// The connections of `user`.
+    pub(crate) fn of(&self, user: &UserId) -> &[UserConnection] {
+        self.by_user.get(user).map_or(&[], Vec::as_slice)
+    }
+
+    /// Whether `at` is a connection of `user`.
+    pub(crate) fn has(&self, user: &UserId, at: &ConnectionRef) -> bool {
+        self.by_user.get(user).is_some_and(|all| all.iter().any(|c| c.at == *at))
+    }
+
+    /// Remembers `at` as a connection of `user`, and applies `change` to the entry.
+    pub(crate) fn upsert(&mut self, user: &UserId, at: &ConnectionRef, change: impl FnOnce(&mut UserConnection)) {
+        // Most users have one connection, and an empty list would grow to four places.
+        let all = self.by_user.entry(user.clone()).or_insert_with(|| Vec::with_capacity(1));
+        let (users, digest) = self.by_node.entry(at.instance.clone()).or_default();
+        let known = all.iter().position(|c| c.at == *at).inspect(|index| all[*index].toggle_in(digest));
+        let index = known.unwrap_or_else(|| {
+            users.insert(user.clone());
+            all.push(UserConnection { at: at.clone(), session: None, follows: false });
+            all.len() - 1
+        });
+        change(&mut all[index]);
+        all[index].toggle_in(digest);
+    }
+
+    /// Forgets a connection.
+    pub(crate) fn remove(&mut self, user: &UserId, at: &ConnectionRef) {
+        self.take(user, |c| c.at == *at);
+    }
+
+    /// Removes and returns the connections of `user` for which `gone` is true.
+    pub(crate) fn take(&mut self, user: &UserId, mut gone: impl FnMut(&UserConnection) -> bool) -> Vec<UserConnection> {
+        let Some(all) = self.by_user.get_mut(user) else { return Vec::new() };
+        let taken: Vec<_> = all.extract_if(.., |c| gone(c)).collect();
+        for connection in &taken {
+            let node = &connection.at.instance;
+            let Some((users, digest)) = self.by_node.get_mut(node) else { continue };
+            connection.toggle_in(digest);
+            if all.iter().all(|c| c.at.instance != *node) && users.remove(user) && users.is_empty() {
+                self.by_node.remove(node);
+            }
+        }
+        if all.is_empty() {
+            self.by_user.remove(user);
+        }
+        taken
+    }
+
+    /// Forgets the connections of a node for which `retain` is false.
+    pub(crate) fn retain(&mut self, instance: &NodeInstance, mut retain: impl FnMut(&UserConnection) -> bool) {
+        let mut is_gone = |c: &UserConnection| c.at.instance == *instance && !retain(c);
+        let affected: Vec<UserId> =
+            self.users_of(instance).filter(|user| self.of(user).iter().any(&mut is_gone)).cloned().collect();
+        for user in affected {
+            self.take(&user, &mut is_gone);
+        }
+    }
+
+    /// The digest of a node's connections.
+    pub(crate) fn digest(&self, instance: &NodeInstance) -> BucketDigest {
+        self.by_node.get(instance).map(|(_, digest)| digest.clone()).unwrap_or_default()
+    }
+
+    fn users_of(&self, instance: &NodeInstance) -> impl Iterator<Item = &UserId> {
+        self.by_node.get(instance).into_iter().flat_map(|(users, _)| users)
+    }
+}

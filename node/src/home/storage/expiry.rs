@@ -1,0 +1,109 @@
+//! Deletes expired data from the disk: history entries that are too old, and the idempotency keys of deletions. On the way, it corrects
+//! times that a wrong clock had put into the future.
+//!
+//! `apply` decides what is deleted, the home decides when. Each pass covers all users of a partition in steps of a fixed size, and
+//! proposes nothing for users without expired data.
+
+use crate::{
+    base::limits::{EXPIRY_PASS_MS, EXPIRY_SCAN_MS, EXPIRY_SCAN_USERS, EXPIRY_SKIPPED_SCANS_MAX},
+    home::partition::HomePartition,
+    wire::request::HomeRequest,
+};
+use futures::future::join_all;
+use rollcall_cluster::aligned_interval;
+use rollcall_presence::{Intent, UnixMs, UserId};
+use std::{sync::Arc, time::Duration};
+
+/// The progress of a partition's pass.
+#[derive(Debug, Default)]
+struct ExpiryPass {
+    after: Option<UserId>,
+    /// When the next pass begins if this one has ended, by the monotonic clock, ms.
+    next_ms: Option<u64>,
+    /// How far into the future the partition's time had been when this pass began; 0 if it never was.
+    ahead_until: UnixMs,
+    /// Whether this pass has found a time in the future.
+    found_ahead: bool,
+    /// Steps skipped in a row because no other node confirmed the time.
+    skipped_steps: u32,
+    /// The maximum age of history with which this pass began, ms.
+    age_ms: u64,
+}
+
+impl ExpiryPass {
+    /// Starts over with the first user, at once.
+    fn begin(&mut self, ahead_until: UnixMs) {
+        *self = Self { ahead_until, skipped_steps: self.skipped_steps, age_ms: self.age_ms, ..Self::default() };
+    }
+
+    /// Whether to trust the clock, since deleted data cannot be restored. If no other node confirms the time for too long, this node's
+    /// clock must do.
+    fn trusts_clock(&mut self, is_confirmed: bool) -> bool {
+        let trusts_clock = is_confirmed || self.skipped_steps >= EXPIRY_SKIPPED_SCANS_MAX;
+        self.skipped_steps = if is_confirmed { 0 } else { self.skipped_steps.saturating_add(1) };
+        trusts_clock
+    }
+}
+
+/// Goes through the users of all `partitions` for which this node is the home, again and again.
+pub async fn drop_expired(partitions: Vec<Arc<HomePartition>>) {
+    let mut passes: Vec<(Arc<HomePartition>, ExpiryPass)> =
+        partitions.into_iter().map(|p| (p, ExpiryPass::default())).collect();
+    let mut ticks = aligned_interval(Duration::from_millis(EXPIRY_SCAN_MS));
+    loop {
+        ticks.tick().await;
+        for (partition, pass) in &mut passes {
+            partition.guard_async("deleting expired data", partition.drop_some_expired(pass)).await;
+        }
+    }
+}
+
+impl HomePartition {
+    /// The time between two passes, ms. It is shorter when history is kept only briefly.
+    fn pass_ms(&self) -> u64 {
+        (self.history_age_ms() / 8).clamp(EXPIRY_SCAN_MS, EXPIRY_PASS_MS)
+    }
+
+    async fn drop_some_expired(self: &Arc<Self>, pass: &mut ExpiryPass) {
+        let now_ms = self.clock.monotonic_ms();
+        if self.term().is_none() || self.is_suspended() {
+            *pass = ExpiryPass::default(); // another home goes through its users
+            return;
+        }
+        let ahead_until = self.group.read(|view| view.ahead_until()).unwrap_or_default();
+        if ahead_until > 0 && ahead_until != pass.ahead_until {
+            pass.begin(ahead_until); // the time was corrected: start over, so that no user keeps a time in the future
+        }
+        let age_ms = self.history_age_ms();
+        if std::mem::replace(&mut pass.age_ms, age_ms) > age_ms {
+            pass.begin(ahead_until); // the maximum age was lowered, so entries that this pass kept may have expired
+        }
+        if pass.next_ms.is_some_and(|next| now_ms < next) {
+            return;
+        }
+        let now = self.clock.unix_ms();
+        if !pass.trusts_clock(self.clock.is_confirmed()) {
+            return;
+        }
+        let read = self.group.read(|view| view.expired(pass.after.as_ref(), EXPIRY_SCAN_USERS, now, age_ms));
+        let found = match read {
+            Ok(Ok(found)) => found,
+            Ok(Err(error)) => return tracing::error!(partition = %self.id(), %error, "failed to read expired rows"),
+            Err(_) => return, // the replica was dropped, and the home with it
+        };
+        let drop_of = |user| self.serve(HomeRequest::Write { user, intent: Intent::DropExpired, key: None });
+        // The next pass finds again what fails, or what one command does not delete.
+        join_all(found.users.into_iter().map(drop_of)).await;
+        pass.found_ahead |= found.is_ahead;
+        match (found.is_end, pass.found_ahead) {
+            (false, _) => pass.after = found.last,
+            (true, true) => pass.begin(ahead_until), // the next pass checks that all of them are corrected
+            (true, false) => {
+                if ahead_until > 0 {
+                    self.group.forget_ahead(ahead_until);
+                }
+                (pass.after, pass.next_ms) = (None, Some(now_ms.saturating_add(self.pass_ms())));
+            }
+        }
+    }
+}

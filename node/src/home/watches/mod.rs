@@ -1,0 +1,6 @@
+//! Which nodes watch the users of a partition, and how committed changes reach them.
+
+pub(crate) mod announcements;
+pub mod fanout;
+mod subscribe;
+pub(crate) mod table;

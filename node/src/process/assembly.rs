@@ -1,0 +1,283 @@
+//! Builds a node from its parts: homes, connections, the sync with homes, and the tasks that run at intervals.
+//!
+//! The lane and the fan-out exist before the Raft groups, which call them. They start to work here.
+
+use super::{
+    alive::AliveUntil,
+    delivery::AllNodes,
+    draining, grace_pauses,
+    lane::{LaneParts, LaneServer},
+    last_seen_file::SavedLastSeen,
+};
+use crate::{
+    admin::{recent_stats, replica_lag, stats_history::StatsHistory},
+    base::limits::{QUORUM_CHECK_MS, ROOMS_CHECK_MS, TICK_MS, TURNS_PER_WORKER},
+    edge::{
+        connections::{
+            admission::Admission,
+            gate::Gate,
+            registry::{ConnectionLimits, ConnectionRegistry},
+        },
+        node::Node,
+        rosters::{directory::GroupDirectory, polling::poll_members},
+        sync::HomeSync,
+    },
+    home::{
+        actors::{messages::SupervisorMsg, supervisor::Supervisor},
+        effective_settings::EffectiveSettings,
+        partition::{HomeConfig, HomePartition},
+        raft_group::RaftGroup,
+        storage::{conversion, expiry},
+        watches::fanout::Fanout,
+    },
+    routing::{
+        homes::Homes,
+        peers::{PeerLinks, PeerNodes},
+    },
+    time::{clock::Clock, grace_clock::GraceClock},
+};
+use futures::future::join_all;
+use parking_lot::Mutex;
+use ractor::{Actor, ActorRef};
+use rollcall_api::warnings::Warnings;
+use rollcall_cluster::{OnFatal, aligned_interval, spawn_critical, spawn_supervised};
+use rollcall_presence::NodeInstance;
+use std::{
+    sync::{Arc, OnceLock},
+    time::{Duration, Instant},
+};
+use tokio::{runtime::Handle, task::JoinHandle};
+
+/// The parts of a node.
+pub struct NodeParts {
+    /// This node.
+    pub instance: NodeInstance,
+    /// The Raft groups of all partitions, in order.
+    pub groups: Vec<Arc<dyn RaftGroup>>,
+    /// Gets what the groups apply.
+    pub fanout: Arc<Fanout>,
+    /// Gets what other nodes send.
+    pub lane: Arc<LaneServer>,
+    /// The links to other nodes.
+    pub links: Arc<dyn PeerLinks>,
+    /// The source of time.
+    pub clock: Arc<dyn Clock>,
+    /// The operator's settings for presence.
+    pub presence: rollcall_config::Presence,
+    /// The operator's limits.
+    pub limits: rollcall_config::Limits,
+    /// The visibility and history age that the homes start with.
+    pub effective: EffectiveSettings,
+    /// When sessions were last seen, as this node knew it when it stopped.
+    pub last_seen: SavedLastSeen,
+    /// Called with the reason when something fails that all partitions need.
+    pub on_fatal: OnFatal,
+    /// Until when the partitions were alive before this node started.
+    pub alive_until: AliveUntil,
+}
+
+/// A running node. Its tasks and actors end with [`stop`](Self::stop).
+pub struct AssembledNode {
+    /// The node.
+    pub node: Arc<Node>,
+    /// Keeps homes informed about this node's connections and watches.
+    pub home_sync: Arc<HomeSync>,
+    /// The nodes that its homes send updates to.
+    pub nodes: Arc<AllNodes>,
+    /// Called with the reason when something fails that all partitions need.
+    pub on_fatal: OnFatal,
+    supervisor: ActorRef<SupervisorMsg>,
+    tasks: Mutex<Vec<JoinHandle<()>>>,
+}
+
+/// How many connections there may be, and how much they may watch.
+fn connection_limits(limits: &rollcall_config::Limits) -> ConnectionLimits {
+    // A client may reconnect before its old connection is noticed as dead. Both then have all of its watches.
+    let watches_of_two = limits.watches.saturating_add(limits.contacts).saturating_mul(2);
+    ConnectionLimits {
+        node: limits.connections,
+        user: limits.connections_per_user,
+        watches_of_user: limits.watches_per_user.max(watches_of_two),
+    }
+}
+
+impl AssembledNode {
+    /// Builds a node and starts it.
+    ///
+    /// # Errors
+    /// An actor does not start.
+    pub async fn new(parts: NodeParts) -> Result<Self, ractor::SpawnErr> {
+        let NodeParts { instance, groups, fanout, lane, links, clock, presence, limits, on_fatal, .. } = parts;
+        let config = HomeConfig {
+            visibility: parts.effective.visibility,
+            session_ttl_ms: presence.session_ttl_ms,
+            grace_ms: presence.grace_ms,
+            history_age_ms: parts.effective.history_age_ms,
+            room_members: limits.room_members,
+        };
+        let count = u16::try_from(groups.len()).unwrap_or(u16::MAX);
+        let registry = ConnectionRegistry::new(instance.clone(), connection_limits(&limits), count);
+        let peers = PeerNodes::new(instance, links);
+        let partitions: Vec<Arc<HomePartition>> =
+            groups.into_iter().map(|group| HomePartition::new(group, config, clock.clone())).collect();
+        for home in &partitions {
+            fanout.register(home.clone());
+            home.restore_alive_until(parts.alive_until.get(&home.id().0).copied().unwrap_or_default());
+        }
+        for (partition, entries) in parts.last_seen {
+            if let Some(home) = partitions.get(usize::from(partition.0)) {
+                home.merge_last_seen(entries, false);
+            }
+        }
+        let homes = Homes::new(partitions.clone(), peers.clone());
+        let home_sync = HomeSync::new(homes.clone(), registry.clone(), clock.clone());
+        let grace = Arc::new(GraceClock::new(peers.this(), presence.grace_ms, clock.monotonic_ms()));
+        let nodes = AllNodes::new(peers.clone(), home_sync.clone(), grace.clone());
+        let turns = TURNS_PER_WORKER * Handle::current().metrics().num_workers();
+        let node = Arc::new(Node {
+            groups: GroupDirectory::new(peers.this().clone(), clock.clone(), count, limits.roster),
+            clock,
+            presence,
+            limits: limits.clone(),
+            homes: homes.clone(),
+            registry,
+            nodes: nodes.clone(),
+            admission: Admission::default(),
+            gate: Gate::new(turns, limits.connects_in_flight, homes.missed.clone()),
+            grace,
+            lost: Mutex::default(),
+            gateways: Mutex::default(),
+            teardown: Mutex::default(),
+            stats_history: StatsHistory::default(),
+            stats_sources: OnceLock::new(),
+            warnings: Warnings::default(),
+        });
+        lane.begin(LaneParts { homes, home_sync: home_sync.clone(), node: node.clone(), started: Instant::now() });
+        let (supervisor, ended) = Supervisor::spawn(None, Supervisor, (partitions, nodes.clone())).await?;
+        let supervising = async move {
+            let _ = ended.await;
+            panic!("the supervisor exited unexpectedly");
+        };
+        let mut tasks = spawn_tasks(&node, &home_sync, &on_fatal);
+        tasks.push(spawn_critical("supervising partitions", &on_fatal, supervising));
+        Ok(Self { node, home_sync, nodes, on_fatal, supervisor, tasks: Mutex::new(tasks) })
+    }
+
+    /// Stops the actors and tasks. The caller must stop the groups and links.
+    pub fn stop(&self) {
+        // The tasks first: one of them would report the end of the actors as a failure.
+        for task in self.tasks.lock().drain(..) {
+            task.abort();
+        }
+        self.supervisor.stop(None);
+    }
+}
+
+/// Starts the tasks that run for as long as the node.
+fn spawn_tasks(node: &Arc<Node>, home_sync: &Arc<HomeSync>, on_fatal: &OnFatal) -> Vec<JoinHandle<()>> {
+    let (peers, partitions) = (node.homes.peers(), node.homes.partitions().to_vec());
+    let [of_rooms, for_grace, for_losses, for_lag] = std::array::from_fn(|_| node.clone());
+    let mut tasks = vec![
+        spawn_critical("advancing timers", on_fatal, tick(node.clone(), home_sync.clone())),
+        spawn_supervised("maintaining rooms", move || maintain_rooms(of_rooms.clone())),
+        spawn_supervised("reading tracked users", move || for_grace.clone().refresh_tracked_users()),
+        spawn_critical("sharing grace pauses", on_fatal, grace_pauses::run(node.clone())),
+        spawn_supervised("tracking lost nodes", move || for_losses.clone().track_node_losses()),
+        spawn_supervised("monitoring replica lag", move || replica_lag::monitor(for_lag.clone())),
+        spawn_critical("sampling statistics", on_fatal, recent_stats::run(node.clone())),
+        spawn_critical("checking leader leases", on_fatal, check_quorums(node.clone())),
+        spawn_critical("watching the placement", on_fatal, follow_placement(node.clone(), peers.clone())),
+        spawn_critical("watching quorum connectivity", on_fatal, follow_majority(home_sync.clone(), peers.clone())),
+        spawn_critical("converting rows", on_fatal, conversion::convert_rows(partitions.clone())),
+        spawn_critical("watching for isolation", on_fatal, draining::watch_isolation(node.clone(), peers.clone())),
+        spawn_critical("watching for a drain", on_fatal, draining::watch_drain(node.clone(), peers.clone())),
+        spawn_critical("replicating last-seen times", on_fatal, send_last_seen(node.clone())),
+        spawn_critical("deleting expired data", on_fatal, expiry::drop_expired(partitions)),
+    ];
+    tasks.extend(node.homes.partitions().iter().map(|home| {
+        let (node, partition) = (node.clone(), home.id());
+        let polling = async move { poll_members(&node.homes, &node.groups, &*node.clock, partition).await };
+        spawn_critical("polling group members", on_fatal, polling)
+    }));
+    tasks.extend(node.homes.partitions().iter().map(|home| {
+        let (node, home) = (node.clone(), home.clone());
+        spawn_supervised("recording the occupants of rooms", move || node.clone().record_occupancy(home.clone()))
+    }));
+    tasks
+}
+
+/// Checks at intervals whether each partition can receive liveness signals.
+async fn check_quorums(node: Arc<Node>) {
+    let mut ticks = aligned_interval(Duration::from_millis(QUORUM_CHECK_MS));
+    loop {
+        ticks.tick().await;
+        let checks =
+            node.homes.partitions().iter().map(|p| p.guard_async("checking the leader lease", p.check_quorum()));
+        join_all(checks).await;
+    }
+}
+
+/// Advances the timers of every partition and of the sync with homes.
+async fn tick(node: Arc<Node>, home_sync: Arc<HomeSync>) {
+    let mut ticks = aligned_interval(Duration::from_millis(TICK_MS));
+    loop {
+        ticks.tick().await;
+        node.grace.tick(*node.homes.peers().links().reaches_majority().borrow(), node.clock.monotonic_ms());
+        node.report_lost_connections();
+        node.homes.partitions().iter().for_each(|p| p.guard("advancing timers", || p.tick()));
+        node.homes.backup_sections().drop_idle();
+        node.update_members();
+        let closed = node.teardown.lock().tick();
+        closed.iter().for_each(|outbox| node.remove_watches(outbox));
+        home_sync.tick();
+        node.groups.tick();
+    }
+}
+
+/// Maintains the rooms of this node at intervals.
+async fn maintain_rooms(node: Arc<Node>) {
+    let mut ticks = aligned_interval(Duration::from_millis(ROOMS_CHECK_MS));
+    loop {
+        ticks.tick().await;
+        node.maintain_rooms();
+    }
+}
+
+/// Makes all homes look for sessions without a connection, whenever a member was added, removed or declared dead.
+async fn follow_placement(node: Arc<Node>, peers: Arc<PeerNodes>) {
+    let mut placement = peers.links().placement();
+    let mut known = peers.live();
+    while placement.changed().await.is_ok() {
+        placement.borrow_and_update();
+        let now = peers.live();
+        if now != known {
+            known = now;
+            node.homes.partitions().iter().for_each(|p| p.sweep());
+        }
+    }
+}
+
+/// Notifies the sync whenever this node gains or loses contact with a majority. Without a majority, its presences may be stale.
+async fn follow_majority(home_sync: Arc<HomeSync>, peers: Arc<PeerNodes>) {
+    let mut reaches_majority = peers.links().reaches_majority();
+    let mut known = true;
+    loop {
+        let now = *reaches_majority.borrow_and_update();
+        if now != known {
+            known = now;
+            home_sync.set_reaches_majority(now);
+        }
+        if reaches_majority.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Periodically tells the replicas of the partitions that this node leads until when those were alive.
+async fn send_last_seen(node: Arc<Node>) {
+    let mut ticks = aligned_interval(Duration::from_millis(crate::base::limits::LAST_SEEN_INTERVAL_MS));
+    loop {
+        ticks.tick().await;
+        node.homes.replicate_last_seen().await;
+    }
+}

@@ -1,0 +1,57 @@
+//! Shares the pauses of grace periods between nodes. A node contacts its peers only while it is overloaded, or after an absence.
+
+use crate::{
+    base::limits::{GRACE_PAUSE_PERIODS, OUTAGE_MIN_MS, REPORT_DEADLINE_MS, TICK_MS},
+    edge::node::Node,
+    wire::{
+        grace::PauseReport,
+        peer::{PeerReply, PeerRequest},
+    },
+};
+use futures::future::join_all;
+use rollcall_api::warnings::WarningCode;
+use rollcall_cluster::aligned_sleep;
+use std::{sync::Arc, time::Duration};
+
+const OVERLOADED: &str =
+    "resumed connections were rejected or delayed, so grace periods are paused; add nodes if this recurs";
+
+/// Never returns.
+pub(super) async fn run(node: Arc<Node>) {
+    let (peers, mut ready_at, mut warns_until) = (node.homes.peers(), None, 0);
+    loop {
+        aligned_sleep(Duration::from_millis(TICK_MS)).await;
+        let (now, is_overloaded) = (node.clock.monotonic_ms(), node.gate.is_overloaded());
+        if is_overloaded {
+            warns_until = now + GRACE_PAUSE_PERIODS * node.presence.grace_ms;
+            node.warnings.raise(WarningCode::Overloaded, "", OVERLOADED);
+        } else if now >= warns_until {
+            node.warnings.clear(WarningCode::Overloaded, "");
+        }
+        let is_settled = node.grace.exchange(peers.this(), is_overloaded, now).is_settled;
+        let is_back = !is_settled && *peers.links().reaches_majority().borrow();
+        ready_at = (is_back && node.admission.admit_request().is_ok()).then(|| ready_at.unwrap_or(now));
+        if is_overloaded || is_back {
+            let reports = request_reports(&node, is_overloaded).await;
+            // A majority that was absent leaves none that could have served clients.
+            let is_majority = 2 * (reports.len() + 1) > peers.placement().members.len();
+            let is_outage = ready_at.is_some_and(|at| is_majority || now >= at + OUTAGE_MIN_MS);
+            if is_back && (is_outage || reports.iter().any(|report| report.is_settled)) {
+                node.grace.settle(reports, node.clock.monotonic_ms());
+            }
+        }
+    }
+}
+
+async fn request_reports(node: &Node, is_overloaded: bool) -> Vec<PauseReport> {
+    let peers = node.homes.peers();
+    let (placement, request) = (peers.placement(), &PeerRequest::Pauses { is_overloaded });
+    let others = placement.members.keys().filter(|name| **name != peers.this().node);
+    let requests = others.map(|name| async move {
+        match peers.request(name, request, Duration::from_millis(REPORT_DEADLINE_MS)).await {
+            Ok(PeerReply::Pauses(report)) => Some(report),
+            _ => None,
+        }
+    });
+    join_all(requests).await.into_iter().flatten().collect()
+}

@@ -1,0 +1,113 @@
+//! Keeps in a file, for the next start, when sessions were last seen. While a node runs, this is only in its memory.
+//!
+//! Before a node stops, it sends this to the next homes. The file is for partitions that it could not transfer, such as those of a
+//! cluster's only node. If the file is missing or damaged, only `last_seen` is less exact, as after a crash.
+
+use crate::{
+    routing::homes::Homes,
+    wire::peer::{PeerMessage, SessionSeen, decode_message, encode_message},
+};
+use rollcall_presence::PartitionId;
+use std::{
+    fs::{self, OpenOptions},
+    io::{self, Write},
+    os::unix::fs::OpenOptionsExt,
+    path::{Path, PathBuf},
+};
+
+/// The name of the file in the data directory.
+pub const FILE: &str = "last-heard";
+/// The size of the length before each message, in little-endian order.
+const LENGTH_BYTES: usize = 4;
+/// Only the owner may know which users had sessions.
+const OWNER_ONLY: u32 = 0o600;
+
+/// When sessions were last seen, for each partition.
+pub type SavedLastSeen = Vec<(PartitionId, Vec<SessionSeen>)>;
+
+/// Writes the file for the partitions that this node leads.
+///
+/// # Errors
+/// The file cannot be written. An earlier file may be left unchanged.
+pub async fn write(path: &Path, homes: &Homes) -> io::Result<()> {
+    let mut messages = SavedLastSeen::new();
+    for home in homes.partitions() {
+        messages.extend(home.last_seen(true).await.into_iter().map(|last_seen| (home.id(), last_seen)));
+    }
+    if messages.is_empty() {
+        return Ok(());
+    }
+    let temp_path = temp_path(path);
+    let file = OpenOptions::new().write(true).create(true).truncate(true).mode(OWNER_ONLY).open(&temp_path)?;
+    let mut file = io::BufWriter::new(file);
+    for (partition, last_seen) in messages {
+        let message = encode_message(&PeerMessage::LastSeen { partition, last_seen });
+        let length = u32::try_from(message.len()).map_err(io::Error::other)?;
+        file.write_all(&length.to_le_bytes())?;
+        file.write_all(&message)?;
+    }
+    file.into_inner()?.sync_all()?;
+    fs::rename(temp_path, path)
+}
+
+fn temp_path(path: &Path) -> PathBuf {
+    path.with_extension("new")
+}
+
+/// Reads the file, as far as it can be read.
+#[must_use]
+pub fn read(path: &Path) -> SavedLastSeen {
+    fs::read(path).map(|bytes| parse(&bytes)).unwrap_or_default()
+}
+
+/// Removes the file, and one that was not completely written. A node that serves has newer knowledge.
+pub fn remove(path: &Path) {
+    for path in [path, &temp_path(path)] {
+        match fs::remove_file(path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                tracing::warn!(path = %path.display(), %error, "cannot remove the last-heard file");
+            }
+            _ => {}
+        }
+    }
+}
+
+fn parse(mut bytes: &[u8]) -> SavedLastSeen {
+    let mut saved = Vec::new();
+    while let Some((length, rest)) = bytes.split_first_chunk::<LENGTH_BYTES>() {
+        let length = u32::from_le_bytes(*length) as usize;
+        let Some((message, rest)) = rest.split_at_checked(length) else { break };
+        let Some(PeerMessage::LastSeen { partition, last_seen }) = decode_message(message) else { break };
+        saved.push((partition, last_seen));
+        bytes = rest;
+    }
+    if !bytes.is_empty() {
+        tracing::warn!(left = bytes.len(), "the last-heard file is partly unreadable; last_seen may be less accurate");
+    }
+    saved
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rollcall_presence::{SessionId, UserId};
+
+    #[test]
+    fn what_is_torn_is_read_as_far_as_it_is_whole() {
+        let last_seen = |at| {
+            let (user, session) = (UserId::new("alice").unwrap(), SessionId::new("s").unwrap());
+            vec![SessionSeen { user, session, at, ago_ms: 1 }]
+        };
+        let mut bytes = Vec::new();
+        for at in [1, 2] {
+            let message =
+                encode_message(&PeerMessage::LastSeen { partition: PartitionId(3), last_seen: last_seen(at) });
+            bytes.extend(u32::try_from(message.len()).unwrap().to_le_bytes());
+            bytes.extend(message);
+        }
+        let both = vec![(PartitionId(3), last_seen(1)), (PartitionId(3), last_seen(2))];
+        assert_eq!(parse(&bytes), both);
+        assert_eq!(parse(&bytes[..bytes.len() - 1]), both[..1]);
+        assert_eq!(parse(&[255; 9]), []);
+    }
+}

@@ -1,0 +1,25 @@
+//! A node from start to stop: its parts, its files, its keys, and the signals it gets.
+
+pub mod alive;
+pub mod assembly;
+pub mod cluster_links;
+pub mod commands;
+pub mod data_dir;
+pub(crate) mod delivery;
+pub mod draining;
+mod grace_pauses;
+mod key_sets;
+pub mod keys;
+pub mod lane;
+pub mod last_seen_file;
+mod log_escaping;
+pub mod logging;
+mod memory_limit;
+mod pressure_warnings;
+pub mod reload;
+mod restart_required;
+pub mod serve;
+pub mod service;
+mod signals;
+mod upgrade;
+pub mod welcome;

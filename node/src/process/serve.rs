@@ -1,0 +1,349 @@
+//! Starts a node in the order keys, store, groups, actors and API, and serves until it is stopped.
+
+mod error;
+mod node_core;
+mod shutdown;
+
+pub use error::ServeError;
+pub use node_core::{Instruments, NodeCore};
+
+use super::{
+    data_dir, key_sets,
+    keys::{
+        auth_warnings,
+        certificates::{self, CertificatesInUse},
+        cluster_key::{self, ClusterSecrets},
+        key_file,
+        secret_files::{self, local_key},
+    },
+    memory_limit, pressure_warnings,
+    reload::{FileStamps, Reloader, SettingsSource},
+    service::NodeService,
+    signals, upgrade,
+    welcome::WelcomeText,
+};
+use crate::{
+    admin::{disk_space, open_files},
+    base::trust_store,
+    edge::node::Node,
+    webhooks::{self, Webhooks},
+};
+use rollcall_api::{Api, ApiOptions, Certificates, Connections, Keys};
+use rollcall_cluster::{Cluster, Environment, Options, TlsPem, spawn_critical, spawn_supervised};
+use rollcall_config::Settings;
+use rollcall_presence::{NodeName, ZoneName};
+use std::{convert::Infallible, io, net::SocketAddr, sync::Arc, time::Duration};
+use tokio::{net::TcpListener, sync::watch, task::JoinHandle};
+
+/// Serves until it receives a stop signal, and prints where it listens. SIGHUP makes it read `source` again.
+///
+/// # Errors
+/// [`ServeError`]: the node never started to serve.
+pub async fn run(settings: Settings, source: SettingsSource) -> Result<(), ServeError> {
+    let signals::Signals { mut stop, reload } = signals::listen().map_err(ServeError::Signals)?;
+    let started = tokio::select! {
+        started = start_from(settings, source.triggered_by(reload), Environment::default()) => started?,
+        _ = stop.changed() => return Ok(()),
+    };
+    tokio::select! {
+        () = started.listener_exited() => {}
+        _ = stop.changed() => tokio::select! {
+            () = started.wait_shutdown_delay() => {}
+            _ = stop.changed() => {}
+        },
+    }
+    // The channel closes with the second signal, so this is also ready if that signal has ended the delay above.
+    started.stop_with(stop.changed()).await;
+    Ok(())
+}
+
+/// A node that serves.
+pub struct RunningNode {
+    http: String,
+    core: NodeCore,
+    api: Api,
+    /// How long load balancers have to notice that it stops.
+    shutdown_delay: Duration,
+    stopping: watch::Sender<bool>,
+    /// The tasks that serve clients and operators. Each ends once it has served its last request.
+    serving: Vec<JoinHandle<()>>,
+}
+
+/// Starts a node. It serves when this returns.
+///
+/// # Errors
+/// [`ServeError`].
+pub async fn start(settings: Settings) -> Result<RunningNode, ServeError> {
+    start_within(settings, Environment::default()).await
+}
+
+/// The same, with links, disk and the end of the process passed in.
+///
+/// # Errors
+/// [`ServeError`].
+pub async fn start_within(settings: Settings, surroundings: Environment) -> Result<RunningNode, ServeError> {
+    let source = SettingsSource::fixed(settings.clone());
+    start_from(settings, source, surroundings).await
+}
+
+/// Checks that the keys and certificates that the settings name can be used. Creates none. Returns what a start would warn of.
+///
+/// # Errors
+/// Every [`ServeError`] that a start could return for them, and those that a start only warns of.
+pub fn check_files(settings: &Settings) -> Result<Vec<String>, Vec<ServeError>> {
+    let mut errors = Vec::new();
+    let mut note = |checked: Result<(), ServeError>| errors.extend(checked.err());
+    let path = settings.node.data_dir.display().to_string();
+    note(data_dir::check(&settings.node.data_dir).map_err(|source| ServeError::DataDir { path, source }));
+    note(check_signing_keys(settings));
+    let cluster_keys = cluster_key::check(settings);
+    let warnings =
+        cluster_keys.as_ref().map(|keys| keys.as_ref().map(|keys| cluster_key::key_weaknesses(settings, keys)));
+    let mut warnings = warnings.ok().flatten().unwrap_or_default();
+    warnings.extend(secret_files::no_privileged_key(&settings.auth).map(str::to_owned));
+    warnings.extend(auth_warnings::rooms_claim_unset(&settings.auth));
+    note(cluster_keys.map(drop).map_err(ServeError::from));
+    note(trust_store::check(settings).map_err(ServeError::from));
+    note(webhooks::check(&settings.webhooks).map_err(ServeError::from));
+    let http = certificates::load_http(settings).map(|loaded| loaded.map(|http| http.validity));
+    let peer = certificates::load_peer(settings).map(|loaded| loaded.map(|peer| peer.validity));
+    let mut validities = Vec::new();
+    for loaded in [http, peer] {
+        note(loaded.map(|validity| validities.extend(validity.unwrap_or_default())).map_err(ServeError::from));
+    }
+    for validity in validities {
+        note(validity.check(certificates::now_s()).map_err(ServeError::from));
+        warnings.extend(validity.warning(certificates::now_s()).map(|(_, detail)| detail));
+    }
+    if errors.is_empty() { Ok(warnings) } else { Err(errors) }
+}
+
+fn check_signing_keys(settings: &Settings) -> Result<(), ServeError> {
+    let local = match (local_key(settings), &settings.auth.key_file) {
+        (Some(generated), None) if !generated.exists() => None,
+        (file, _) => file.map(|file| key_file::read(&file)).transpose()?,
+    };
+    if local.is_some() || !settings.auth.keys.is_empty() {
+        Keys::load(&settings.auth, local.as_deref())
+            .map_err(|error| error.with_local_path(local_key(settings).as_deref()))?;
+    }
+    Ok(())
+}
+
+/// What a node reads from files that its settings name.
+struct Secrets {
+    keys: Keys,
+    cluster_keys: ClusterSecrets,
+    certificates: Option<Arc<Certificates>>,
+    peer_tls: Option<TlsPem>,
+    in_use: CertificatesInUse,
+    webhooks: Arc<Webhooks>,
+    /// The files from before they were read.
+    seen: FileStamps,
+}
+
+impl Secrets {
+    /// Reads all files that the settings name. Generates the keys for which they name none.
+    fn read_or_create(settings: &Settings, source: &SettingsSource) -> Result<Self, ServeError> {
+        let local = match (local_key(settings), &settings.auth.key_file) {
+            (Some(file), None) => Some(key_file::read_or_create(&file)?),
+            (file, _) => file.map(|file| key_file::read(&file)).transpose()?,
+        };
+        let cluster_keys = ClusterSecrets::read_or_create(settings)?;
+        let seen = FileStamps::of(source, settings);
+        let keys = Keys::load(&settings.auth, local.as_deref());
+        let keys = keys.map_err(|error| error.with_local_path(local_key(settings).as_deref()))?;
+        let keys = keys.with_limits(&settings.limits);
+        let in_use = CertificatesInUse::default();
+        let certificates = certificates::load_http(settings)?.map(|http| Arc::new(in_use.start_with(http)));
+        let peer_tls = certificates::load_peer(settings)?.map(|peer| in_use.start_with(peer));
+        trust_store::check(settings)?;
+        let webhooks = Arc::new(Webhooks::new(&settings.webhooks)?);
+        Ok(Self { keys, cluster_keys, certificates, peer_tls, in_use, webhooks, seen })
+    }
+}
+
+async fn start_from(
+    mut settings: Settings,
+    source: SettingsSource,
+    surroundings: Environment,
+) -> Result<RunningNode, ServeError> {
+    let name = NodeName::new(&settings.node.name)?;
+    let started = settings.clone();
+    let sockets_max = open_files::fit(&mut settings.limits);
+    let data_dir = settings.node.data_dir.clone();
+    data_dir::prepare(&data_dir)
+        .map_err(|source| ServeError::DataDir { path: data_dir.display().to_string(), source })?;
+    secret_files::warn_if_exposed(&settings);
+    let Secrets { keys, cluster_keys, certificates, peer_tls, in_use, webhooks, seen } =
+        Secrets::read_or_create(&settings, &source)?;
+    let (listener, http, ops) = listeners(&settings).await?;
+    let advertised = settings.http.advertise.clone().unwrap_or_else(|| http.clone());
+    let options = options(&settings, name.clone(), advertised, &cluster_keys, peer_tls).await?;
+    for weakness in cluster_key::weaknesses(&settings, &cluster_keys, options.peer_listen) {
+        tracing::warn!("{weakness}");
+    }
+    let starting = serve_while_starting(&listener, ops.as_ref(), certificates.as_ref(), &settings.http.allowed_origins);
+    let core = tokio::select! {
+        core = NodeCore::start(&settings, options, keys, surroundings, Instruments::default()) => core?,
+        never = starting => match never {},
+    };
+    core.adopt([key_sets::start(&core.keys, &data_dir, &core.node().warnings)]);
+    let service = core.service().with_webhooks(webhooks.clone()).with_certificates(in_use.clone());
+    let api = api(&settings, sockets_max, service, &core.keys, certificates.clone());
+    core.set_stats_sources(api.client_requests(), webhooks.clone());
+    let (stopping, stopped) = watch::channel(false);
+    let (mut serving, vital) = (Vec::new(), &core.assembled.on_fatal);
+    if let Some(ops) = ops {
+        let server = rollcall_api::serve_ops(ops, api.clone(), until(stopped.clone()));
+        serving.push(spawn_critical("serving health checks and metrics", vital, server));
+    }
+    serving.push(spawn_critical("serving clients", vital, rollcall_api::serve(listener, api.clone(), until(stopped))));
+    let config = source.file().map(ToOwned::to_owned);
+    let reloading = Reloader {
+        source,
+        keys: core.keys.clone(),
+        certificates,
+        in_use,
+        retry_at_s: None,
+        cluster: core.cluster.clone(),
+        cluster_settings: core.cluster_settings.clone(),
+        cluster_keys,
+        started,
+        settings: settings.clone(),
+        seen,
+        warnings: core.node().warnings.clone(),
+    };
+    core.adopt([spawn_supervised("reloading keys and certificates", move || reloading.clone().run())]);
+    let monitor = pressure_warnings::run(core.cluster.clone(), core.node().warnings.clone());
+    core.adopt([spawn_critical("monitoring memory and disk pressure", vital, monitor)]);
+    core.wait_ready().await?;
+    if !settings.cluster.auto_finalize {
+        core.adopt(upgrade::warn_until_finalized(&core.cluster, &core.node().warnings));
+    }
+    core.start_webhooks(&webhooks).await;
+    core.admit_clients();
+    WelcomeText { http: &http, settings: &settings, config: config.as_deref() }.print();
+    let (warnings, advice) = (core.node().warnings.clone(), core.cluster.compaction_advice());
+    let monitor = move || disk_space::monitor(data_dir.clone(), advice.clone(), warnings.clone());
+    core.adopt([spawn_supervised("monitoring disk space", monitor)]);
+    let shutdown_delay = Duration::from_millis(settings.http.shutdown_delay_ms);
+    Ok(RunningNode { http, core, api, shutdown_delay, stopping, serving })
+}
+
+fn api(
+    settings: &Settings,
+    sockets_max: u32,
+    service: NodeService,
+    keys: &Arc<Keys>,
+    certificates: Option<Arc<Certificates>>,
+) -> Api {
+    Api::new(ApiOptions {
+        http: settings.http.clone(),
+        presence: settings.presence.clone(),
+        limits: settings.limits.clone(),
+        sockets_max,
+        service: Arc::new(service),
+        keys: keys.clone(),
+        certificates,
+        connections: Connections::default(),
+    })
+}
+
+/// Responds to clients and operators that the node is alive and starting, for as long as this future is polled.
+async fn serve_while_starting(
+    clients: &TcpListener,
+    operators: Option<&TcpListener>,
+    certificates: Option<&Arc<Certificates>>,
+    origins: &[String],
+) -> Infallible {
+    let at_ops = async {
+        match operators {
+            Some(ops) => rollcall_api::serve_while_starting(ops, None, &[]).await,
+            None => std::future::pending().await,
+        }
+    };
+    tokio::select! {
+        never = rollcall_api::serve_while_starting(clients, certificates, origins) => never,
+        never = at_ops => never,
+    }
+}
+
+impl RunningNode {
+    /// The address for clients.
+    #[must_use]
+    pub fn http(&self) -> &str {
+        &self.http
+    }
+
+    /// The node's cluster.
+    #[must_use]
+    pub fn cluster(&self) -> &Arc<Cluster> {
+        self.core.cluster()
+    }
+
+    /// The node.
+    #[must_use]
+    pub fn node(&self) -> &Arc<Node> {
+        self.core.node()
+    }
+}
+
+async fn resolve(address: &str) -> Result<SocketAddr, ServeError> {
+    let failed = |source| ServeError::Listen { address: address.to_owned(), source };
+    let resolved = tokio::net::lookup_host(address).await.map_err(failed)?.next();
+    resolved.ok_or_else(|| failed(io::ErrorKind::NotFound.into()))
+}
+
+/// The socket for clients with its address, and that for operators if they have one of their own.
+async fn listeners(settings: &Settings) -> Result<(TcpListener, String, Option<TcpListener>), ServeError> {
+    let clients = listen(&settings.http.listen).await?;
+    let http = clients.local_addr().map_or_else(|_| settings.http.listen.clone(), |a| a.to_string());
+    Ok(match &settings.http.ops_listen {
+        Some(address) => (clients, http, Some(listen(address).await?)),
+        None => (clients, http, None),
+    })
+}
+
+async fn listen(address: &str) -> Result<TcpListener, ServeError> {
+    let failed = |source| ServeError::Listen { address: address.to_owned(), source };
+    rollcall_api::bind(resolve(address).await?).map_err(failed)
+}
+
+async fn options(
+    settings: &Settings,
+    node: NodeName,
+    http: String,
+    keys: &ClusterSecrets,
+    peer_tls: Option<TlsPem>,
+) -> Result<Options, ServeError> {
+    let memory_bytes = settings.limits.memory_bytes.filter(|bytes| *bytes > 0).unwrap_or_else(memory_limit::detect);
+    Ok(Options {
+        partitions: settings.cluster.partitions,
+        heartbeat_ms: settings.cluster.heartbeat_ms,
+        election_ms: settings.cluster.election_ms,
+        writes_in_flight: settings.limits.writes_in_flight as usize,
+        cache_bytes: settings.limits.store_cache_bytes,
+        resident_bytes: settings.limits.resident_bytes.unwrap_or(memory_bytes / 2),
+        memory_bytes: settings.limits.memory_bytes.unwrap_or(memory_bytes),
+        join: settings.cluster.join.clone(),
+        replication: settings.cluster.replication,
+        peer_listen: resolve(&settings.peer.listen).await?,
+        peer_advertise: settings.peer.advertise.clone(),
+        http_advertise: http,
+        version: rollcall_api::release::current().label(),
+        auto_finalize: settings.cluster.auto_finalize,
+        cluster_keys: keys.all(),
+        replace_after_ms: settings.cluster.replace_after_ms,
+        // It was checked with the settings.
+        zone: settings.node.zone.as_deref().and_then(|zone| ZoneName::new(zone).ok()),
+        erase_within_s: settings.cluster.erase_within_s,
+        compaction_ms: settings.limits.compaction_s.map(|s| s.saturating_mul(1_000)),
+        peer_tls,
+        ..Options::new(settings.node.data_dir.clone(), node)
+    })
+}
+
+async fn until(mut stopped: watch::Receiver<bool>) {
+    let _ = stopped.wait_for(|stop| *stop).await;
+}

@@ -1,0 +1,122 @@
+//! The text that a node prints once it serves: where it listens, and commands to try that fit the way it was started.
+
+use super::{keys::secret_files::local_key, logging};
+use rollcall_config::{Algorithm, LogFormat, Settings};
+use std::{io::Write, path::Path};
+
+/// The server that client commands use by default.
+const DEFAULT_URL: &str = "http://127.0.0.1:7700";
+const DEFAULT_DATA_DIR: &str = "rollcall-data";
+
+/// The contents of the welcome text.
+pub struct WelcomeText<'a> {
+    /// The address for clients.
+    pub http: &'a str,
+    /// The node's settings.
+    pub settings: &'a Settings,
+    /// The configuration file, if there is one.
+    pub config: Option<&'a Path>,
+}
+
+impl WelcomeText<'_> {
+    /// Prints the text on standard output. Errors are ignored: a closed output must not stop the node.
+    pub fn print(&self) {
+        let mut out = anstream::stdout().lock();
+        let text = match self.settings.log.format {
+            LogFormat::Text => self.text(&started_as()),
+            LogFormat::Json => logging::json_line("INFO", &format!("listening on {}", self.url())) + "\n",
+        };
+        let _ = out.write_all(text.as_bytes());
+        let _ = out.flush();
+    }
+
+    /// Where clients reach the node.
+    fn url(&self) -> String {
+        let scheme = if self.settings.http.certificate.is_some() { "https" } else { "http" };
+        format!("{scheme}://{}", self.http)
+    }
+
+    fn text(&self, program: &str) -> String {
+        let (mut options, url) = (String::new(), self.url());
+        if url != DEFAULT_URL {
+            options.push_str(&format!(" --url {url}"));
+        }
+        options.push_str(&self.signing());
+        let (name, data) = (&self.settings.node.name, self.settings.node.data_dir.display());
+        format!(
+            "rollcall {version} · node {name} · data in {data}\n\
+             listening on {url}\n\n\
+             Try it: run each command in its own terminal\n  \
+             {program} connect{options} alice bob\n  \
+             {program} connect{options} bob alice\n\n",
+            version = env!("CARGO_PKG_VERSION"),
+        )
+    }
+
+    /// The options that commands need to sign a token that this node accepts.
+    fn signing(&self) -> String {
+        let auth = &self.settings.auth;
+        let key = match local_key(self.settings) {
+            Some(key) if is_default(&key) => String::new(),
+            Some(key) => format!(" --auth-key {}", key.display()),
+            None if self.config.is_some() && auth.keys.iter().any(|key| key.algorithm == Algorithm::HS256) => {
+                String::new()
+            }
+            // Only the owner of the private keys can sign a token.
+            None => return " --token JWT".into(),
+        };
+        let demands = !auth.keys.is_empty() || auth.issuer.is_some() || auth.audience.is_some();
+        let config = self.config.filter(|_| demands).map(|file| format!(" --config {}", file.display()));
+        key + &config.unwrap_or_default()
+    }
+}
+
+/// Whether client commands look for the key at this path by default.
+fn is_default(key: &Path) -> bool {
+    let default = Path::new(DEFAULT_DATA_DIR).join("auth.key");
+    key.strip_prefix("./").unwrap_or(key) == default
+}
+
+/// The command that started the process, as a user would type it.
+#[must_use]
+pub fn started_as() -> String {
+    if std::env::var_os("CARGO").is_some() {
+        let release = if cfg!(debug_assertions) { "" } else { " --release" };
+        return format!("cargo run{release} --");
+    }
+    std::env::args().next().unwrap_or_else(|| "rollcall".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rollcall_config::{Algorithm, AuthKey};
+
+    const DEFAULT_HTTP: &str = "127.0.0.1:7700";
+
+    #[test]
+    fn what_to_try_names_only_what_differs_from_the_defaults() {
+        let settings = Settings::default();
+        let text = WelcomeText { http: DEFAULT_HTTP, settings: &settings, config: None }.text("rollcall");
+        assert!(text.contains("listening on http://127.0.0.1:7700\n"), "{text}");
+        assert!(text.contains("  rollcall connect alice bob\n  rollcall connect bob alice\n"), "{text}");
+
+        let mut settings = Settings::default();
+        settings.node.data_dir = "/var/lib/rollcall".into();
+        let text = WelcomeText { http: "127.0.0.1:9", settings: &settings, config: None }.text("./rollcall");
+        let options = "--url http://127.0.0.1:9 --auth-key /var/lib/rollcall/auth.key";
+        assert!(text.contains(&format!("./rollcall connect {options} alice bob")), "{text}");
+    }
+
+    #[test]
+    fn with_keys_of_somebody_elses_what_to_try_asks_for_a_token() {
+        let mut settings = Settings::default();
+        settings.auth.keys = vec![AuthKey { scopes: Vec::new(), ..AuthKey::new("k", Algorithm::ES256, "k.pem") }];
+        let text = WelcomeText { http: DEFAULT_HTTP, settings: &settings, config: None }.text("rollcall");
+        assert!(text.contains("rollcall connect --token JWT alice bob\n"), "{text}");
+        settings.auth.keys[0].algorithm = Algorithm::HS256;
+        let config = Some(Path::new("own.toml"));
+        let text = WelcomeText { http: DEFAULT_HTTP, settings: &settings, config }.text("rollcall");
+        assert!(text.contains("rollcall connect --config own.toml alice bob\n"), "{text}");
+    }
+}

@@ -1,0 +1,287 @@
+//! Measures grace periods. Time in which clients cannot reconnect does not count.
+//!
+//! Each node records when grace periods were paused, and every timer subtracts that. A node that returns from an absence cannot tell
+//! whether the cluster served clients without it, so it stays paused until its peers have responded. It is pure: the time is passed in, in
+//! ms of the monotonic clock.
+
+use crate::{
+    base::{
+        injected_bugs::{self, InjectedBug},
+        limits::{
+            GRACE_PAUSE_PERIODS, GRACE_PAUSES_KEPT, MAJORITY_NOTICE_MS, OUTAGE_MIN_MS, OVERLOAD_EXTENSION_MAX_MS,
+            TICK_MS,
+        },
+    },
+    wire::grace::{PauseReport, Pauses},
+};
+use parking_lot::{Mutex, MutexGuard};
+use rollcall_presence::{NodeInstance, NodeName, limits::TICK_LATE_MAX_MS};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    ops::Range,
+};
+
+/// The process that held a lost connection. The pause at a cluster start covers only processes from before it.
+#[derive(Debug, Clone, Copy)]
+pub enum Holder<'a> {
+    /// One that has run since the start.
+    Current,
+    /// This one.
+    Node(&'a NodeInstance),
+    /// Possibly one from before the start.
+    Unknown,
+}
+
+/// Returns how much has passed of a grace period, given its start and its holder.
+pub(crate) type Elapsed<'a> = &'a dyn Fn(u64, Holder<'_>) -> u64;
+
+/// Why grace periods are paused.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct Causes {
+    start: bool,
+    outage: bool,
+    overload: bool,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    now: u64,
+    /// Past pauses, oldest first.
+    history: VecDeque<(Range<u64>, Causes)>,
+    /// When each kind of pause ends.
+    until: Pauses,
+    /// Whether this node has started, or was absent, and does not know yet whether the whole cluster was.
+    is_starting: bool,
+    was_absent: bool,
+    is_first_start: bool,
+    without_majority_since: Option<u64>,
+    /// The first generation of each node since the cluster started.
+    generations: BTreeMap<NodeName, u64>,
+}
+
+impl State {
+    fn causes(&self) -> Causes {
+        let lasts =
+            |until: u64| self.now < until || (until > 0 && injected_bugs::is_active(InjectedBug::GraceNeverContinues));
+        Causes {
+            start: self.is_starting || lasts(self.until.start),
+            outage: self.was_absent || self.without_majority_since.is_some() || lasts(self.until.outage),
+            overload: lasts(self.until.overload),
+        }
+    }
+
+    fn advance(&mut self, now: u64) {
+        let passed = now.saturating_sub(self.now);
+        let mut causes = self.causes();
+        // A stalled process accepts no connections either.
+        causes.outage |= passed > TICK_MS + TICK_LATE_MAX_MS;
+        self.was_absent |= passed > OUTAGE_MIN_MS && !self.is_starting;
+        match self.history.back_mut() {
+            _ if passed == 0 || causes == Causes::default() => {}
+            Some((last, same)) if last.end == self.now && *same == causes => last.end = now,
+            _ => self.history.push_back((self.now..now, causes)),
+        }
+        if self.history.len() > GRACE_PAUSES_KEPT {
+            self.history.pop_front();
+        }
+        self.now += passed;
+    }
+
+    fn add_generation(&mut self, node: NodeName, generation: u64) {
+        let first = self.generations.entry(node).or_insert(generation);
+        *first = generation.min(*first);
+    }
+
+    /// What is left of each pause, if a possible outage lasts `hold_ms` longer.
+    fn remaining(&self, hold_ms: u64) -> Pauses {
+        let left = |until: u64, is_open: bool| if is_open { hold_ms } else { until.saturating_sub(self.now) };
+        Pauses {
+            start: left(self.until.start, self.is_starting && !self.is_first_start),
+            outage: left(self.until.outage, self.was_absent),
+            overload: left(self.until.overload, false),
+        }
+    }
+
+    fn extend(&mut self, by: Pauses) {
+        let Pauses { start, outage, overload } = &mut self.until;
+        for (until, ms) in [(start, by.start), (outage, by.outage), (overload, by.overload)] {
+            if ms > 0 {
+                *until = self.now.saturating_add(ms).max(*until);
+            }
+        }
+    }
+}
+
+/// The pauses of grace periods, as one node knows them.
+#[derive(Debug)]
+pub struct GraceClock {
+    /// How long a pause outlasts its cause.
+    hold_ms: u64,
+    state: Mutex<State>,
+}
+
+impl GraceClock {
+    /// The clock of the node `this`, which starts `now`.
+    #[must_use]
+    pub fn new(this: &NodeInstance, grace_ms: u64, now: u64) -> Self {
+        let generations = [(this.node.clone(), this.generation)].into();
+        let state = State { now, is_starting: true, generations, ..State::default() };
+        Self { hold_ms: grace_ms * GRACE_PAUSE_PERIODS, state: Mutex::new(state) }
+    }
+
+    fn at(&self, now: u64) -> MutexGuard<'_, State> {
+        let mut state = self.state.lock();
+        state.advance(now);
+        state
+    }
+
+    /// Notes that this node is new. If all nodes are, there are no earlier sessions to wait for.
+    pub(crate) fn set_first_start(&self) {
+        self.state.lock().is_first_start = true;
+    }
+
+    /// Call it every [`TICK_MS`].
+    pub(crate) fn tick(&self, has_majority: bool, now: u64) {
+        let mut state = self.at(now);
+        if has_majority {
+            state.without_majority_since = None;
+        } else if !state.is_starting {
+            let since = *state.without_majority_since.get_or_insert(now);
+            state.was_absent |= now.saturating_sub(since) + MAJORITY_NOTICE_MS > OUTAGE_MIN_MS;
+        }
+    }
+
+    /// How much has passed of a grace period that began at `since`.
+    pub(crate) fn elapsed(&self, since: u64, holder: Holder<'_>, now: u64) -> u64 {
+        let state = self.at(now);
+        let predates_start = match holder {
+            Holder::Current => false,
+            Holder::Node(holder) => state.generations.get(&holder.node).is_none_or(|first| holder.generation < *first),
+            Holder::Unknown => true,
+        };
+        let (mut outage_ms, mut overload_ms) = (0, 0);
+        for (pause, causes) in state.history.iter().rev().take_while(|(pause, _)| pause.end > since) {
+            let ms = pause.end.min(now).saturating_sub(pause.start.max(since));
+            if causes.outage || (causes.start && predates_start) {
+                outage_ms += ms;
+            } else if causes.overload && !injected_bugs::is_active(InjectedBug::GraceDoesNotPause) {
+                overload_ms += ms;
+            }
+        }
+        now.saturating_sub(since + outage_ms + overload_ms.min(OVERLOAD_EXTENSION_MAX_MS))
+    }
+
+    /// Notes that `node` is running, and whether it is overloaded. Returns what this node knows.
+    pub(crate) fn exchange(&self, node: &NodeInstance, is_overloaded: bool, now: u64) -> PauseReport {
+        let mut state = self.at(now);
+        state.add_generation(node.node.clone(), node.generation);
+        if is_overloaded {
+            state.extend(Pauses { overload: self.hold_ms, ..Pauses::default() });
+        }
+        PauseReport {
+            is_settled: !state.is_starting && !state.was_absent,
+            remaining: state.remaining(self.hold_ms),
+            generations: state.generations.clone(),
+        }
+    }
+
+    /// What is left of each pause.
+    pub(crate) fn remaining(&self, now: u64) -> Pauses {
+        self.at(now).remaining(self.hold_ms)
+    }
+
+    /// Ends this node's absence. If a peer is settled, it knows whether the cluster was absent too. Otherwise the cluster was.
+    pub(crate) fn settle(&self, mut peers: Vec<PauseReport>, now: u64) {
+        let mut state = self.at(now);
+        if peers.iter().any(|peer| peer.is_settled) {
+            peers.retain(|peer| peer.is_settled);
+        } else {
+            let own = state.remaining(self.hold_ms);
+            state.extend(own);
+        }
+        for peer in peers {
+            state.extend(peer.remaining);
+            peer.generations.into_iter().for_each(|(node, generation)| state.add_generation(node, generation));
+        }
+        (state.is_starting, state.was_absent) = (false, false);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const GRACE_MS: u64 = 15_000;
+
+    fn node(name: &str, generation: u64) -> NodeInstance {
+        NodeInstance { node: NodeName::new(name).unwrap(), generation }
+    }
+
+    fn started(generation: u64) -> GraceClock {
+        let clock = GraceClock::new(&node("n1", generation), GRACE_MS, 0);
+        if generation == 1 {
+            clock.set_first_start();
+        }
+        clock.settle(Vec::new(), 0);
+        clock
+    }
+
+    fn ticks(times: Range<u64>) -> impl Iterator<Item = u64> {
+        times.step_by(TICK_MS as usize)
+    }
+
+    /// When a grace period ends that began at 0, if nothing happens after `from`.
+    fn end(clock: &GraceClock, holder: Holder<'_>, from: u64) -> u64 {
+        ticks(from..1_000_000)
+            .find(|now| {
+                clock.tick(true, *now);
+                clock.elapsed(0, holder, *now) >= GRACE_MS
+            })
+            .unwrap()
+    }
+
+    #[test]
+    fn a_cluster_start_pauses_only_the_sessions_from_before_it() {
+        assert_eq!(end(&started(2), Holder::Node(&node("n1", 1)), 0), 5 * GRACE_MS);
+        assert_eq!(end(&started(2), Holder::Node(&node("n2", 7)), 0), 5 * GRACE_MS);
+        assert_eq!(end(&started(2), Holder::Node(&node("n1", 2)), 0), GRACE_MS);
+        assert_eq!(end(&started(1), Holder::Unknown, 0), GRACE_MS, "a new cluster");
+    }
+
+    #[test]
+    fn a_node_that_restarts_alone_takes_the_pauses_of_its_peers() {
+        let peer = started(2);
+        peer.exchange(&node("n2", 2), false, 0);
+        ticks(0..GRACE_MS).for_each(|now| peer.tick(true, now));
+        for (generation, expected) in [(1, 4 * GRACE_MS), (2, GRACE_MS)] {
+            let clock = GraceClock::new(&node("n2", 3), GRACE_MS, 0);
+            clock.settle(vec![peer.exchange(&node("n2", 3), false, GRACE_MS)], 0);
+            assert_eq!(end(&clock, Holder::Node(&node("n2", generation)), 0), expected);
+        }
+    }
+
+    #[test]
+    fn only_a_long_loss_of_the_majority_or_a_long_stall_outlasts_its_end() {
+        for (lost_ms, periods) in [(2_000, 1), (6_000, 5)] {
+            for is_stalled in [false, true] {
+                let clock = started(1);
+                ticks(0..lost_ms).filter(|_| !is_stalled).for_each(|now| clock.tick(false, now));
+                clock.settle(Vec::new(), lost_ms);
+                assert_eq!(end(&clock, Holder::Current, lost_ms), lost_ms + periods * GRACE_MS);
+            }
+        }
+    }
+
+    #[test]
+    fn overload_pauses_for_four_grace_periods_and_adds_at_most_five_minutes() {
+        let clock = started(1);
+        clock.exchange(&node("n2", 1), true, 0);
+        assert_eq!(end(&clock, Holder::Current, 0), 5 * GRACE_MS);
+        let clock = started(1);
+        let has_ended = |now: &u64| {
+            clock.exchange(&node("n2", 1), true, *now);
+            clock.elapsed(0, Holder::Current, *now) >= GRACE_MS
+        };
+        assert_eq!(ticks(0..1_000_000).find(has_ended), Some(300_000 + GRACE_MS));
+    }
+}

@@ -1,0 +1,111 @@
+//! The messages about grace periods: lost connections, pauses, and rooms that may lack members.
+
+use super::{
+    retired::Retired,
+    room::{RoomReply, RoomRequest},
+};
+use bincode::{Decode, Encode};
+use rollcall_presence::{ConnectionRef, NodeInstance, NodeName, UnixMs, UserId};
+use std::collections::BTreeMap;
+
+/// A connection that was lost a grace period ago, and may have held a session.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct LostConnection {
+    /// Its user.
+    pub user: UserId,
+    /// The connection.
+    pub at: ConnectionRef,
+    /// When its client was last seen.
+    pub last_contact: UnixMs,
+}
+
+/// A time for each cause that pauses grace periods, ms.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Pauses {
+    /// The cluster has started.
+    pub start: u64,
+    /// It had no majority.
+    pub outage: u64,
+    /// A node was overloaded.
+    pub overload: u64,
+}
+
+/// What a node knows of the pauses.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct PauseReport {
+    /// Whether it knows them. Otherwise it was absent, and assumes that the whole cluster was.
+    pub is_settled: bool,
+    /// What is left of each.
+    pub remaining: Pauses,
+    /// The first generation of each node since the cluster started.
+    pub generations: BTreeMap<NodeName, u64>,
+}
+
+/// A request to the home of a partition.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[expect(clippy::large_enum_variant, reason = "it is always boxed")]
+pub enum GraceRequest {
+    /// Reserves its tag.
+    Users(Retired),
+    /// Return how much longer sessions of lost nodes are in their grace period.
+    Remaining {
+        /// The nodes that the sender considers live.
+        live: Vec<NodeInstance>,
+    },
+    /// Read rooms, and report whether members may be missing.
+    Read {
+        /// The read.
+        request: RoomRequest,
+        /// The nodes that the sender considers live.
+        live: Vec<NodeInstance>,
+    },
+}
+
+/// The response to a [`GraceRequest`].
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum GraceReply {
+    /// Reserves its tag.
+    Users(Retired),
+    /// To `Remaining`, in ms. `None` until the home has checked its sessions against the same live nodes.
+    Remaining(Option<u64>),
+    /// To `Read`.
+    Read {
+        /// The result.
+        reply: RoomReply,
+        /// Whether the home has the members of every live node.
+        is_complete: bool,
+    },
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::user_state::{ShownSession, UserSnapshot};
+    use crate::wire::{
+        announcement::HeldSession,
+        peer::PeerMessage,
+        request::{HomeReply, HomeRequest},
+    };
+    use rollcall_presence::{Device, SessionId};
+    use rollcall_presence::{NodeName, RoomId, codec::encode};
+
+    #[test]
+    fn the_encoding_is_pinned() {
+        let node = NodeInstance { node: NodeName::new("n").unwrap(), generation: 2 };
+        let request = |request| encode(&HomeRequest::Grace(Box::new(request)));
+        assert_eq!(request(GraceRequest::Remaining { live: vec![node.clone()] }), [21, 1, 1, 1, b'n', 2]);
+        let read = GraceRequest::Read { request: RoomRequest::Totals(Vec::new()), live: Vec::new() };
+        assert_eq!(request(read), [21, 2, 6, 0, 0]);
+        assert_eq!(encode(&RoomRequest::Stopping(node)), [8, 1, b'n', 2]);
+
+        let reply = |reply| encode(&HomeReply::Grace(Box::new(reply)));
+        let id = SessionId::new("s").unwrap();
+        let sessions = vec![ShownSession { id: id.clone(), device: Device::new("d").unwrap() }];
+        assert_eq!(encode(&UserSnapshot { is_invisible: true, sessions }), [1, 1, 1, b's', 1, b'd']);
+        assert_eq!(reply(GraceReply::Remaining(Some(7))), [17, 1, 1, 7]);
+        assert_eq!(reply(GraceReply::Read { reply: RoomReply::Done, is_complete: true }), [17, 2, 8, 1]);
+
+        let (room, session) = (RoomId::new("r").unwrap(), HeldSession { id, attachment: 3 });
+        assert_eq!(encode(&PeerMessage::SessionMoved { room, session }), [5, 1, b'r', 1, b's', 3]);
+    }
+}
