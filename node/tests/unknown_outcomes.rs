@@ -92,7 +92,8 @@ impl Stage {
             alive_until: Default::default(),
         };
         let assembled = AssembledNode::new(parts).await.unwrap();
-        let view = ClusterView::new(cluster.identity().cluster_id.clone(), "-".into(), "-".into());
+        let view =
+            ClusterView::new(assembled.reporter.clone(), cluster.identity().cluster_id.clone(), "-".into(), "-".into());
         let service = NodeService::new(assembled.node.clone(), view, Arc::new(OnlyNode(name)));
         let alice = UserId::new("alice").unwrap();
         let stage = Self { service, cluster, assembled, stall, slow, applied, alice, _folder: folder };

@@ -1,24 +1,18 @@
 //! Disk usage, replica lag and webhook lag for the cluster status: what each node measures, and how the results are combined.
 
-use super::{disk_space, replica_lag, report::Reports};
+use super::{disk_space, replica_lag, report::Reports, stats_sources::StatsSources};
 use crate::{
-    base::limits::REPORT_DEADLINE_MS,
-    edge::node::Node,
-    wire::{
-        peer::{PeerReply, PeerRequest},
-        stats::{GatewayReport, NodeDetails, NodeLag},
-    },
+    routing::peers::PeerNodes,
+    wire::stats::{NodeDetails, NodeLag},
 };
-use futures::future::{join, join_all};
-use rollcall_api::wire::{GatewayStatus, WebhookStatus};
+use rollcall_api::wire::WebhookStatus;
 use rollcall_presence::NodeName;
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
 
-/// The details of `node` itself.
-pub(crate) async fn of(node: &Node) -> NodeDetails {
-    let sources = node.stats_sources.get();
+/// The details of this node.
+pub(crate) async fn of(peers: &PeerNodes, sources: Option<&StatsSources>) -> NodeDetails {
     let usage = disk_space::usage(sources.map(|sources| sources.data_dir.clone())).await;
-    let lags = replica_lag::stats(node.homes.peers()).into_iter().map(|(name, lag)| {
+    let lags = replica_lag::stats(peers).into_iter().map(|(name, lag)| {
         (name, NodeLag { behind_ms: u64::try_from(lag.behind.as_millis()).unwrap_or(u64::MAX), entries: lag.entries })
     });
     let webhooks = sources.into_iter().flat_map(|sources| (sources.webhooks)());
@@ -31,45 +25,10 @@ pub(crate) async fn of(node: &Node) -> NodeDetails {
     }
 }
 
-/// The gateways of this node, and of the live nodes that respond in time.
-pub(crate) async fn gateways(node: &Node) -> BTreeMap<NodeName, Vec<GatewayStatus>> {
-    let peers = node.homes.peers();
-    let requests = peers.live().into_iter().map(|other| async move {
-        let reports = if other == *peers.this() {
-            node.gateways.lock().values().cloned().collect()
-        } else {
-            let reply =
-                peers.request(&other.node, &PeerRequest::Gateways, Duration::from_millis(REPORT_DEADLINE_MS)).await;
-            let Ok(PeerReply::Gateways(reports)) = reply else { return None };
-            reports
-        };
-        let mut gateways: Vec<_> = reports
-            .into_iter()
-            .map(|GatewayReport { name, streams, since }| GatewayStatus { name, streams, since })
-            .collect();
-        gateways.sort();
-        Some((other.node, gateways))
-    });
-    join_all(requests).await.into_iter().flatten().collect()
-}
-
 /// The details of several nodes.
-pub(crate) struct ClusterDetails(BTreeMap<NodeName, NodeDetails>);
+pub(crate) struct ClusterDetails(pub(super) BTreeMap<NodeName, NodeDetails>);
 
 impl ClusterDetails {
-    /// The details of this node, and of the live nodes that respond in time.
-    pub(crate) async fn collect(node: &Node) -> Self {
-        let peers = node.homes.peers();
-        let others = peers.live().into_iter().skip(1).map(|other| async move {
-            match peers.request(&other.node, &PeerRequest::Details, Duration::from_millis(REPORT_DEADLINE_MS)).await {
-                Ok(PeerReply::Details(details)) => Some((other.node, *details)),
-                _ => None,
-            }
-        });
-        let (own, others) = join(of(node), join_all(others)).await;
-        Self(others.into_iter().flatten().chain([(peers.this().node.clone(), own)]).collect())
-    }
-
     pub(crate) fn get(&self, node: &NodeName) -> Option<&NodeDetails> {
         self.0.get(node)
     }

@@ -4,18 +4,18 @@
 
 use super::{
     report,
+    reporter::Reporter,
     stats_history::{SAMPLE_INTERVAL_MS, WINDOW_MS},
 };
 use crate::{
     base::limits::REPORT_DEADLINE_MS,
-    edge::node::Node,
     home::raft_group::COMMIT_LATENCY,
     wire::{
         peer::{PeerReply, PeerRequest},
         stats::{HistoryPoint, RecentPoint},
     },
 };
-use futures::future::join_all;
+use futures::StreamExt;
 use rollcall_api::{
     LatencyCounts,
     wire::{ClusterFigures, FigurePoint, NodeFigures},
@@ -45,24 +45,26 @@ struct CounterValues {
 }
 
 /// Takes and collects points, for as long as the node runs.
-pub(crate) async fn run(node: Arc<Node>) {
+pub(crate) async fn run(reporter: Arc<Reporter>) {
+    let node = &reporter.node;
     let commits = LatencyCounts::default();
     let mut before = CounterValues { changes: 0, deliveries: 0, commits, cpu_ms: cpu_ms(), taken_at: Instant::now() };
     loop {
         aligned_sleep(Duration::from_millis(LATE_MAX_MS)).await;
-        collect(&node, |_| true).await;
+        collect(&reporter, |_| true).await;
         let now = node.clock.unix_ms();
         let due = (now + 1).next_multiple_of(SAMPLE_INTERVAL_MS);
         sleep(Duration::from_millis(due - now)).await;
         if node.clock.unix_ms().abs_diff(due) <= LATE_MAX_MS
-            && let Some(point) = take_point(&node, due, &mut before)
+            && let Some(point) = take_point(&reporter, due, &mut before)
         {
-            node.stats_history.merge([(node.homes.peers().this().node.clone(), vec![point])].into(), due);
+            reporter.history.merge([(node.homes.peers().this().node.clone(), vec![point])].into(), due);
         }
     }
 }
 
-fn take_point(node: &Node, at: UnixMs, before: &mut CounterValues) -> Option<HistoryPoint> {
+fn take_point(reporter: &Reporter, at: UnixMs, before: &mut CounterValues) -> Option<HistoryPoint> {
+    let node = &reporter.node;
     // The home of a partition handles data that breaks a read. It must not stop the node here.
     let stats = std::panic::catch_unwind(AssertUnwindSafe(|| report::stats(node, before.taken_at))).ok()?;
     let (changes, deliveries) = (stats.commits, node.registry.delivered());
@@ -88,7 +90,7 @@ fn take_point(node: &Node, at: UnixMs, before: &mut CounterValues) -> Option<His
         rss_bytes: stats.rss_bytes,
     };
     *before = now;
-    let requests = node.stats_sources.get().map(|sources| sources.requests.take());
+    let requests = reporter.sources.get().map(|sources| sources.requests.take());
     Some(HistoryPoint {
         base,
         online: Some(stats.online),
@@ -99,30 +101,29 @@ fn take_point(node: &Node, at: UnixMs, before: &mut CounterValues) -> Option<His
 }
 
 /// Adds the points of the reachable members that are `wanted` and respond in time.
-async fn collect(node: &Node, wanted: impl Fn(&NodeName) -> bool) {
+async fn collect(reporter: &Reporter, wanted: impl Fn(&NodeName) -> bool) {
+    let node = &reporter.node;
     let peers = node.homes.peers();
     let placement = peers.placement();
     let others = placement.members.keys().filter(|name| **name != peers.this().node && peers.links().reaches(name));
-    let requests: Vec<_> = others.filter(|name| wanted(name)).map(|name| collect_from(node, name)).collect();
-    join_all(requests).await;
-}
-
-async fn collect_from(node: &Node, peer: &NodeName) {
-    let (history, now) = (&node.stats_history, node.clock.unix_ms());
-    let request = PeerRequest::History(history.request_for(peer, now));
-    let reply = node.homes.peers().request(peer, &request, Duration::from_millis(REPORT_DEADLINE_MS)).await;
-    if let Ok(PeerReply::History(points)) = reply {
-        history.merge(points, node.clock.unix_ms());
-        history.set_collected(peer, now);
+    let (history, now) = (&reporter.history, node.clock.unix_ms());
+    let request = |name: &NodeName| (name.clone(), PeerRequest::History(history.request_for(name, now)));
+    let mut replies = peers.request_reports(others.filter(|name| wanted(name)).map(request));
+    while let Some((peer, reply)) = replies.next().await {
+        if let PeerReply::History(points) = reply {
+            history.merge(points, node.clock.unix_ms());
+            history.set_collected(&peer, now);
+        }
     }
 }
 
 /// The last 15 minutes of all members, and of former members that have points in that time. This waits for other nodes only until it has
 /// their history, just after a start.
-pub(crate) async fn of_cluster(node: &Node) -> ClusterFigures {
-    collect(node, |peer| !node.stats_history.has_collected(peer)).await;
+pub(crate) async fn of_cluster(reporter: &Reporter) -> ClusterFigures {
+    let node = &reporter.node;
+    collect(reporter, |peer| !reporter.history.has_collected(peer)).await;
     let (peers, until) = (node.homes.peers(), node.clock.unix_ms().saturating_sub(SETTLED_MS));
-    let mut nodes = node.stats_history.between(until.saturating_sub(WINDOW_MS), until, None);
+    let mut nodes = reporter.history.between(until.saturating_sub(WINDOW_MS), until, None);
     for name in peers.placement().members.keys().chain([&peers.this().node]) {
         nodes.entry(name.clone()).or_default();
     }

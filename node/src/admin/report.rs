@@ -77,7 +77,7 @@ pub(crate) async fn all_stats(node: &Node, started: Instant, reports: &Reports) 
     let replication = peers.links().replication_stats();
     let snapshots = |SnapshotCounts { completed, failed, bytes }| SnapshotStats { completed, failed, bytes };
     let in_grace = join_all(node.homes.partitions().iter().map(|home| home.sessions_in_grace())).await;
-    let streams: Vec<u64> = node.gateways.lock().values().map(|gateway| gateway.streams).collect();
+    let streams: Vec<u64> = node.gateways.reports().iter().map(|gateway| gateway.streams).collect();
     let (admission_waiting, admission_rejections) = node.gate.counts();
     NodeStats {
         sessions_in_grace: in_grace.iter().sum::<usize>() as u64,
@@ -100,9 +100,9 @@ pub(crate) async fn all_stats(node: &Node, started: Instant, reports: &Reports) 
         watches: node.registry.subjects().watcher_count(),
         rooms: rooms.iter().map(|counts| counts.rooms).sum(),
         room_members: rooms.iter().map(|counts| counts.members).sum(),
-        resyncs: node.nodes.home_sync().full_announcements(),
-        resumed_announcements: node.nodes.home_sync().resumed_announcements(),
-        feed_scans: node.homes.partitions().iter().map(|home| home.full_scans()).sum(),
+        resyncs: node.sync.full_announcements(),
+        resumed_announcements: node.sync.resumed_announcements(),
+        feed_scans: node.homes.partitions().iter().map(|home| home.change_feed.full_scans()).sum(),
         snapshots_sent: snapshots(replication.sent),
         snapshots_received: snapshots(replication.received),
         replica_lag: replica_lag::stats(peers),
@@ -137,7 +137,6 @@ pub(crate) fn stats(node: &Node, started: Instant) -> NodeStats {
     let mut stats = NodeStats {
         node: node.registry.instance().node.to_string(),
         uptime_s: started.elapsed().as_secs(),
-        frames_sent: node.nodes.batches_sent(),
         rss_bytes: resident_bytes(),
         ..NodeStats::default()
     };

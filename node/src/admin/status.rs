@@ -5,31 +5,30 @@
 
 use super::{
     disk_space::{self, DiskUsage},
-    node_details::{self, ClusterDetails},
+    node_details::ClusterDetails,
     open_files, replica_lag,
     report::{self, Reports},
+    reporter::Reporter,
 };
 use crate::{
-    base::limits::REPORT_DEADLINE_MS,
     edge::node::Node,
     routing::homes::Homes,
-    wire::peer::{LeaderReport, PeerReply, PeerRequest, ReportedWarning},
+    wire::{
+        peer::{LeaderReport, PeerReply, PeerRequest, ReportedWarning},
+        stats::GatewayReport,
+    },
 };
-use futures::future::{join, join_all, join3, join4};
+use futures::future::{join, join3, join4};
 use rollcall_api::{
     release,
     stats::NodeStats,
     warnings::{Warning, WarningCode},
-    wire::{ClusterStatus, Located, MoveStatus, NodeState, NodeStatus, PartitionStatus, RingStatus},
+    wire::{ClusterStatus, GatewayStatus, Located, MoveStatus, NodeState, NodeStatus, PartitionStatus, RingStatus},
 };
 use rollcall_cluster::Role;
 use rollcall_presence::{IncomingReplica, Member, MemberState, NodeName, PartitionId, Placement, UserId};
 use sha2::{Digest as _, Sha256};
-use std::{
-    collections::BTreeMap,
-    path::PathBuf,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Instant};
 use tokio::sync::Mutex;
 
 /// Builds the responses for an operator.
@@ -38,7 +37,7 @@ pub struct ClusterView {
     http: String,
     peer: String,
     data_dir: Option<PathBuf>,
-    started: Instant,
+    pub(crate) reporter: Arc<Reporter>,
     /// The reports for the latest request of `/metrics`, and when they were requested.
     scraped: Mutex<Option<(Instant, Reports)>>,
     /// The log index that each replica must reach to have caught up. `None` once all have.
@@ -48,13 +47,13 @@ pub struct ClusterView {
 impl ClusterView {
     /// The view of a node that listens for clients on `http` and for other nodes on `peer`.
     #[must_use]
-    pub fn new(cluster_id: String, http: String, peer: String) -> Self {
+    pub fn new(reporter: Arc<Reporter>, cluster_id: String, http: String, peer: String) -> Self {
         Self {
             cluster_id,
             http,
             peer,
             data_dir: None,
-            started: Instant::now(),
+            reporter,
             scraped: Mutex::default(),
             catch_up: Mutex::new(Some(BTreeMap::new())),
         }
@@ -93,19 +92,26 @@ impl ClusterView {
     /// The statistics of this node for its metrics.
     pub(crate) async fn stats(&self, node: &Node) -> NodeStats {
         let usage = disk_space::usage(self.data_dir.clone());
-        let (usage, open_files, reports) = join3(usage, open_files::count(), self.shared_reports(node)).await;
+        let (usage, open_files, reports) = join3(usage, open_files::count(), self.shared_reports()).await;
         let DiskUsage { store_bytes, database_bytes, disk } = usage;
-        let stats = report::all_stats(node, self.started, &reports).await;
-        NodeStats { store_bytes, database_bytes, disk, open_files, ..stats }
+        let stats = report::all_stats(node, self.reporter.started, &reports).await;
+        NodeStats {
+            store_bytes,
+            database_bytes,
+            disk,
+            open_files,
+            frames_sent: self.reporter.batches_sent.lock().clone(),
+            ..stats
+        }
     }
 
     /// Reports that are newer than this call. `/metrics` needs no token, so concurrent calls share one set of requests to the peers.
-    async fn shared_reports(&self, node: &Node) -> Reports {
+    async fn shared_reports(&self) -> Reports {
         let called_at = Instant::now();
         let mut scraped = self.scraped.lock().await;
         match &*scraped {
             Some((requested_at, reports)) if *requested_at > called_at => reports.clone(),
-            _ => scraped.insert((Instant::now(), self.reports(node).await)).1.clone(),
+            _ => scraped.insert((Instant::now(), self.reports().await)).1.clone(),
         }
     }
 
@@ -114,7 +120,7 @@ impl ClusterView {
         if self.catch_up.lock().await.is_none() {
             return true;
         }
-        let (reports, mut state) = (self.shared_reports(node).await, self.catch_up.lock().await);
+        let (reports, mut state) = (self.shared_reports().await, self.catch_up.lock().await);
         let Some(targets) = &mut *state else { return true };
         let (placement, this) = (node.homes.peers().placement(), &node.homes.peers().this().node);
         let assigned = node
@@ -148,13 +154,8 @@ impl ClusterView {
         let homes = &node.homes;
         let placement = homes.peers().placement();
         let has_placement_leader = homes.peers().links().has_placement_leader();
-        let (reports, mut warnings, details, mut gateways) = join4(
-            self.reports(node),
-            warnings(node, &placement),
-            ClusterDetails::collect(node),
-            node_details::gateways(node),
-        )
-        .await;
+        let (reports, mut warnings, details, mut gateways) =
+            join4(self.reports(), self.warnings(), self.details(), self.gateways()).await;
         let mut nodes = self.nodes(node, &placement, has_placement_leader, &reports, &details);
         nodes.iter_mut().for_each(|node| node.gateways = gateways.remove(&node.name));
         // Without a quorum, a dead node cannot be declared so. Its replicas are missing, not catching up.
@@ -186,21 +187,6 @@ impl ClusterView {
             webhooks: details.webhooks(),
             warnings,
         }
-    }
-
-    /// The reports of the live nodes that respond in time.
-    async fn reports(&self, node: &Node) -> Reports {
-        let peers = node.homes.peers();
-        let deadline = Duration::from_millis(REPORT_DEADLINE_MS);
-        let others = peers.live().into_iter().skip(1).map(|other| async move {
-            match peers.request(&other.node, &PeerRequest::Report, deadline).await {
-                Ok(PeerReply::Report(report)) => Some((other.node, report)),
-                _ => None,
-            }
-        });
-        let (own, others) = join(report::of(node, self.started), join_all(others)).await;
-        let this = node.registry.instance().node.clone();
-        others.into_iter().flatten().chain(std::iter::once((this, own))).collect()
     }
 
     fn nodes(
@@ -261,34 +247,55 @@ impl ClusterView {
         let removed = is_removed.then(|| status(this, None));
         placement.members.iter().map(|(name, member)| status(name, Some(member))).chain(removed).collect()
     }
+
+    async fn reports(&self) -> Reports {
+        let reports = self.reporter.collect(PeerRequest::Report, |reply| match reply {
+            PeerReply::Report(found) => Some(found),
+            _ => None,
+        });
+        reports.await
+    }
+
+    async fn details(&self) -> ClusterDetails {
+        let details = self.reporter.collect(PeerRequest::Details, |reply| match reply {
+            PeerReply::Details(found) => Some(*found),
+            _ => None,
+        });
+        ClusterDetails(details.await)
+    }
+
+    async fn gateways(&self) -> BTreeMap<NodeName, Vec<GatewayStatus>> {
+        let gateways = self.reporter.collect(PeerRequest::Gateways, |reply| match reply {
+            PeerReply::Gateways(found) => Some(gateway_statuses(found)),
+            _ => None,
+        });
+        gateways.await
+    }
+
+    async fn warnings(&self) -> Vec<Warning> {
+        let warnings = self.reporter.collect(PeerRequest::Warnings, |reply| match reply {
+            PeerReply::Warnings(found) => Some(found),
+            _ => None,
+        });
+        let lagging = self.reporter.collect(PeerRequest::LaggingReplicas, |reply| match reply {
+            PeerReply::LaggingReplicas(found) => Some(found),
+            _ => None,
+        });
+        let (warnings, lagging) = join(warnings, lagging).await;
+        let warnings = warnings
+            .into_values()
+            .flatten()
+            .filter(|warning| warning.code != WarningCode::ReplicaLagging.name())
+            .map(|ReportedWarning { code, detail, nodes }| Warning { code, detail, nodes });
+        Warning::merge(warnings.chain(replica_lag::warnings(lagging.into_values().flatten())))
+    }
 }
 
-/// The warnings of this node and of the live nodes that respond in time.
-async fn warnings(node: &Node, placement: &Placement) -> Vec<Warning> {
-    let peers = node.homes.peers();
-    let this = &peers.this().node;
-    let others = placement.members.iter().filter(|(name, member)| *name != this && !member.is_down());
-    let deadline = Duration::from_millis(REPORT_DEADLINE_MS);
-    let requests = others.flat_map(|(name, _)| {
-        [PeerRequest::Warnings, PeerRequest::LaggingReplicas]
-            .map(|request| async move { peers.request(name, &request, deadline).await })
-    });
-    let (mut warnings, mut lagging) = (node.warnings.list(this), replica_lag::lagging(peers));
-    for response in join_all(requests).await {
-        match response {
-            Ok(PeerReply::Warnings(reported)) => {
-                warnings.extend(reported.into_iter().map(|ReportedWarning { code, detail, nodes }| Warning {
-                    code,
-                    detail,
-                    nodes,
-                }))
-            }
-            Ok(PeerReply::LaggingReplicas(reported)) => lagging.extend(reported),
-            _ => {}
-        }
-    }
-    warnings.retain(|warning| warning.code != WarningCode::ReplicaLagging.name());
-    Warning::merge(warnings.into_iter().chain(replica_lag::warnings(lagging)))
+fn gateway_statuses(reports: Vec<GatewayReport>) -> Vec<GatewayStatus> {
+    let status = |GatewayReport { name, streams, since }| GatewayStatus { name, streams, since };
+    let mut gateways: Vec<_> = reports.into_iter().map(status).collect();
+    gateways.sort();
+    gateways
 }
 
 /// The state of a member, as this node sees it.

@@ -2,9 +2,8 @@
 
 pub mod connections;
 pub(crate) mod gateways;
-mod memory;
 pub(crate) mod node;
-mod reads;
+pub(crate) mod reads;
 mod rooms;
 pub(crate) mod rosters;
 pub(crate) mod sync;

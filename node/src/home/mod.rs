@@ -12,8 +12,9 @@ mod nodes;
 pub mod partition;
 pub mod raft_group;
 pub mod reads;
+pub mod replica;
 mod requests;
-mod rooms;
+pub(crate) mod rooms;
 mod rosters;
 mod sessions;
 pub mod storage;
@@ -22,5 +23,4 @@ mod users_by_status;
 pub mod watches;
 mod webhooks;
 
-pub(crate) use rooms::Orphan;
 pub use rooms::RoomCounts;

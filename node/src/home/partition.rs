@@ -7,53 +7,56 @@ pub use super::nodes::{HomeConfig, Nodes};
 
 use super::{
     actors::{mailbox::Mailbox, messages::PartitionMsg},
+    change_feed::feed::ChangeFeed,
     effective_settings::EffectiveSettings,
     raft_group::RaftGroup,
-    rooms::{Moment, Orphan, RoomCounts},
+    reads::Reads,
+    replica::Replica,
+    rooms::{Moment, RoomCounts},
+    rosters::feed::MemberFeed,
     sessions::last_seen::ReportedLastSeen,
     term::TermEvent,
-    webhooks::table::WebhookTable,
+    webhooks::store::WebhookStore,
 };
 use crate::{
-    base::limits::CONFIRM_MS,
     time::clock::Clock,
-    wire::{
-        leader_term::LeaderTerm,
-        peer::SessionSeen,
-        request::{HomeError, HomeRequest},
-        user_state::UserSnapshot,
-    },
+    wire::{leader_term::LeaderTerm, peer::SessionSeen, request::HomeError, room::Orphan, user_state::UserSnapshot},
 };
 use futures::FutureExt as _;
-use parking_lot::{Mutex, RwLock};
-use rollcall_cluster::{Role, panic_text};
-use rollcall_presence::{NodeInstance, PartitionId, UnixMs, Visibility};
+use parking_lot::Mutex;
+use rollcall_cluster::panic_text;
+use rollcall_presence::{NodeInstance, UnixMs};
 use std::{
+    ops::Deref,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
+        atomic::{AtomicU64, AtomicUsize, Ordering},
     },
-    time::Duration,
 };
-use tokio::sync::watch;
 
 /// A partition at its home. It exists on every node, and is active where the node leads the partition.
 pub struct HomePartition {
-    pub(super) group: Arc<dyn RaftGroup>,
+    replica: Arc<Replica>,
     pub(super) config: HomeConfig,
-    pub(super) clock: Arc<dyn Clock>,
-    role: watch::Receiver<Role>,
-    effective: RwLock<EffectiveSettings>,
-    pub(super) mailbox: Mailbox,
+    pub(super) mailbox: Arc<Mailbox>,
+    pub(crate) reads: Reads,
+    /// The users that have changed.
+    pub change_feed: ChangeFeed,
+    pub(super) member_feed: MemberFeed,
+    pub(crate) webhooks: Arc<WebhookStore>,
     /// How many leader terms have begun on this node.
     terms: AtomicU64,
-    is_suspended: AtomicBool,
     pub(super) reported: Mutex<ReportedLastSeen>,
-    pub(super) webhooks: WebhookTable,
     pub(super) user_actors: AtomicUsize,
-    /// Scans of all users that were started for the change feed.
-    pub(super) full_scans: AtomicU64,
+}
+
+impl Deref for HomePartition {
+    type Target = Replica;
+
+    fn deref(&self) -> &Replica {
+        &self.replica
+    }
 }
 
 impl HomePartition {
@@ -61,56 +64,20 @@ impl HomePartition {
     #[must_use]
     pub fn new(group: Arc<dyn RaftGroup>, config: HomeConfig, clock: Arc<dyn Clock>) -> Arc<Self> {
         let effective = EffectiveSettings { visibility: config.visibility, history_age_ms: config.history_age_ms };
+        let (replica, mailbox) = (Replica::new(group, clock), Arc::new(Mailbox::new()));
+        let webhooks = Arc::new(WebhookStore::new(replica.clone(), mailbox.clone()));
         Arc::new(Self {
-            role: group.role(),
-            group,
+            reads: Reads::new(replica.clone(), mailbox.clone(), effective),
+            change_feed: ChangeFeed::new(replica.clone(), mailbox.clone(), webhooks.clone()),
+            member_feed: MemberFeed::new(replica.clone(), mailbox.clone()),
+            replica,
             config,
-            clock,
-            effective: RwLock::new(effective),
-            mailbox: Mailbox::new(),
+            mailbox,
+            webhooks,
             terms: AtomicU64::new(0),
-            is_suspended: AtomicBool::new(false),
             reported: Mutex::default(),
-            webhooks: WebhookTable::default(),
             user_actors: AtomicUsize::new(0),
-            full_scans: AtomicU64::new(0),
         })
-    }
-
-    /// The id of the partition.
-    #[must_use]
-    pub fn id(&self) -> PartitionId {
-        self.group.id()
-    }
-
-    /// The Raft group of the partition.
-    #[must_use]
-    pub fn group(&self) -> &Arc<dyn RaftGroup> {
-        &self.group
-    }
-
-    /// The role of this node in the partition.
-    #[must_use]
-    pub fn role(&self) -> Role {
-        self.role.borrow().clone()
-    }
-
-    /// The term of this home; `None` if another node is the home.
-    pub(super) fn term(&self) -> Option<u64> {
-        match *self.role.borrow() {
-            Role::Leader { term } => Some(term),
-            Role::Follower { .. } => None,
-        }
-    }
-
-    /// Announces changes of the role.
-    #[must_use]
-    pub fn role_changes(&self) -> watch::Receiver<Role> {
-        self.role.clone()
-    }
-
-    pub(super) fn now(&self) -> Moment {
-        Moment { unix_ms: self.clock.unix_ms(), monotonic_ms: self.clock.monotonic_ms() }
     }
 
     /// The current leader term; `None` if another node is the home, or if this node has not begun its leader term yet.
@@ -118,12 +85,6 @@ impl HomePartition {
     pub fn leader_term(&self) -> Option<LeaderTerm> {
         let term = self.term()?;
         self.mailbox.leader_term().filter(|leader_term| leader_term.term == term)
-    }
-
-    /// Whether the partition's actor failed too often to be restarted immediately. A suspended partition has no home.
-    #[must_use]
-    pub fn is_suspended(&self) -> bool {
-        self.is_suspended.load(Ordering::Acquire)
     }
 
     /// How many users have an actor here.
@@ -137,25 +98,6 @@ impl HomePartition {
     pub fn live_users(&self) -> u64 {
         let online = self.leader_term().and_then(|_| self.group.read(|view| view.ledger().online).ok());
         online.unwrap_or_default().max(self.user_actors() as u64)
-    }
-
-    /// Confirms that this home holds its lease: a read from now on reflects every acknowledged write.
-    ///
-    /// # Errors
-    /// `NoHome` when it does not hold the lease, or cannot confirm it in time. A home that is cut off could wait for a majority forever.
-    pub async fn confirm_lease(&self) -> Result<(), HomeError> {
-        if self.is_suspended() {
-            return Err(HomeError::NoHome);
-        }
-        if self.group.is_confirmed() {
-            return Ok(());
-        }
-        let confirming = tokio::time::timeout(Duration::from_millis(CONFIRM_MS), self.group.confirm());
-        confirming.await.ok().and_then(Result::ok).map(|_| ()).ok_or(HomeError::NoHome)
-    }
-
-    pub(super) fn set_suspended(&self, is_suspended: bool) {
-        self.is_suspended.store(is_suspended, Ordering::Release);
     }
 
     /// A new leader term of the node `this`, if it leads the partition.
@@ -267,33 +209,11 @@ impl HomePartition {
         self.mailbox.event(TermEvent::OrphanRead { orphan, user });
     }
 
-    pub(super) fn visibility(&self) -> Visibility {
-        self.effective.read().visibility.unwrap_or(Visibility::Contacts)
-    }
-
-    pub(super) fn knows_visibility(&self) -> bool {
-        self.effective.read().visibility.is_some()
-    }
-
-    pub(super) fn history_age_ms(&self) -> u64 {
-        self.effective.read().history_age_ms
-    }
-
-    /// Whether `request` depends on a visibility that is not known yet. Guessing would leak a presence, or hide a public one.
-    pub(super) fn lacks_visibility_for(&self, request: &HomeRequest) -> bool {
-        match request {
-            HomeRequest::Presences { viewer, .. }
-            | HomeRequest::Subscribe { viewer, .. }
-            | HomeRequest::Profile { viewer, .. } => !viewer.service && !self.knows_visibility(),
-            _ => false,
-        }
-    }
-
     /// Applies new settings. A known visibility stays until another one is known. Returns `true` if this is the home and its decisions
     /// are outdated: other nodes then announce their watches again, and the caller must make this node do the same.
     pub fn set_effective(&self, new: EffectiveSettings) -> bool {
         let changed = {
-            let mut effective = self.effective.write();
+            let mut effective = self.reads.effective.write();
             let before = effective.visibility;
             *effective = EffectiveSettings { visibility: new.visibility.or(before), ..new };
             before.is_some() && before != effective.visibility

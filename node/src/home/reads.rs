@@ -1,10 +1,14 @@
 //! The reads that a home serves from its store: manual statuses, lists, history, presences, and its half of each visibility decision.
 
-use super::{partition::HomePartition, term::ListChanges};
-use crate::wire::{
-    group_members::MembersRequest,
-    request::{CheckedUser, Grant, GroupViewer, HomeError, HomeReply, HomeRequest, Permission},
+use super::{effective_settings::EffectiveSettings, rosters::members::read_members, term::ListChanges};
+use crate::{
+    home::{actors::mailbox::Mailbox, replica::Replica},
+    wire::{
+        group_members::MembersRequest,
+        request::{CheckedUser, Grant, GroupViewer, HomeError, HomeReply, HomeRequest, Permission},
+    },
 };
+use parking_lot::RwLock;
 use rollcall_cluster::{NotHosted, ReadError, Subject, View, Viewed};
 use rollcall_presence::{
     ChangedRow, ListKind, Outcome, PublicPresence, UserId, UserRecord, Viewer,
@@ -27,12 +31,26 @@ impl From<ReadError> for HomeError {
     }
 }
 
-impl HomePartition {
+/// The reads of one partition.
+pub(crate) struct Reads {
+    replica: Arc<Replica>,
+    mailbox: Arc<Mailbox>,
+    pub(super) effective: RwLock<EffectiveSettings>,
+}
+
+impl Reads {
+    pub(crate) fn new(replica: Arc<Replica>, mailbox: Arc<Mailbox>, effective: EffectiveSettings) -> Self {
+        Self { replica, mailbox, effective: RwLock::new(effective) }
+    }
+
     /// Serves a read immediately, if this node holds the lease. `None` for other requests, and where the lease must be confirmed first, or
     /// the partition's actor must respond.
     #[must_use]
-    pub fn read_now(&self, request: &HomeRequest) -> Option<Result<HomeReply, HomeError>> {
-        if !is_read(request) || self.is_suspended() || self.lacks_visibility_for(request) || !self.group.is_confirmed()
+    pub(crate) fn read_now(&self, request: &HomeRequest) -> Option<Result<HomeReply, HomeError>> {
+        if !is_read(request)
+            || self.replica.is_suspended()
+            || self.lacks_visibility_for(request)
+            || !self.replica.group.is_confirmed()
         {
             return None;
         }
@@ -47,7 +65,7 @@ impl HomePartition {
 
     /// Serves a read at the home. If the lease cannot be confirmed, presences are marked as stale, and other reads are rejected.
     pub(super) async fn read(&self, request: HomeRequest) -> Result<HomeReply, HomeError> {
-        let stale = self.confirm_lease().await.is_err();
+        let stale = self.replica.confirm_lease().await.is_err();
         if stale && !may_be_stale(&request) {
             return Err(HomeError::NoHome);
         }
@@ -61,7 +79,7 @@ impl HomePartition {
     ///
     /// # Errors
     /// `NoHome` for reads that must not be stale, and where there is no replica.
-    pub fn read_stale(&self, request: &HomeRequest) -> Result<HomeReply, HomeError> {
+    pub(crate) fn read_stale(&self, request: &HomeRequest) -> Result<HomeReply, HomeError> {
         if !may_be_stale(request) || self.lacks_visibility_for(request) {
             return Err(HomeError::NoHome);
         }
@@ -81,27 +99,28 @@ impl HomePartition {
             }
             HomeRequest::Subscribe { viewer, subjects, .. } => self.grants(viewer, subjects, stale),
             HomeRequest::Status(user) => {
-                let record = self.record(user)?;
+                let record = self.replica.record(user)?;
                 let presence = PublicPresence::of(user, &record);
                 Ok(HomeReply::Status { setting: record.setting.clone(), presence, stale })
             }
             HomeRequest::Profile { viewer, user } => {
                 self.profile(&viewer.user, user, |subject| self.allows(viewer, subject))
             }
-            HomeRequest::Members(request) => self.read_members(request),
+            HomeRequest::Members(request) => read_members(&self.replica, request),
             HomeRequest::History { user, from, to, before, limit } => {
                 // Entries that are too old are not shown, even if they are still on the disk.
-                let too_old_before = self.clock.unix_ms().saturating_add(1).saturating_sub(self.history_age_ms());
+                let too_old_before =
+                    self.replica.clock.unix_ms().saturating_add(1).saturating_sub(self.history_age_ms());
                 let from = (*from).max(too_old_before);
                 let read = |view: &View<'_>| view.history(user, from, *to, *before, *limit as usize);
-                Ok(HomeReply::History(self.group.read(read)??))
+                Ok(HomeReply::History(self.replica.group.read(read)??))
             }
-            other => Ok(self.group.read(|view| read_own_data(view, other, stale))??),
+            other => Ok(self.replica.group.read(|view| read_own_data(view, other, stale))??),
         }
     }
 
     fn grants(&self, viewer: &Viewer, subjects: &[UserId], stale: bool) -> Result<HomeReply, HomeError> {
-        let (grants, revision) = self.group.read(|view| {
+        let (grants, revision) = self.replica.group.read(|view| {
             let grants: Result<Vec<Grant>, ReadError> = subjects
                 .iter()
                 .map(|subject| {
@@ -124,7 +143,7 @@ impl HomePartition {
     ) -> Result<HomeReply, HomeError> {
         // Each user is read only once. Otherwise a query that repeats a user would multiply any difference in time.
         let mut records = BTreeMap::new();
-        self.group.read(|view| {
+        self.replica.group.read(|view| {
             for user in of {
                 if !records.contains_key(user) {
                     let viewed = view.as_viewer(viewer, user, |subject| Ok(allows(subject)?.then_some(())))?;
@@ -144,14 +163,14 @@ impl HomePartition {
         allows: impl Fn(&Subject<'_>) -> Result<bool, ReadError>,
     ) -> Result<HomeReply, HomeError> {
         let read = |subject: &Subject<'_>| allows(subject)?.then(|| subject.profile()).transpose();
-        Ok(HomeReply::Profile(self.group.read(|view| view.as_viewer(viewer, user, read))??.permitted.flatten()))
+        Ok(HomeReply::Profile(self.replica.group.read(|view| view.as_viewer(viewer, user, read))??.permitted.flatten()))
     }
 
     /// Whether a token's claim would change the user's profile.
     pub(super) fn changes_profile(&self, user: &UserId, claim: &ProfileClaim) -> Result<bool, HomeError> {
-        self.group.read(|view| {
+        self.replica.group.read(|view| {
             let (record, mark) = (view.resident_record(user)?, view.user_groups(user)?.mark);
-            Ok(claim.applied_to(view.profile(user)?, record.as_deref(), mark, self.clock.unix_ms()).is_some())
+            Ok(claim.applied_to(view.profile(user)?, record.as_deref(), mark, self.replica.clock.unix_ms()).is_some())
         })?
     }
 
@@ -182,20 +201,37 @@ impl HomePartition {
         Ok((permitted.is_some(), record))
     }
 
-    /// The user's record, or that of an unknown user.
-    pub(super) fn record(&self, user: &UserId) -> Result<Arc<UserRecord>, HomeError> {
-        Ok(self.group.read(|view| view.resident_record(user))??.unwrap_or_else(|| Arc::new(UserRecord::unknown())))
-    }
-
     /// The user's contacts, and which of them the user blocks.
     pub(super) fn contacts(&self, user: &UserId) -> Result<HomeReply, HomeError> {
-        let (contacts, revision) = self.group.read(|view| {
+        let (contacts, revision) = self.replica.group.read(|view| {
             let listed = view.contacts(user, CONTACTS_READ_MAX)?;
             let blocked = blocked(view, user, &listed)?;
             let contacts = listed.into_iter().zip(blocked).map(|(user, blocked)| CheckedUser { user, blocked });
             Ok::<_, ReadError>((contacts.collect(), view.ledger().revision))
         })??;
         Ok(HomeReply::Contacts { contacts, revision })
+    }
+
+    pub(super) fn visibility(&self) -> Visibility {
+        self.effective.read().visibility.unwrap_or(Visibility::Contacts)
+    }
+
+    pub(super) fn knows_visibility(&self) -> bool {
+        self.effective.read().visibility.is_some()
+    }
+
+    pub(super) fn history_age_ms(&self) -> u64 {
+        self.effective.read().history_age_ms
+    }
+
+    /// Whether `request` depends on a visibility that is not known yet. Guessing would leak a presence, or hide a public one.
+    pub(super) fn lacks_visibility_for(&self, request: &HomeRequest) -> bool {
+        match request {
+            HomeRequest::Presences { viewer, .. }
+            | HomeRequest::Subscribe { viewer, .. }
+            | HomeRequest::Profile { viewer, .. } => !viewer.service && !self.knows_visibility(),
+            _ => false,
+        }
     }
 }
 

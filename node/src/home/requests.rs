@@ -6,7 +6,9 @@ use super::{
         responder::{HomeResult, Responder},
     },
     partition::HomePartition,
+    sessions::gateways,
     term::TermEvent,
+    users_by_status::users_by_status,
 };
 use crate::{
     base::limits::{CONTACTS_WITH_OPEN_MAX, HOME_DEADLINE_MS},
@@ -34,7 +36,7 @@ impl HomePartition {
     /// # Errors
     /// [`HomeError`]. A write may still take effect only after `OutcomeUnknown`.
     pub async fn serve(self: &Arc<Self>, request: HomeRequest) -> Result<HomeReply, HomeError> {
-        if self.is_suspended() || self.lacks_visibility_for(&request) {
+        if self.is_suspended() || self.reads.lacks_visibility_for(&request) {
             return Err(HomeError::NoHome);
         }
         match request {
@@ -53,7 +55,7 @@ impl HomePartition {
             HomeRequest::HeartbeatWithMeta(user, session, update, key) => {
                 self.heartbeat(user, Heartbeat { session, update: *update, key }).await
             }
-            HomeRequest::Streams(gateway, from) => self.streams(gateway, from).await,
+            HomeRequest::Streams(gateway, from) => gateways::streams(self, gateway, from).await,
             HomeRequest::Open(open) => Ok(HomeReply::Opened(Box::new(self.open(*open).await?))),
             HomeRequest::Track { instance, users } => self.track(instance, users).await.map(HomeReply::Tracked),
             HomeRequest::Lost(connections) => self.lost(connections).await,
@@ -69,7 +71,7 @@ impl HomePartition {
             }
             HomeRequest::UsersByStatus { statuses, after, limit } => {
                 let home = self.clone();
-                in_task(async move { home.users_by_status(&statuses, after, limit).await }).await
+                in_task(async move { users_by_status(&home, &statuses, after, limit).await }).await
             }
             HomeRequest::Room(request) => {
                 self.confirm_lease().await?; // a home that is cut off may be outdated
@@ -79,18 +81,18 @@ impl HomePartition {
             HomeRequest::Grace(request) => Ok(HomeReply::Grace(Box::new(self.serve_grace(*request).await?))),
             HomeRequest::Changes(request) => {
                 let home = self.clone();
-                in_task(async move { home.serve_changes(request).await }).await
+                in_task(async move { home.change_feed.serve_changes(request).await }).await
             }
             HomeRequest::MemberFeed(request) => {
                 let home = self.clone();
-                let polling = async move { home.serve_member_feed(*request).await };
+                let polling = async move { home.member_feed.serve_member_feed(*request).await };
                 in_task(polling.map_ok(|reply| HomeReply::MemberFeed(reply.map(Box::new)))).await
             }
             HomeRequest::Disconnect { .. } | HomeRequest::Touch { .. } | HomeRequest::Unsubscribe { .. } => {
                 self.handle_message(request);
                 Ok(HomeReply::Done)
             }
-            read => self.read(read).await,
+            read => self.reads.read(read).await,
         }
     }
 
@@ -119,7 +121,7 @@ impl HomePartition {
 
     pub(super) async fn write(&self, user: UserId, intent: Intent, key: Option<RequestKey>) -> HomeResult {
         if let Intent::ClaimProfile(claim) = &intent
-            && !self.changes_profile(&user, claim)?
+            && !self.reads.changes_profile(&user, claim)?
         {
             return Ok(HomeReply::Written(CommandReply::Done)); // nearly every token repeats what is stored
         }
@@ -140,7 +142,7 @@ impl HomePartition {
     ) -> Result<Opened, HomeError> {
         let mut opened = Opened { session: None, resumed: false, contacts: None, state: None };
         if let Some(intent) = intent {
-            opened.session = Some(Box::pin(self.open_for_gateway(&user, &at, intent)).await?);
+            opened.session = Some(Box::pin(gateways::open_for_gateway(self, &user, &at, intent)).await?);
         } else if let Some(wanted) = wanted {
             let message = |reply| Box::new(UserMsg::Connect { at: at.clone(), wanted, reply });
             let reply = self.call(|reply| LeaderMsg::Forward { user: user.clone(), message: message(reply) }).await?;

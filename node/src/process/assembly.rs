@@ -10,23 +10,15 @@ use super::{
     last_seen_file::SavedLastSeen,
 };
 use crate::{
-    admin::{recent_stats, replica_lag, stats_history::StatsHistory},
-    base::limits::{QUORUM_CHECK_MS, ROOMS_CHECK_MS, TICK_MS, TURNS_PER_WORKER},
-    edge::{
-        connections::{
-            admission::Admission,
-            gate::Gate,
-            registry::{ConnectionLimits, ConnectionRegistry},
-        },
-        node::Node,
-        rosters::{directory::GroupDirectory, polling::poll_members},
-        sync::HomeSync,
-    },
+    admin::{recent_stats, replica_lag, reporter::Reporter},
+    base::limits::{QUORUM_CHECK_MS, ROOMS_CHECK_MS, TICK_MS},
+    edge::{node::Node, rosters::polling::poll_members, sync::HomeSync},
     home::{
         actors::{messages::SupervisorMsg, supervisor::Supervisor},
         effective_settings::EffectiveSettings,
         partition::{HomeConfig, HomePartition},
         raft_group::RaftGroup,
+        rooms::recording::Recording,
         storage::{conversion, expiry},
         watches::fanout::Fanout,
     },
@@ -34,19 +26,15 @@ use crate::{
         homes::Homes,
         peers::{PeerLinks, PeerNodes},
     },
-    time::{clock::Clock, grace_clock::GraceClock},
+    time::clock::Clock,
 };
 use futures::future::join_all;
 use parking_lot::Mutex;
 use ractor::{Actor, ActorRef};
-use rollcall_api::warnings::Warnings;
 use rollcall_cluster::{OnFatal, aligned_interval, spawn_critical, spawn_supervised};
 use rollcall_presence::NodeInstance;
-use std::{
-    sync::{Arc, OnceLock},
-    time::{Duration, Instant},
-};
-use tokio::{runtime::Handle, task::JoinHandle};
+use std::{sync::Arc, time::Duration};
+use tokio::task::JoinHandle;
 
 /// The parts of a node.
 pub struct NodeParts {
@@ -80,6 +68,8 @@ pub struct NodeParts {
 pub struct AssembledNode {
     /// The node.
     pub node: Arc<Node>,
+    /// Its reports for operators.
+    pub reporter: Arc<Reporter>,
     /// Keeps homes informed about this node's connections and watches.
     pub home_sync: Arc<HomeSync>,
     /// The nodes that its homes send updates to.
@@ -88,17 +78,6 @@ pub struct AssembledNode {
     pub on_fatal: OnFatal,
     supervisor: ActorRef<SupervisorMsg>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
-}
-
-/// How many connections there may be, and how much they may watch.
-fn connection_limits(limits: &rollcall_config::Limits) -> ConnectionLimits {
-    // A client may reconnect before its old connection is noticed as dead. Both then have all of its watches.
-    let watches_of_two = limits.watches.saturating_add(limits.contacts).saturating_mul(2);
-    ConnectionLimits {
-        node: limits.connections,
-        user: limits.connections_per_user,
-        watches_of_user: limits.watches_per_user.max(watches_of_two),
-    }
 }
 
 impl AssembledNode {
@@ -115,8 +94,6 @@ impl AssembledNode {
             history_age_ms: parts.effective.history_age_ms,
             room_members: limits.room_members,
         };
-        let count = u16::try_from(groups.len()).unwrap_or(u16::MAX);
-        let registry = ConnectionRegistry::new(instance.clone(), connection_limits(&limits), count);
         let peers = PeerNodes::new(instance, links);
         let partitions: Vec<Arc<HomePartition>> =
             groups.into_iter().map(|group| HomePartition::new(group, config, clock.clone())).collect();
@@ -130,37 +107,18 @@ impl AssembledNode {
             }
         }
         let homes = Homes::new(partitions.clone(), peers.clone());
-        let home_sync = HomeSync::new(homes.clone(), registry.clone(), clock.clone());
-        let grace = Arc::new(GraceClock::new(peers.this(), presence.grace_ms, clock.monotonic_ms()));
-        let nodes = AllNodes::new(peers.clone(), home_sync.clone(), grace.clone());
-        let turns = TURNS_PER_WORKER * Handle::current().metrics().num_workers();
-        let node = Arc::new(Node {
-            groups: GroupDirectory::new(peers.this().clone(), clock.clone(), count, limits.roster),
-            clock,
-            presence,
-            limits: limits.clone(),
-            homes: homes.clone(),
-            registry,
-            nodes: nodes.clone(),
-            admission: Admission::default(),
-            gate: Gate::new(turns, limits.connects_in_flight, homes.missed.clone()),
-            grace,
-            lost: Mutex::default(),
-            gateways: Mutex::default(),
-            teardown: Mutex::default(),
-            stats_history: StatsHistory::default(),
-            stats_sources: OnceLock::new(),
-            warnings: Warnings::default(),
-        });
-        lane.begin(LaneParts { homes, home_sync: home_sync.clone(), node: node.clone(), started: Instant::now() });
+        let node = Node::new(homes.clone(), clock, presence, limits);
+        let (home_sync, reporter) = (node.sync.clone(), Reporter::new(node.clone()));
+        let nodes = AllNodes::new(peers, home_sync.clone(), node.grace.clone(), reporter.batches_sent.clone());
+        lane.begin(LaneParts { homes, home_sync: home_sync.clone(), node: node.clone(), reporter: reporter.clone() });
         let (supervisor, ended) = Supervisor::spawn(None, Supervisor, (partitions, nodes.clone())).await?;
         let supervising = async move {
             let _ = ended.await;
             panic!("the supervisor exited unexpectedly");
         };
-        let mut tasks = spawn_tasks(&node, &home_sync, &on_fatal);
+        let mut tasks = spawn_tasks(&node, &reporter, &on_fatal);
         tasks.push(spawn_critical("supervising partitions", &on_fatal, supervising));
-        Ok(Self { node, home_sync, nodes, on_fatal, supervisor, tasks: Mutex::new(tasks) })
+        Ok(Self { node, reporter, home_sync, nodes, on_fatal, supervisor, tasks: Mutex::new(tasks) })
     }
 
     /// Stops the actors and tasks. The caller must stop the groups and links.
@@ -174,17 +132,18 @@ impl AssembledNode {
 }
 
 /// Starts the tasks that run for as long as the node.
-fn spawn_tasks(node: &Arc<Node>, home_sync: &Arc<HomeSync>, on_fatal: &OnFatal) -> Vec<JoinHandle<()>> {
+fn spawn_tasks(node: &Arc<Node>, reporter: &Arc<Reporter>, on_fatal: &OnFatal) -> Vec<JoinHandle<()>> {
+    let home_sync = &node.sync;
     let (peers, partitions) = (node.homes.peers(), node.homes.partitions().to_vec());
     let [of_rooms, for_grace, for_losses, for_lag] = std::array::from_fn(|_| node.clone());
     let mut tasks = vec![
         spawn_critical("advancing timers", on_fatal, tick(node.clone(), home_sync.clone())),
         spawn_supervised("maintaining rooms", move || maintain_rooms(of_rooms.clone())),
-        spawn_supervised("reading tracked users", move || for_grace.clone().refresh_tracked_users()),
+        spawn_supervised("reading tracked users", move || for_grace.rooms.clone().refresh_tracked_users()),
         spawn_critical("sharing grace pauses", on_fatal, grace_pauses::run(node.clone())),
-        spawn_supervised("tracking lost nodes", move || for_losses.clone().track_node_losses()),
+        spawn_supervised("tracking lost nodes", move || for_losses.rooms.clone().track_node_losses()),
         spawn_supervised("monitoring replica lag", move || replica_lag::monitor(for_lag.clone())),
-        spawn_critical("sampling statistics", on_fatal, recent_stats::run(node.clone())),
+        spawn_critical("sampling statistics", on_fatal, recent_stats::run(reporter.clone())),
         spawn_critical("checking leader leases", on_fatal, check_quorums(node.clone())),
         spawn_critical("watching the placement", on_fatal, follow_placement(node.clone(), peers.clone())),
         spawn_critical("watching quorum connectivity", on_fatal, follow_majority(home_sync.clone(), peers.clone())),
@@ -196,12 +155,14 @@ fn spawn_tasks(node: &Arc<Node>, home_sync: &Arc<HomeSync>, on_fatal: &OnFatal) 
     ];
     tasks.extend(node.homes.partitions().iter().map(|home| {
         let (node, partition) = (node.clone(), home.id());
-        let polling = async move { poll_members(&node.homes, &node.groups, &*node.clock, partition).await };
+        let polling = async move { poll_members(&node.homes, &node.rosters.directory, &*node.clock, partition).await };
         spawn_critical("polling group members", on_fatal, polling)
     }));
+    let rooms = node.rooms.clone();
+    let recording = Arc::new(Recording { fresh_nodes: Box::new(move || rooms.nodes_for_fresh_read()) });
     tasks.extend(node.homes.partitions().iter().map(|home| {
-        let (node, home) = (node.clone(), home.clone());
-        spawn_supervised("recording the occupants of rooms", move || node.clone().record_occupancy(home.clone()))
+        let (recording, home) = (recording.clone(), home.clone());
+        spawn_supervised("recording the occupants of rooms", move || recording.clone().record_occupancy(home.clone()))
     }));
     tasks
 }
@@ -223,14 +184,13 @@ async fn tick(node: Arc<Node>, home_sync: Arc<HomeSync>) {
     loop {
         ticks.tick().await;
         node.grace.tick(*node.homes.peers().links().reaches_majority().borrow(), node.clock.monotonic_ms());
-        node.report_lost_connections();
+        node.lost.report_due();
         node.homes.partitions().iter().for_each(|p| p.guard("advancing timers", || p.tick()));
         node.homes.backup_sections().drop_idle();
-        node.update_members();
-        let closed = node.teardown.lock().tick();
-        closed.iter().for_each(|outbox| node.remove_watches(outbox));
+        node.rooms.update_members();
+        node.watches.tick();
         home_sync.tick();
-        node.groups.tick();
+        node.rosters.directory.tick();
     }
 }
 
@@ -239,7 +199,7 @@ async fn maintain_rooms(node: Arc<Node>) {
     let mut ticks = aligned_interval(Duration::from_millis(ROOMS_CHECK_MS));
     loop {
         ticks.tick().await;
-        node.maintain_rooms();
+        node.rooms.maintain_rooms();
     }
 }
 

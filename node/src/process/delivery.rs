@@ -1,6 +1,7 @@
 //! Delivers the updates of this node's homes to the nodes that hold sockets: directly to this node, over links to the others.
 
 use crate::{
+    admin::reporter::BatchCounts,
     edge::sync::HomeSync,
     home::partition::Nodes,
     routing::peers::PeerNodes,
@@ -10,7 +11,6 @@ use crate::{
         peer::{PeerMessage, SessionSeen, UpdateBatch},
     },
 };
-use parking_lot::Mutex;
 use rollcall_presence::{NodeInstance, NodeName, PartitionId};
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -20,26 +20,25 @@ pub struct AllNodes {
     home_sync: Arc<HomeSync>,
     grace: Arc<GraceClock>,
     /// Batches sent to each node.
-    sent: Mutex<BTreeMap<NodeName, u64>>,
+    sent: BatchCounts,
 }
 
 impl AllNodes {
     /// Updates go to other nodes through `peers`, and to this node through `home_sync`.
     #[must_use]
-    pub fn new(peers: Arc<PeerNodes>, home_sync: Arc<HomeSync>, grace: Arc<GraceClock>) -> Arc<Self> {
-        Arc::new(Self { peers, home_sync, grace, sent: Mutex::default() })
+    pub fn new(
+        peers: Arc<PeerNodes>,
+        home_sync: Arc<HomeSync>,
+        grace: Arc<GraceClock>,
+        sent: BatchCounts,
+    ) -> Arc<Self> {
+        Arc::new(Self { peers, home_sync, grace, sent })
     }
 
     /// How many batches this node's homes have sent to each node.
     #[must_use]
     pub fn batches_sent(&self) -> BTreeMap<NodeName, u64> {
         self.sent.lock().clone()
-    }
-
-    /// Keeps homes informed about this node's connections and watches.
-    #[must_use]
-    pub fn home_sync(&self) -> &HomeSync {
-        &self.home_sync
     }
 }
 
@@ -66,9 +65,7 @@ impl Nodes for AllNodes {
     }
 
     fn reachable(&self) -> Vec<NodeInstance> {
-        let links = self.peers.links();
-        let is_reachable = |node: &NodeInstance| node == self.peers.this() || links.reaches(&node.node);
-        self.peers.live().into_iter().filter(is_reachable).collect()
+        self.peers.reachable()
     }
 
     fn live(&self) -> Vec<NodeInstance> {

@@ -131,7 +131,7 @@ pub(super) async fn drain_before_stop(node: &Node) {
     }
     tracing::info!(connections = node.registry.count(), "moving clients to other nodes before stopping");
     node.admission.set_stopping();
-    node.withdraw_counted_members().await;
+    node.rooms.withdraw_counted_members().await;
     let outboxes = node.registry.outboxes();
     let closing = async {
         for batch in outboxes.chunks(stop_batch_size(outboxes.len())) {

@@ -1,17 +1,17 @@
 //! Shares the pauses of grace periods between nodes. A node contacts its peers only while it is overloaded, or after an absence.
 
 use crate::{
-    base::limits::{GRACE_PAUSE_PERIODS, OUTAGE_MIN_MS, REPORT_DEADLINE_MS, TICK_MS},
+    base::limits::{GRACE_PAUSE_PERIODS, OUTAGE_MIN_MS, TICK_MS},
     edge::node::Node,
     wire::{
         grace::PauseReport,
         peer::{PeerReply, PeerRequest},
     },
 };
-use futures::future::join_all;
+use futures::StreamExt;
 use rollcall_api::warnings::WarningCode;
 use rollcall_cluster::aligned_sleep;
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 const OVERLOADED: &str =
     "resumed connections were rejected or delayed, so grace periods are paused; add nodes if this recurs";
@@ -47,11 +47,10 @@ async fn request_reports(node: &Node, is_overloaded: bool) -> Vec<PauseReport> {
     let peers = node.homes.peers();
     let (placement, request) = (peers.placement(), &PeerRequest::Pauses { is_overloaded });
     let others = placement.members.keys().filter(|name| **name != peers.this().node);
-    let requests = others.map(|name| async move {
-        match peers.request(name, request, Duration::from_millis(REPORT_DEADLINE_MS)).await {
-            Ok(PeerReply::Pauses(report)) => Some(report),
-            _ => None,
-        }
-    });
-    join_all(requests).await.into_iter().flatten().collect()
+    let replies = peers.request_reports(others.map(|name| (name.clone(), request.clone())));
+    let replies: BTreeMap<_, _> = replies.collect().await;
+    replies
+        .into_values()
+        .filter_map(|reply| if let PeerReply::Pauses(report) = reply { Some(report) } else { None })
+        .collect()
 }

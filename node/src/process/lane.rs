@@ -1,7 +1,7 @@
 //! Handles what other nodes send on the presence lane. It exists before the node does, and responds once the node has started.
 
 use crate::{
-    admin::{cluster_settings::ClusterSettings, node_details, replica_lag, report},
+    admin::{cluster_settings::ClusterSettings, reporter::Reporter},
     edge::{node::Node, sync::HomeSync},
     routing::{homes::Homes, peers::PeerNodes},
     wire::peer::{self, PeerMessage, PeerReply, PeerRequest},
@@ -11,7 +11,7 @@ use rollcall_cluster::{BeforeTransfer, Peer, PresenceLane};
 use rollcall_presence::{NodeInstance, NodeName, PartitionId};
 use std::{
     sync::{Arc, OnceLock, Weak},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 /// The parts of the node that handle peer requests.
@@ -20,10 +20,10 @@ pub struct LaneParts {
     pub homes: Arc<Homes>,
     /// Keeps homes informed about this node's connections and watches.
     pub home_sync: Arc<HomeSync>,
-    /// The node, for its reports.
+    /// The client's node.
     pub node: Arc<Node>,
-    /// When the node was started.
-    pub started: Instant,
+    /// The reports of this node.
+    pub reporter: Arc<Reporter>,
 }
 
 /// The presence lane of this node.
@@ -88,11 +88,6 @@ impl PresenceLane for LaneServer {
                 return None; // a node can only announce and subscribe for itself
             }
             let reply = match request {
-                PeerRequest::Report => PeerReply::Report(report::of(&parts.node, parts.started).await),
-                PeerRequest::History(request) => {
-                    PeerReply::History(parts.node.stats_history.respond(&parts.homes.peers().this().node, request))
-                }
-                PeerRequest::Details => PeerReply::Details(Box::new(node_details::of(&parts.node).await)),
                 PeerRequest::Pauses { is_overloaded } => {
                     let sender = NodeInstance { node: from.name.clone(), generation: from.generation };
                     PeerReply::Pauses(parts.node.grace.exchange(
@@ -101,17 +96,17 @@ impl PresenceLane for LaneServer {
                         parts.node.clock.monotonic_ms(),
                     ))
                 }
-                PeerRequest::Gateways => PeerReply::Gateways(parts.node.gateways.lock().values().cloned().collect()),
-                PeerRequest::Warnings => PeerReply::Warnings(report::warnings(&parts.node)),
-                PeerRequest::LaggingReplicas => PeerReply::LaggingReplicas(replica_lag::lagging(parts.homes.peers())),
                 PeerRequest::Settings(exchange) => {
                     PeerReply::Settings(self.settings.get()?.upgrade()?.respond(exchange).await)
                 }
                 PeerRequest::RemoveFromRoom { room, user } => {
-                    parts.node.remove_from_room(&room, &user).await;
+                    parts.node.rooms.remove_from_room(&room, &user).await;
                     PeerReply::Done
                 }
-                request => parts.homes.reply(request).await,
+                request => match parts.reporter.respond(&request).await {
+                    Some(report) => report,
+                    None => parts.homes.reply(request).await,
+                },
             };
             Some(peer::encode_reply(&reply))
         })
@@ -140,7 +135,7 @@ impl PresenceLane for LaneServer {
             }
             Some(PeerMessage::SessionMoved { room, session }) => {
                 let holder = NodeInstance { node: from.name.clone(), generation: from.generation };
-                parts.node.release_moved_session(&room, &session, &holder);
+                parts.node.rooms.release_moved_session(&room, &session, &holder);
             }
             Some(PeerMessage::Failed { partition, request_id, code }) => {
                 // The other node writes no more than 30 of these lines in ten seconds, and sends no more.

@@ -282,6 +282,12 @@ impl RunningNode {
         self.core.cluster()
     }
 
+    /// Creates a presence service, for calls that bypass the API.
+    #[must_use]
+    pub fn service(&self) -> NodeService {
+        self.core.service()
+    }
+
     /// The node.
     #[must_use]
     pub fn node(&self) -> &Arc<Node> {

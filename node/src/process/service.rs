@@ -9,7 +9,13 @@ use crate::{
         status::ClusterView,
     },
     base::limits::RETRY_AFTER_MS,
-    edge::{connections::opening, gateways, node::Node},
+    edge::{
+        connections::opening,
+        gateways,
+        node::Node,
+        reads::{change_feed::ChangeFeed, presences::Reads},
+        rosters::membership::Membership,
+    },
     webhooks::Webhooks,
     wire::{
         call::{self, Call},
@@ -41,7 +47,7 @@ use std::sync::Arc;
 
 /// The presence service of one node.
 pub struct NodeService {
-    pub(crate) node: Arc<Node>,
+    node: Arc<Node>,
     view: ClusterView,
     admin: Arc<dyn Admin>,
     backups: BackupCreator,
@@ -74,9 +80,8 @@ impl NodeService {
         Self { certificates, ..self }
     }
 
-    pub(crate) async fn request<R>(&self, user: &UserId, call: Call<R>) -> Result<R, ServiceError> {
-        self.node.admission.admit_request()?;
-        Ok(self.node.homes.request(user, call).await?)
+    async fn request<R>(&self, user: &UserId, call: Call<R>) -> Result<R, ServiceError> {
+        Reads::of(&self.node).request(user, call).await
     }
 }
 
@@ -156,7 +161,7 @@ impl PresenceService for NodeService {
         scope: &GroupScope,
         users: &[UserId],
     ) -> Result<Vec<Profile>, ServiceError> {
-        self.read_profiles(viewer, scope, users).await
+        Reads::of(&self.node).read_profiles(viewer, scope, users).await
     }
 
     async fn presences(
@@ -165,7 +170,7 @@ impl PresenceService for NodeService {
         scope: &GroupScope,
         users: &[UserId],
     ) -> Result<Vec<VisiblePresence>, ServiceError> {
-        self.read_presences(viewer, scope, users).await
+        Reads::of(&self.node).read_presences(viewer, scope, users).await
     }
 
     async fn users_by_status(&self, wanted: StatusQuery) -> Result<Page<PublicPresence, UserPosition>, ServiceError> {
@@ -175,17 +180,17 @@ impl PresenceService for NodeService {
 
     async fn change_members(&self, group: &GroupId, add: Vec<UserId>, remove: Vec<UserId>) -> Result<(), ServiceError> {
         self.node.admission.admit_request()?;
-        self.node.homes.change_members(group, add, remove, self.node.limits.groups).await
+        Membership::of(&self.node).change_members(group, add, remove).await
     }
 
     async fn delete_group(&self, group: &GroupId) -> Result<(), ServiceError> {
         self.node.admission.admit_request()?;
-        self.node.homes.delete_group(group, self.node.limits.groups).await
+        Membership::of(&self.node).delete_group(group).await
     }
 
     async fn group_size(&self, group: &GroupId) -> Result<GroupSize, ServiceError> {
         self.node.admission.admit_request()?;
-        Ok(self.node.homes.group_size(group).await?)
+        Ok(Membership::of(&self.node).group_size(group).await?)
     }
 
     async fn group_members(
@@ -196,7 +201,7 @@ impl PresenceService for NodeService {
         wanted: StatusQuery,
     ) -> Result<GroupPage, ServiceError> {
         self.node.admission.admit_request()?;
-        self.member_page(viewer, scope, group, wanted).await
+        Membership::of(&self.node).member_page(viewer, scope, group, wanted).await
     }
 
     async fn user_groups(
@@ -219,17 +224,18 @@ impl PresenceService for NodeService {
 
     async fn sync_groups(&self, user: &UserId, groups: Vec<GroupId>, issued_at_s: u64) -> Result<(), ServiceError> {
         self.node.admission.admit_request()?;
-        self.apply_claim(user, groups, issued_at_s).await
+        Membership::of(&self.node).apply_claim(user, groups, issued_at_s).await
     }
 
     async fn use_groups(&self, user: &UserId, claim: ActiveGroups) -> Result<(), ServiceError> {
-        self.apply_active_claim(user, claim).await
+        Membership::of(&self.node).apply_active_claim(user, claim).await
     }
 
     async fn change_feed(&self, from: FeedStart) -> Result<BoxStream<'static, FeedUpdate>, ServiceError> {
         self.node.admission.admit_request()?;
         self.node.admit_growth(true)?;
-        self.node.follow_change_feed(from, self.view.cluster_hash()).await
+        let feed = ChangeFeed { clock: self.node.clock.clone(), homes: self.node.homes.clone() };
+        feed.follow(from, self.view.cluster_hash()).await
     }
 
     async fn history(&self, user: &UserId, query: HistoryQuery) -> Result<Page<HistoryEntry, u64>, ServiceError> {
@@ -258,22 +264,22 @@ impl PresenceService for NodeService {
         with_invisible: bool,
     ) -> Result<MemberPage, ServiceError> {
         self.node.admission.admit_request()?;
-        self.node.room_members(room, after, limit, with_invisible).await
+        self.node.rooms.room_members(room, after, limit, with_invisible).await
     }
 
     async fn rooms(&self, after: Option<RoomTotal>, limit: usize) -> Result<RoomPage, ServiceError> {
         self.node.admission.admit_request()?;
-        self.node.largest_rooms(after, limit).await
+        self.node.rooms.largest_rooms(after, limit).await
     }
 
     async fn room_totals(&self, rooms: &[RoomId]) -> Result<Vec<RoomSummary>, ServiceError> {
         self.node.admission.admit_request()?;
-        self.node.room_totals(rooms).await
+        self.node.rooms.room_totals(rooms).await
     }
 
     async fn remove_from_room(&self, room: &RoomId, user: &UserId) -> Result<(), ServiceError> {
         self.node.admission.admit_request()?;
-        self.node.remove_everywhere(room, user).await
+        self.node.rooms.remove_everywhere(room, user).await
     }
 
     async fn cluster_status(&self) -> ClusterStatus {
@@ -281,7 +287,7 @@ impl PresenceService for NodeService {
     }
 
     async fn cluster_stats(&self) -> ClusterFigures {
-        recent_stats::of_cluster(&self.node).await
+        recent_stats::of_cluster(&self.view.reporter).await
     }
 
     fn cluster_events(&self, limit: usize) -> Result<ClusterEvents, ServiceError> {

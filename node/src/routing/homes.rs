@@ -9,7 +9,7 @@ use super::{
     peers::{PeerError, PeerNodes},
 };
 use crate::{
-    base::limits::{HOME_ATTEMPT_MS, HOME_DEADLINE_MS, HOME_POLL_MS, HOME_WAIT_MS, STALE_AFTER_MS},
+    base::limits::{END_RETRY_MS, HOME_ATTEMPT_MS, HOME_DEADLINE_MS, HOME_POLL_MS, HOME_WAIT_MS, STALE_AFTER_MS},
     home::{
         partition::HomePartition, reads::may_be_stale, storage::backup_sections::BackupSections, watches::announcements,
     },
@@ -25,7 +25,7 @@ use crate::{
 use parking_lot::Mutex;
 use rollcall_api::{FailedRequest, NotifyHome, record_failed_home};
 use rollcall_cluster::Role;
-use rollcall_presence::{NodeName, PartitionId, RoomId, UserId, partition_of, partition_of_room};
+use rollcall_presence::{NodeName, PartitionId, Rejection, RoomId, UserId, partition_of, partition_of_room};
 use std::{
     sync::{
         Arc,
@@ -207,7 +207,7 @@ impl Homes {
 
     /// Sends a request in its wire form.
     async fn request_home(&self, partition: &Arc<HomePartition>, request: HomeRequest) -> Result<HomeReply, HomeError> {
-        let reply = match partition.read_now(&request) {
+        let reply = match partition.reads.read_now(&request) {
             Some(reply) => reply,
             // Boxed, so that a read does not pay for the large future that other requests need.
             None => Box::pin(self.request_with_retry(partition, request, Instant::now())).await,
@@ -339,7 +339,7 @@ impl Homes {
         if !may_be_stale(&request) {
             return Err(HomeError::NoHome);
         }
-        match partition.read_stale(&request) {
+        match partition.reads.read_stale(&request) {
             Err(HomeError::NoHome) => {}
             reply => return reply,
         }
@@ -394,7 +394,7 @@ impl Homes {
             }
             PeerRequest::Replica { partition, request } => {
                 let home = self.partition(partition);
-                PeerReply::Home(home.map_or(Err(HomeError::NoHome), |home| home.read_stale(&request)))
+                PeerReply::Home(home.map_or(Err(HomeError::NoHome), |home| home.reads.read_stale(&request)))
             }
             PeerRequest::Announce { partition, instance, step } => match self.partition(partition) {
                 Some(home) => announcements::handle(home, instance, step).await,
@@ -477,6 +477,25 @@ impl Homes {
             && matches!(home.role(), Role::Leader { .. })
         {
             home.handle_message(request);
+        }
+    }
+
+    /// Repeats a request until a home has executed or rejected it.
+    pub(crate) async fn request_until_served(self: Arc<Self>, partition: PartitionId, request: HomeRequest) {
+        loop {
+            match self.request_partition(partition, call::any(request.clone())).await {
+                // The home was in another term by then, and did nothing.
+                Err(HomeError::Rejected(Rejection::Fenced { .. })) => {}
+                Ok(_) | Err(HomeError::Rejected(_)) => return,
+                Err(
+                    HomeError::Busy
+                    | HomeError::NoHome
+                    | HomeError::OutcomeUnknown
+                    | HomeError::Storage
+                    | HomeError::Full,
+                ) => {}
+            }
+            tokio::time::sleep(Duration::from_millis(END_RETRY_MS)).await;
         }
     }
 }

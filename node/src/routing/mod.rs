@@ -2,6 +2,7 @@
 
 mod batches;
 pub(crate) mod changes;
+mod errors;
 pub(crate) mod homes;
 mod leader_lookup;
 pub mod peers;

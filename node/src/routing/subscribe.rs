@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     base::limits::{HOME_ATTEMPT_MS, SUBSCRIBE_SLICE_US},
+    home::watches::subscribe::subscribe_now,
     wire::{
         batch::{BatchItem, PartitionGrants, PartitionSubjects, SubjectGrant, SubscribeBatch},
         call::{self, AtRevision},
@@ -100,7 +101,7 @@ impl Homes {
         viewer: &Viewer,
         wanted: &PartitionSubjects,
     ) -> Option<PartitionGrants> {
-        self.partition(wanted.partition)?.subscribe_now(instance, viewer, wanted)
+        subscribe_now(self.partition(wanted.partition)?, instance, viewer, wanted)
     }
 }
 

@@ -65,7 +65,7 @@ impl<K: Key> Delivery<K> {
             node: node.clone(),
             home: home.clone(),
             stream: stream.clone(),
-            behind_since: home.webhook_state(&stream.name).ok()?.behind_since,
+            behind_since: home.webhooks.webhook_state(&stream.name).ok()?.behind_since,
             backoff: Backoff::default(),
             stall: None,
             accepted: BTreeMap::new(),

@@ -36,8 +36,8 @@ fn lags<'a>(node: &'a Node, streams: &[Arc<Stream>]) -> Vec<Lag<'a>> {
     let mut lags = Vec::new();
     for home in node.homes.partitions().iter().filter(|home| matches!(home.role(), Role::Leader { .. })) {
         let configured = streams.iter().map(|stream| stream.name.clone());
-        for name in configured.chain(home.registered_webhooks()).collect::<BTreeSet<_>>() {
-            let Ok(state) = home.webhook_state(&name) else { continue };
+        for name in configured.chain(home.webhooks.registered_webhooks()).collect::<BTreeSet<_>>() {
+            let Ok(state) = home.webhooks.webhook_state(&name) else { continue };
             let stored = state.behind_since;
             let since = match streams.iter().find(|stream| stream.name == name) {
                 Some(stream) => stream.backlogs.lock().get(&home.id()).map_or(stored, |own| own.behind_since),
@@ -57,10 +57,11 @@ fn has_unsent(home: &HomePartition, stream: &str) -> bool {
     match parse_stream_name(stream).1 {
         // Every write since the stored progress counts.
         WebhookEvents::Presence => {
-            let progress = home.webhook_progress(stream).ok().flatten();
-            progress.zip(home.revision().ok()).is_some_and(|(sent, latest)| sent < latest)
+            let progress = home.webhooks.webhook_progress(stream).ok().flatten();
+            progress.zip(home.change_feed.revision().ok()).is_some_and(|(sent, latest)| sent < latest)
         }
         WebhookEvents::Rooms => home
+            .webhooks
             .occupancy()
             .is_ok_and(|occupancy| occupancy.subscriptions.get(stream).is_none_or(|it| it.undelivered > 0)),
     }
@@ -94,7 +95,7 @@ pub(super) async fn run(node: Arc<Node>, streams: Vec<Arc<Stream>>) {
             let is_sent_here = streams.iter().any(|stream| stream.name == lag.stream);
             let since = lag.since.filter(|since| !is_sent_here || since + STORED_LAG_MIN_MS <= now);
             if since != lag.stored {
-                updates.push(lag.home.update_webhook(&lag.stream, WebhookUpdate::SetBehind(since)));
+                updates.push(lag.home.webhooks.update_webhook(&lag.stream, WebhookUpdate::SetBehind(since)));
             }
         }
         // The next tick repeats what fails.

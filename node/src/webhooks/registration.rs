@@ -73,7 +73,7 @@ impl Registration {
 /// Whether no partition has ever stored a user.
 async fn is_unused(node: &Node) -> bool {
     let partitions = node.homes.partitions();
-    if partitions.iter().any(|home| home.revision().is_ok_and(|revision| revision > 0)) {
+    if partitions.iter().any(|home| home.change_feed.revision().is_ok_and(|revision| revision > 0)) {
         return false;
     }
     let revisions =

@@ -35,7 +35,7 @@ const WARN_AFTER_REJECTIONS: u32 = 2;
 /// worked.
 pub(super) async fn report(node: &Node, home: &HomePartition, stream: &str, request: u64, revision: u64) -> bool {
     let is_reported = update(node, FIRST, stream, WebhookUpdate::ScheduleReset).await.is_some()
-        && home.update_webhook(stream, WebhookUpdate::FinishReport { request, revision }).await;
+        && home.webhooks.update_webhook(stream, WebhookUpdate::FinishReport { request, revision }).await;
     // A restore requires a reset for every user. One report covers many.
     tokio::time::sleep(Duration::from_millis(SYNC_RETRY_MS)).await;
     is_reported

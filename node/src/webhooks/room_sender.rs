@@ -40,7 +40,7 @@ impl Key for Occupant {
     fn current_items(stream: &Stream, home: &HomePartition, keys: &[Self]) -> Option<Vec<Item<Self>>> {
         let mut events = Vec::new();
         for key in keys {
-            events.extend(home.room_event(&stream.name, key).ok()?.map(|event| (key.clone(), event)));
+            events.extend(home.webhooks.room_event(&stream.name, key).ok()?.map(|event| (key.clone(), event)));
         }
         Some(items(events))
     }
@@ -82,8 +82,8 @@ impl RoomSender {
             stream: stream.clone(),
             rooms: stream.receiver.settings.rooms.iter().collect(),
             delivery: Delivery::new(node, home, stream, Rejections::load([]))?,
-            resets: home.webhook_resets(),
-            changes: home.occupancy_changes(),
+            resets: home.webhooks.webhook_resets(),
+            changes: home.webhooks.occupancy_changes(),
             cursor: None,
             pass_version: 0,
             listing: None,
@@ -102,25 +102,26 @@ impl RoomSender {
     async fn step(&mut self) -> Option<()> {
         self.resets.mark_unchanged();
         self.changes.mark_unchanged();
-        let occupancy = self.home.occupancy().ok()?;
+        let occupancy = self.home.webhooks.occupancy().ok()?;
         // The settings of the home decide. If every node could set its own, a rolling change would reset the receiver again and again.
         let stored = occupancy.subscriptions.get(self.name()).filter(|stored| stored.rooms == self.rooms);
         let Some(undelivered) = stored.map(|stored| stored.undelivered) else {
             let update = OccupancyUpdate::Subscribe { webhook: self.name().into(), rooms: self.rooms.clone() };
-            return self.home.update_occupancy(update).await.then_some(());
+            return self.home.webhooks.update_occupancy(update).await.then_some(());
         };
-        let state = self.home.webhook_state(self.name()).ok()?;
-        let (revision, progress) = (self.home.revision().ok()?, self.home.webhook_progress(self.name()).ok()??);
+        let state = self.home.webhooks.webhook_state(self.name()).ok()?;
+        let (revision, progress) =
+            (self.home.change_feed.revision().ok()?, self.home.webhooks.webhook_progress(self.name()).ok()??);
         if let Some(request) = state.reports.pending() {
             self.delivery.fall_behind();
             reset::report(&self.delivery.node, &self.home, self.name(), request, revision).await;
         } else if revision.saturating_sub(progress) >= RESTORED_VERSION_GAP {
-            self.home.update_webhook(self.name(), WebhookUpdate::RequireReset).await.then_some(())?;
+            self.home.webhooks.update_webhook(self.name(), WebhookUpdate::RequireReset).await.then_some(())?;
         } else if revision.saturating_sub(progress) >= PROGRESS_STEP {
-            self.home.save_progress(self.name(), revision).await.then_some(())?;
+            self.home.webhooks.save_progress(self.name(), revision).await.then_some(())?;
         } else if state.is_paused && undelivered > UNDELIVERED_MAX / 2 {
             // The coming reset replaces these events. A full outbox would require the next one at the first exit.
-            let events = self.home.room_events(self.name(), None, OCCUPANTS_PER_UPDATE).ok()?;
+            let events = self.home.webhooks.room_events(self.name(), None, OCCUPANTS_PER_UPDATE).ok()?;
             self.acknowledge(events.into_iter().map(|(occupant, event)| (occupant, event.version)).collect()).await?;
         } else if state.is_paused {
             self.delivery.fall_behind();
@@ -159,7 +160,7 @@ impl RoomSender {
             ListingPhase::Enqueuing(after) => self.enqueue(after.as_ref()).await?,
             later => later,
         };
-        if phase == ListingPhase::Recording && self.home.has_recorded_everyone(generation).await {
+        if phase == ListingPhase::Recording && self.home.webhooks.has_recorded_everyone(generation).await {
             (phase, self.cursor) = (ListingPhase::Delivering, None);
         }
         self.listing = Some((request, phase));
@@ -168,12 +169,12 @@ impl RoomSender {
 
     /// Gives the next occupants after `after` an event.
     async fn enqueue(&self, after: Option<&Occupant>) -> Option<ListingPhase> {
-        let mut occupants = self.home.occupants(after).ok()?;
+        let mut occupants = self.home.webhooks.occupants(after).ok()?;
         let last = occupants.last().filter(|_| occupants.len() == OCCUPANTS_PER_UPDATE).cloned();
         occupants.retain(|occupant| self.rooms.contains(&occupant.room));
         if !occupants.is_empty() {
             let update = OccupancyUpdate::List { webhook: self.name().into(), occupants };
-            self.home.update_occupancy(update).await.then_some(())?;
+            self.home.webhooks.update_occupancy(update).await.then_some(())?;
         }
         Some(if last.is_some() { ListingPhase::Enqueuing(last) } else { ListingPhase::Recording })
     }
@@ -183,7 +184,7 @@ impl RoomSender {
         let is_enqueuing = matches!(self.listing, Some((_, ListingPhase::Enqueuing(_))));
         let Some(plan) = self.delivery.plan(occupancy.version) else { return Some(is_enqueuing) };
         let limit = if self.delivery.is_stalled() { READ_AHEAD_ITEMS } else { OCCUPANTS_PER_UPDATE };
-        let events = self.home.room_events(self.name(), self.cursor.as_ref(), limit).ok()?;
+        let events = self.home.webhooks.room_events(self.name(), self.cursor.as_ref(), limit).ok()?;
         if !events.is_empty() {
             // A home that was replaced must not repeat old events after a reset.
             self.home.confirm_lease().await.ok()?;
@@ -212,7 +213,7 @@ impl RoomSender {
         if let Some((request, ListingPhase::Delivering)) = self.listing
             && !self.has_rejected_entry()
         {
-            self.home.update_webhook(self.name(), WebhookUpdate::FinishListing(request)).await.then_some(())?;
+            self.home.webhooks.update_webhook(self.name(), WebhookUpdate::FinishListing(request)).await.then_some(())?;
             self.listing = None;
         }
         if self.listing.is_none() {
@@ -223,15 +224,16 @@ impl RoomSender {
 
     /// Whether the receiver rejects a user who is present. `room.synced` would tell it that this user is absent.
     fn has_rejected_entry(&self) -> bool {
-        let is_exit =
-            |of| self.home.room_event(self.name(), of).is_ok_and(|event| event.is_none_or(|it| !it.is_present));
+        let is_exit = |of| {
+            self.home.webhooks.room_event(self.name(), of).is_ok_and(|event| event.is_none_or(|it| !it.is_present))
+        };
         !self.delivery.rejections.iter().all(|(occupant, _)| is_exit(occupant))
     }
 
     async fn acknowledge(&self, events: Vec<(Occupant, u64)>) -> Option<()> {
         for events in events.chunks(OCCUPANTS_PER_UPDATE) {
             let update = OccupancyUpdate::Acknowledge { webhook: self.name().into(), events: events.to_vec() };
-            self.home.update_occupancy(update).await.then_some(())?;
+            self.home.webhooks.update_occupancy(update).await.then_some(())?;
         }
         Some(())
     }

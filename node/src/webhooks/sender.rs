@@ -46,7 +46,7 @@ impl Key for UserId {
     const FIELD: &str = "presences";
 
     fn current_items(stream: &Stream, home: &HomePartition, keys: &[Self]) -> Option<Vec<Item<Self>>> {
-        Some(items(stream, &home.current_presences(keys).ok()?))
+        Some(items(stream, &home.change_feed.current_presences(keys).ok()?))
     }
 }
 
@@ -85,14 +85,14 @@ impl PartitionSender {
     pub(super) async fn run(node: &Arc<Node>, home: &Arc<HomePartition>, stream: &Arc<Stream>) -> Option<()> {
         home.confirm_lease().await.ok()?;
         let name = &stream.name;
-        let progress = home.webhook_progress(name).ok()??;
+        let progress = home.webhooks.webhook_progress(name).ok()??;
         let rejected = home.group().read(|view| view.rejected_users(name)).ok()?.ok()?;
         let rejections = Rejections::load(rejected.into_iter().map(|RejectedUser { user, since }| (user, since)));
         let mut sender = Self {
             node: node.clone(),
             home: home.clone(),
             stream: stream.clone(),
-            resets: home.webhook_resets(),
+            resets: home.webhooks.webhook_resets(),
             progress,
             saved: (progress, Instant::now()),
             follower: ChangesFollower::after(home.id(), progress),
@@ -112,10 +112,10 @@ impl PartitionSender {
     /// Does the next piece of work, or waits a little. `None` if the store cannot be read.
     async fn step(&mut self) -> Option<()> {
         self.resets.mark_unchanged();
-        let state = self.home.webhook_state(self.name()).ok()?;
+        let state = self.home.webhooks.webhook_state(self.name()).ok()?;
         if let Some(request) = state.reports.pending() {
             self.delivery.fall_behind();
-            let revision = self.home.revision().ok()?;
+            let revision = self.home.change_feed.revision().ok()?;
             if reset::report(&self.node, &self.home, self.name(), request, revision).await {
                 self.continue_after(revision);
             }
@@ -150,7 +150,7 @@ impl PartitionSender {
 
     /// Reads and posts the next batch, if an attempt is due.
     async fn send_next(&mut self) -> Option<()> {
-        let revision = self.home.revision().ok()?;
+        let revision = self.home.change_feed.revision().ok()?;
         let Some(plan) = self.delivery.plan(revision) else {
             self.wait().await;
             return Some(());
@@ -178,7 +178,7 @@ impl PartitionSender {
                 listing.follower = follower;
                 let finished = WebhookUpdate::FinishListing(listing.request);
                 // The rejected users must be stored first. After a failure, the listing is repeated.
-                if !(self.save().await && self.home.update_webhook(self.name(), finished).await) {
+                if !(self.save().await && self.home.webhooks.update_webhook(self.name(), finished).await) {
                     sleep(TICK).await;
                 }
                 self.listing = None;
@@ -216,7 +216,12 @@ impl PartitionSender {
         for events in
             [WebhookEvents::Rooms, WebhookEvents::Presence].into_iter().filter(|it| settings.events.contains(it))
         {
-            if !self.home.update_webhook(&stream_name(&settings.name, events), WebhookUpdate::RequireReset).await {
+            if !self
+                .home
+                .webhooks
+                .update_webhook(&stream_name(&settings.name, events), WebhookUpdate::RequireReset)
+                .await
+            {
                 return sleep(TICK).await;
             }
         }
@@ -229,9 +234,9 @@ impl PartitionSender {
             let rejected =
                 self.delivery.rejections.iter().map(|(user, since)| RejectedUser { user: user.clone(), since });
             let update = WebhookUpdate::SaveProgress { revision, rejected: Some(rejected.collect()) };
-            self.home.update_webhook(self.name(), update).await
+            self.home.webhooks.update_webhook(self.name(), update).await
         } else if revision != saved && saved_at.elapsed() >= SAVE_INTERVAL {
-            self.home.save_progress(self.name(), revision).await
+            self.home.webhooks.save_progress(self.name(), revision).await
         } else {
             return true;
         };

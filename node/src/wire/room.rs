@@ -172,6 +172,15 @@ pub enum MemberChange {
     JoinsInvisibly(InvisibleSession),
 }
 
+/// A listed member that no reachable node holds.
+#[derive(Debug, Clone)]
+pub(crate) struct Orphan {
+    pub(crate) room: RoomId,
+    pub(crate) user: UserId,
+    pub(crate) member: MemberId,
+    pub(crate) node: NodeInstance,
+}
+
 /// A change of a room on one node.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RoomReport {

@@ -37,7 +37,7 @@ async fn a_reader_that_falls_behind_gets_the_changed_users_without_a_scan() {
     let users: Vec<_> = users.filter(|user| partition_of(user, PARTITIONS) == PARTITION).take(BUSY_USERS + 2).collect();
     let (quiet, deleted, busy) = (&users[0], &users[1], &users[2..]);
     let write = async |user: &UserId, intent| stage.service(0).write(user, intent, None).await.unwrap();
-    let scans = |at| stage.group_home(at, PARTITION).full_scans();
+    let scans = |at| stage.group_home(at, PARTITION).change_feed.full_scans();
     join_all(users.iter().map(|user| write(user, open()))).await;
     let (position, listed) = catch_up(&stage, FeedStart::Start).await;
     assert_eq!((listed.len(), scans(0)), (users.len(), 1));

@@ -94,7 +94,8 @@ impl RealCluster {
         })
         .await
         .unwrap();
-        let view = ClusterView::new(cluster.identity().cluster_id.clone(), "-".into(), "-".into());
+        let view =
+            ClusterView::new(assembled.reporter.clone(), cluster.identity().cluster_id.clone(), "-".into(), "-".into());
         let service = NodeService::new(assembled.node.clone(), view, cluster.clone());
         RealNode { cluster, assembled, service }
     }

@@ -368,7 +368,7 @@ async fn node(
     })
     .await
     .unwrap();
-    let view = ClusterView::new("stage".into(), "-".into(), "-".into());
+    let view = ClusterView::new(assembled.reporter.clone(), "stage".into(), "-".into(), "-".into());
     let service = Arc::new(NodeService::new(assembled.node.clone(), view, Arc::new(OnlyNode(node_name(index)))));
     StagedNode { instance, groups, links, assembled, lane, service, clock, fatal }
 }

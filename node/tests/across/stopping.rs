@@ -1,23 +1,17 @@
 //! A stopping node sends its clients to other nodes in batches.
 
 use super::stage::{DEADLINE, node_name};
-use crate::alone::OnlyNode;
 use rollcall_api::service::{ConnectRequest, Connection, Delivery, GoodbyeReason, GroupScope, PresenceService};
 use rollcall_config::Settings;
 use rollcall_node::{
-    admin::status::ClusterView,
     base::limits::DRAIN_BATCH,
-    process::{
-        serve::{self, RunningNode},
-        service::NodeService,
-    },
+    process::serve::{self, RunningNode},
 };
 use rollcall_presence::{MemberState, UserId, Viewer};
 use std::{
     future::poll_fn,
     path::Path,
     pin::pin,
-    sync::Arc,
     task::{Context, Poll, Waker},
     time::Duration,
 };
@@ -45,8 +39,7 @@ async fn start(folder: &Path, index: usize, join: Option<&RunningNode>) -> Runni
 }
 
 async fn open_connections(node: &RunningNode) -> Vec<Box<dyn Connection>> {
-    let view = ClusterView::new("-".into(), "-".into(), "-".into());
-    let service = NodeService::new(node.node().clone(), view, Arc::new(OnlyNode(node_name(0))));
+    let service = node.service();
     let mut connections = Vec::new();
     while connections.len() < CONNECTIONS {
         let viewer = Viewer { user: UserId::new(&format!("user{}", connections.len())).unwrap(), service: false };

@@ -114,7 +114,7 @@ impl LiveConnection {
 
     /// Reads the user's manual status into the outbox.
     pub(crate) async fn track_user(&mut self) {
-        let (sync, user) = (self.node.nodes.home_sync(), &self.outbox.viewer().user);
+        let (sync, user) = (&self.node.sync, &self.outbox.viewer().user);
         if sync.track(std::slice::from_ref(user)).await.is_err() {
             sync.announce_soon(self.node.homes.partition_of(user)); // the next announcement tracks the user
         }
@@ -149,12 +149,12 @@ impl LiveConnection {
             return None;
         }
         self.following = None;
-        self.groups.close(&self.node, &self.outbox);
+        self.groups.close(&self.node.rosters, &self.outbox);
         if let Some(stream) = self.stream.take() {
             self.session = None; // it lives as long as the lease, unless the gateway closes the stream
             stream.hold_members_if_disconnected(self.user(), self.at.number);
         }
-        self.node.leave_all_rooms(self.user(), self.at.number, matches!(ending, Disconnect::Lost { .. }));
+        self.node.rooms.leave_all_rooms(self.user(), self.at.number, matches!(ending, Disconnect::Lost { .. }));
         let user = self.user().clone();
         let closing = matches!(ending, Disconnect::Closed).then(|| self.node.registry.closing());
         let touch = match (&self.session, ending) {
@@ -170,15 +170,15 @@ impl LiveConnection {
         let partition = self.node.homes.partition_of(&user);
         let (requests, watches) =
             (requests.map(|request| PartitionRequest { partition, request }), self.outbox.watches());
-        if self.node.teardown.lock().defer(&self.outbox, watches) {
+        if self.node.watches.teardown.lock().defer(&self.outbox, watches) {
             self.node.homes.queue(requests);
         } else {
-            self.node.remove_watches(&self.outbox);
+            self.node.watches.remove_watches(&self.outbox);
             self.node.homes.send_with_unsubscribes(requests);
         }
         let HeldSession { id, attachment } = self.session.take()?;
         if let Disconnect::Lost { last_contact } = ending {
-            self.node.record_lost(LostConnection { user, at: self.at.clone(), last_contact });
+            self.node.lost.record(LostConnection { user, at: self.at.clone(), last_contact });
             return None;
         }
         let attachment = Some(attachment)
@@ -186,9 +186,9 @@ impl LiveConnection {
         let last_contact = self.node.clock.unix_ms();
         let intent = Intent::EndSession { session: id, attachment, cause: EndCause::Closed, last_contact };
         let runtime = tokio::runtime::Handle::try_current().ok()?;
-        let node = self.node.clone();
+        let homes = self.node.homes.clone();
         Some(runtime.spawn(async move {
-            node.request_until_served(partition, HomeRequest::Write { user, intent, key: None }).await;
+            homes.request_until_served(partition, HomeRequest::Write { user, intent, key: None }).await;
             drop(closing);
         }))
     }
@@ -202,20 +202,20 @@ async fn watch_explicitly(
     restores: bool,
 ) -> Result<(), ServiceError> {
     let subjects = users.iter().map(|(user, _)| user.clone()).collect();
-    let checked = node.check_blocks(outbox.viewer(), subjects).await?;
+    let checked = node.watches.check_blocks(outbox.viewer(), subjects).await?;
     if !users.iter().all(|(user, _)| outbox.is_watched(user)) {
         node.admit_growth(restores)?;
     }
     // There must be no await between this check and the new watches, which are added before `watch` first waits.
     node.registry.check_watch_limit(outbox, users.iter().map(|(user, _)| user))?;
-    node.watch(outbox, &checked.subjects, checked.revision, true).await?;
+    node.watches.watch(outbox, &checked.subjects, checked.revision, true).await?;
     if !checked.groups.is_empty() {
         outbox.await_own_member();
     }
     if checked.stale {
-        node.doubt_blocks(outbox, &checked.subjects);
+        node.watches.doubt_blocks(outbox, &checked.subjects);
     } else if !checked.groups.is_empty() || outbox.own_member().is_some_and(|own| !own.member.groups.is_empty()) {
-        load_group_watches(node, outbox, &checked.subjects).await;
+        load_group_watches(&node.rosters, outbox, &checked.subjects).await;
     }
     Ok(())
 }
@@ -237,7 +237,7 @@ async fn follow(node: Arc<Node>, outbox: Arc<Outbox>, changes: BTreeMap<UserId, 
             ContactChange::Removed => removed.push(user),
         }
     }
-    let unwatched = node.unwatch(&outbox, &removed, WatchReason::Contact);
+    let unwatched = node.watches.unwatch(&outbox, &removed, WatchReason::Contact);
     if !unwatched.is_empty() {
         outbox.notify_unwatched(unwatched);
     }
@@ -249,11 +249,11 @@ async fn follow(node: Arc<Node>, outbox: Arc<Outbox>, changes: BTreeMap<UserId, 
     }
     let watching = async {
         node.admit_growth(true)?;
-        node.watch(&outbox, &added, checked_at, false).await
+        node.watches.watch(&outbox, &added, checked_at, false).await
     };
     match watching.await {
         Ok(()) => {
-            load_group_watches(&node, &outbox, &added).await;
+            load_group_watches(&node.rosters, &outbox, &added).await;
             outbox.begin(added.iter().map(|contact| &contact.user));
         }
         Err(_) => {
@@ -280,9 +280,9 @@ impl Connection for LiveConnection {
                     None
                 }
                 OutboxItem::Turn(Turn::Room(room)) => room.delivery(self.at.number),
-                OutboxItem::Turn(Turn::Roster(group)) => self.groups.delivery(&self.node, &self.outbox, &group),
+                OutboxItem::Turn(Turn::Roster(group)) => self.groups.delivery(&self.node.rosters, &self.outbox, &group),
                 OutboxItem::Review => {
-                    self.groups.review(&self.node, &self.outbox);
+                    self.groups.review(&self.node.rosters, &self.outbox);
                     None
                 }
             };
@@ -335,7 +335,7 @@ impl Connection for LiveConnection {
 
     async fn unwatch(&mut self, users: Vec<UserId>) -> Result<(), ServiceError> {
         self.outbox.unfollow(&users);
-        self.node.unwatch(&self.outbox, &users, WatchReason::Any);
+        self.node.watches.unwatch(&self.outbox, &users, WatchReason::Any);
         Ok(())
     }
 
@@ -361,16 +361,16 @@ impl Connection for LiveConnection {
         }
         let device = self.device.clone().unwrap_or_else(Device::unknown);
         let (number, outbox, session) = (self.at.number, &self.outbox, self.session.as_ref());
-        self.node.join_room(JoiningConnection { number, outbox, session, device: &device }, room, entry).await
+        self.node.rooms.join_room(JoiningConnection { number, outbox, session, device: &device }, room, entry).await
     }
 
     fn set_room_state(&self, room: &RoomId, state: Meta) -> BoxFuture<'static, Result<(), ServiceError>> {
         let (node, number, room) = (self.node.clone(), self.at.number, room.clone());
-        Box::pin(async move { node.set_room_state(number, &room, state).await })
+        Box::pin(async move { node.rooms.set_room_state(number, &room, state).await })
     }
 
     async fn leave_room(&mut self, room: &RoomId) {
-        self.node.leave_room(self.at.number, self.session.as_ref(), room).await;
+        self.node.rooms.leave_room(self.at.number, self.session.as_ref(), room).await;
     }
 
     fn rooms(&self) -> Vec<RoomId> {
@@ -387,19 +387,19 @@ impl Connection for LiveConnection {
 
     async fn follow_group(&mut self, group: GroupId) -> Result<RosterList, ServiceError> {
         self.node.admit_growth(self.is_restoring())?;
-        self.groups.follow(&self.node, &self.outbox, group).await
+        self.groups.follow(&self.node.rosters, &self.outbox, group).await
     }
 
     fn unfollow_group(&mut self, group: &GroupId) {
-        self.groups.unfollow(&self.node, &self.outbox, group);
+        self.groups.unfollow(&self.node.rosters, &self.outbox, group);
     }
 
     async fn set_group_scope(&mut self, scope: GroupScope) {
-        change_group_scope(&self.node, &self.outbox, scope).await;
+        change_group_scope(&self.node.rosters, &self.outbox, scope).await;
     }
 
     async fn groups(&mut self) -> Result<Arc<[GroupId]>, ServiceError> {
-        ConnectionGroups::of_user(&self.node, &self.outbox).await
+        ConnectionGroups::of_user(&self.node.rosters, &self.outbox).await
     }
 
     fn record_contact(&mut self, _: UnixMs) {

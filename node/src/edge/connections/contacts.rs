@@ -24,13 +24,13 @@ impl LiveConnection {
         self.node.registry.record_followed(self.at.number, true);
         let (contacts, revision) = match self.contacts.take() {
             // An announcement repairs only the contacts and blocks that the outbox has.
-            Some((contacts, epoch)) if self.node.nodes.home_sync().settled_epoch(&user) == Some(epoch) => contacts,
+            Some((contacts, epoch)) if self.node.sync.settled_epoch(&user) == Some(epoch) => contacts,
             _ => self.node.homes.request(&user, call::follow(user.clone(), self.at.clone())).await?,
         };
         self.node.admit_growth(is_admitted || self.is_restoring())?;
         self.node.registry.check_watch_limit(&self.outbox, contacts.iter().map(|contact| &contact.user))?;
-        self.node.watch(&self.outbox, &contacts, revision, false).await?;
-        load_group_watches(&self.node, &self.outbox, &contacts).await;
+        self.node.watches.watch(&self.outbox, &contacts, revision, false).await?;
+        load_group_watches(&self.node.rosters, &self.outbox, &contacts).await;
         Ok(contacts.into_iter().map(|contact| contact.user).collect())
     }
 

@@ -4,51 +4,45 @@
 //! a home responds. For a session that was resumed, that writes nothing.
 
 use crate::{
-    base::limits::{END_RETRY_MS, ENTRIES_PER_PAGE},
-    edge::node::Node,
-    wire::{
-        call,
-        grace::LostConnection,
-        request::{HomeError, HomeRequest},
-    },
+    base::limits::ENTRIES_PER_PAGE,
+    routing::homes::Homes,
+    time::clock::Clock,
+    wire::{grace::LostConnection, request::HomeRequest},
 };
-use rollcall_presence::{PartitionId, Rejection};
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use parking_lot::Mutex;
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+};
 
-impl Node {
-    pub(super) fn record_lost(&self, connection: LostConnection) {
+/// The connections that were lost within the last grace period.
+pub(crate) struct LostConnections {
+    clock: Arc<dyn Clock>,
+    homes: Arc<Homes>,
+    grace_ms: u64,
+    /// Each with the time of its loss by the monotonic clock, oldest first.
+    lost: Mutex<VecDeque<(u64, LostConnection)>>,
+}
+
+impl LostConnections {
+    pub(crate) fn new(clock: Arc<dyn Clock>, homes: Arc<Homes>, grace_ms: u64) -> Self {
+        Self { clock, homes, grace_ms, lost: Mutex::default() }
+    }
+
+    pub(super) fn record(&self, connection: LostConnection) {
         self.lost.lock().push_back((self.clock.monotonic_ms(), connection));
     }
 
     /// Reports the connections that were lost a grace period ago. Call it on every tick.
-    pub(crate) fn report_lost_connections(self: &Arc<Self>) {
+    pub(crate) fn report_due(&self) {
         let (now, mut due) = (self.clock.monotonic_ms(), BTreeMap::<_, Vec<_>>::new());
-        while let Some((_, lost)) = self.lost.lock().pop_front_if(|(since, _)| *since + self.presence.grace_ms <= now) {
+        while let Some((_, lost)) = self.lost.lock().pop_front_if(|(since, _)| *since + self.grace_ms <= now) {
             due.entry(self.homes.partition_of(&lost.user)).or_default().push(lost);
         }
         for (partition, connections) in due {
             for page in connections.chunks(ENTRIES_PER_PAGE) {
-                tokio::spawn(self.clone().request_until_served(partition, HomeRequest::Lost(page.to_vec())));
+                tokio::spawn(self.homes.clone().request_until_served(partition, HomeRequest::Lost(page.to_vec())));
             }
-        }
-    }
-
-    /// Repeats a request until a home has executed or rejected it.
-    pub(crate) async fn request_until_served(self: Arc<Self>, partition: PartitionId, request: HomeRequest) {
-        loop {
-            match self.homes.request_partition(partition, call::any(request.clone())).await {
-                // The home was in another term by then, and did nothing.
-                Err(HomeError::Rejected(Rejection::Fenced { .. })) => {}
-                Ok(_) | Err(HomeError::Rejected(_)) => return,
-                Err(
-                    HomeError::Busy
-                    | HomeError::NoHome
-                    | HomeError::OutcomeUnknown
-                    | HomeError::Storage
-                    | HomeError::Full,
-                ) => {}
-            }
-            tokio::time::sleep(Duration::from_millis(END_RETRY_MS)).await;
         }
     }
 }

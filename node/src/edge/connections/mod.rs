@@ -4,7 +4,7 @@ pub(crate) mod admission;
 pub mod connection;
 mod contacts;
 pub(crate) mod gate;
-mod lost;
+pub(crate) mod lost;
 pub(crate) mod opening;
 pub(crate) mod outbox;
 #[cfg(test)]

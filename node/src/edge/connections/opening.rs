@@ -66,7 +66,7 @@ impl ConnectionGuard {
         }
         // Before the request, so that a home that takes over in the meantime learns it from the announcement.
         node.registry.record_followed(self.at.number, request.follow);
-        let epoch = node.nodes.home_sync().settled_epoch(&request.user);
+        let epoch = node.sync.settled_epoch(&request.user);
         let Opened { session, resumed, contacts, state } =
             request_session(&node, &self.outbox, request, priority).await?;
         self.is_open = true;
@@ -171,7 +171,7 @@ async fn request_session(
     let response = node.homes.request(&user, call::open(request)).await;
     response.map_err(|error| match error {
         HomeError::OutcomeUnknown if has_session => {
-            node.record_lost(LostConnection { user, at, last_contact });
+            node.lost.record(LostConnection { user, at, last_contact });
             let why = "the outcome is unknown: if the session was opened, it will expire automatically";
             ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS }
         }

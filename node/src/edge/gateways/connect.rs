@@ -3,7 +3,7 @@
 //! Each lease has a connection of its own, so announcements, grace periods and replacement work as they do for a socket. Partition 0 goes
 //! first and decides the epoch. Of two concurrent resumes, the same one therefore wins everywhere.
 
-use super::link::GatewayLink;
+use super::{link::GatewayLink, table};
 use crate::{
     base::{
         limits::{HOME_POLL_MS, STREAMS_PER_PAGE},
@@ -69,12 +69,15 @@ async fn attach(
     let connections: Vec<LiveConnection> =
         [Ok(first)].into_iter().chain(join_all(others).await).collect::<Result<_, _>>()?;
     let (kept, unsynced_since) = if resumed {
-        (open_streams(node, gateway).await?, node.lease(gateway).await?.and_then(|lease| lease.unsynced_since))
+        (
+            open_streams(node, gateway).await?,
+            table::lease(&node.homes, gateway).await?.and_then(|lease| lease.unsynced_since),
+        )
     } else {
         (Vec::new(), None)
     };
     let since = node.clock.unix_ms();
-    node.gateways.lock().insert((gateway, epoch), GatewayReport { name: request.name.clone(), streams: 0, since });
+    node.gateways.insert((gateway, epoch), GatewayReport { name: request.name.clone(), streams: 0, since });
     let link = Arc::new(GatewayLink { node: node.clone(), gateway, epoch, members: Default::default() });
     Ok(ConnectedGateway {
         gateway,
@@ -150,7 +153,7 @@ impl GatewayLease for Leases {
         let (connections, link) = (std::mem::take(&mut self.connections), self.link.clone());
         drop(self);
         join_all(connections.into_iter().map(|lease| Box::new(lease).close(ending))).await;
-        if ending == Disconnect::Closed && link.node.lease(link.gateway).await == Ok(None) {
+        if ending == Disconnect::Closed && table::lease(&link.node.homes, link.gateway).await == Ok(None) {
             for home in link.node.homes.partitions() {
                 while streams_in(&link.node, link.gateway, home.id()).await.is_ok_and(|left| !left.is_empty()) {
                     tokio::time::sleep(Duration::from_millis(HOME_POLL_MS)).await;
@@ -162,6 +165,6 @@ impl GatewayLease for Leases {
 
 impl Drop for Leases {
     fn drop(&mut self) {
-        self.link.node.gateways.lock().remove(&(self.link.gateway, self.link.epoch));
+        self.link.node.gateways.remove(&(self.link.gateway, self.link.epoch));
     }
 }

@@ -8,8 +8,8 @@ use crate::{
 use parking_lot::Mutex;
 use rollcall_api::service::ServiceError;
 use rollcall_presence::{
-    CommandReply, GatewayId, Intent, PartitionId, Rejection, UserId,
-    gateway::{Lease, StreamCommand, StreamRef},
+    CommandReply, GatewayId, Intent, Rejection, UserId,
+    gateway::{StreamCommand, StreamRef},
 };
 use std::sync::Arc;
 
@@ -17,13 +17,6 @@ pub(crate) const REPLACED: ServiceError = ServiceError::Unavailable {
     why: "this gateway connection was replaced, or its grace period has ended",
     after_ms: RETRY_AFTER_MS,
 };
-
-impl Node {
-    /// The lease of a gateway in the partition that decides its epoch.
-    pub(crate) async fn lease(&self, gateway: GatewayId) -> Result<Option<Lease>, HomeError> {
-        self.homes.request_partition(PartitionId(0), call::lease(gateway)).await
-    }
-}
 
 /// One connection of a gateway.
 pub(crate) struct GatewayLink {
@@ -47,9 +40,7 @@ impl GatewayLink {
     }
 
     fn count_streams(&self, change: i64) {
-        if let Some(report) = self.node.gateways.lock().get_mut(&(self.gateway, self.epoch)) {
-            report.streams = report.streams.saturating_add_signed(change);
-        }
+        self.node.gateways.count_streams(&(self.gateway, self.epoch), change);
     }
 }
 
@@ -59,7 +50,7 @@ impl Drop for GatewayLink {
         if !members.is_empty()
             && let Ok(runtime) = tokio::runtime::Handle::try_current()
         {
-            runtime.spawn(self.node.clone().release_members(self.gateway, self.epoch, members));
+            runtime.spawn(self.node.rooms.clone().release_members(self.gateway, self.epoch, members));
         }
     }
 }
@@ -87,8 +78,8 @@ impl StreamLink {
     /// Takes over the room members of the stream's connection, if that ends because the gateway's has.
     pub(crate) fn hold_members_if_disconnected(self, user: &UserId, connection: u64) {
         let GatewayLink { node, gateway, epoch, members } = &*self.gateway;
-        if !node.gateways.lock().contains_key(&(*gateway, *epoch)) {
-            members.lock().extend(node.hold_members(user, connection).into_iter().map(|room| (room, connection)));
+        if !node.gateways.is_connected(&(*gateway, *epoch)) {
+            members.lock().extend(node.rooms.hold_members(user, connection).into_iter().map(|room| (room, connection)));
         }
     }
 }

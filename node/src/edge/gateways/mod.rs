@@ -3,5 +3,6 @@
 mod connect;
 pub(crate) mod link;
 mod streams;
+pub(crate) mod table;
 
 pub(crate) use connect::connect;

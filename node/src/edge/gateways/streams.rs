@@ -76,8 +76,8 @@ impl LiveConnection {
         self.hold(session);
         (self.is_resumed, self.opened_at) = (!is_new, self.node.clock.monotonic_ms());
         self.following = None;
-        self.groups.unfollow_all(&self.node, &self.outbox);
-        self.node.remove_watches(&self.outbox);
+        self.groups.unfollow_all(&self.node.rosters, &self.outbox);
+        self.node.watches.remove_watches(&self.outbox);
         self.node.homes.flush_unsubscribes();
         self.outbox.restart_own_user(request.setting);
         if request.watch_contacts {

@@ -5,8 +5,11 @@
 
 use crate::{
     base::limits::CHANGES_AHEAD,
-    edge::node::Node,
-    routing::changes::{ChangesFollower, PartitionEvent},
+    routing::{
+        changes::{ChangesFollower, PartitionEvent},
+        homes::Homes,
+    },
+    time::clock::Clock,
     wire::call,
 };
 use futures::{
@@ -30,13 +33,13 @@ struct PartitionUpdate {
 
 /// Follows one partition until the client is gone, or has to start over.
 async fn follow(
-    node: Arc<Node>,
+    feed: ChangeFeed,
     partition: PartitionId,
     mut follower: ChangesFollower,
     updates: mpsc::Sender<PartitionUpdate>,
 ) {
     loop {
-        let event = follower.next(&node.homes).await;
+        let event = follower.next(&feed.homes).await;
         let is_end = matches!(event, PartitionEvent::Unknown);
         if updates.send(PartitionUpdate { partition, event }).await.is_err() || is_end {
             return;
@@ -46,7 +49,7 @@ async fn follow(
 
 /// Forwards the changes of all partitions to one client. If a partition no longer knows what has changed, the client gets a reset and a new
 /// list.
-async fn serve(node: Arc<Node>, mut position: FeedPosition, mut is_reset: bool, client: mpsc::Sender<FeedUpdate>) {
+async fn serve(feed: ChangeFeed, mut position: FeedPosition, mut is_reset: bool, client: mpsc::Sender<FeedUpdate>) {
     loop {
         let begins = FeedUpdate { is_reset, presences: Vec::new(), position: Arc::new(position.clone()) };
         if client.send(begins).await.is_err() {
@@ -54,11 +57,11 @@ async fn serve(node: Arc<Node>, mut position: FeedPosition, mut is_reset: bool, 
         }
         let (sender, mut updates) = mpsc::channel(CHANGES_AHEAD);
         let mut followers = JoinSet::new();
-        for (home, revision) in node.homes.partitions().iter().zip(&position.revisions) {
+        for (home, revision) in feed.homes.partitions().iter().zip(&position.revisions) {
             let id = home.id();
             let follower =
                 if is_reset { ChangesFollower::from_start(id) } else { ChangesFollower::after(id, *revision) };
-            followers.spawn(follow(node.clone(), id, follower, sender.clone()));
+            followers.spawn(follow(feed.clone(), id, follower, sender.clone()));
         }
         loop {
             let update = tokio::select! {
@@ -72,7 +75,7 @@ async fn serve(node: Arc<Node>, mut position: FeedPosition, mut is_reset: bool, 
             if let (Some(revision), Some(up_to)) = (position.revisions.get_mut(usize::from(partition.0)), up_to) {
                 *revision = up_to;
             }
-            position.at = node.clock.unix_ms();
+            position.at = feed.clock.unix_ms();
             let presences = presences.iter().map(|presence| Arc::new(EncodedPresence::new(presence, false))).collect();
             let event = FeedUpdate { is_reset: false, presences, position: Arc::new(position.clone()) };
             if client.send(event).await.is_err() {
@@ -84,10 +87,17 @@ async fn serve(node: Arc<Node>, mut position: FeedPosition, mut is_reset: bool, 
     }
 }
 
-impl Node {
+/// The change feed of all partitions.
+#[derive(Clone)]
+pub(crate) struct ChangeFeed {
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) homes: Arc<Homes>,
+}
+
+impl ChangeFeed {
     /// The change feed from this position on. The first event is empty, and only gives the position.
-    pub(crate) async fn follow_change_feed(
-        self: &Arc<Self>,
+    pub(crate) async fn follow(
+        self,
         from: FeedStart,
         cluster: u64,
     ) -> Result<BoxStream<'static, FeedUpdate>, ServiceError> {
@@ -101,7 +111,7 @@ impl Node {
             FeedStart::Position(_) | FeedStart::Start => (vec![0; partitions], true),
         };
         let (sender, mut receiver) = mpsc::channel(CHANGES_AHEAD);
-        tokio::spawn(serve(self.clone(), FeedPosition { at: now, cluster, revisions }, is_reset, sender));
+        tokio::spawn(serve(self, FeedPosition { at: now, cluster, revisions }, is_reset, sender));
         Ok(poll_fn(move |cx| receiver.poll_recv(cx)).boxed())
     }
 

@@ -1,4 +1,4 @@
 //! Reads that need no connection: presences, profiles and the change feed.
 
-mod change_feed;
-mod presences;
+pub(crate) mod change_feed;
+pub(crate) mod presences;

@@ -5,8 +5,9 @@
 
 use crate::{
     base::limits::{PROFILE_READ_CONCURRENCY, SUBJECTS_PER_REQUEST},
-    edge::rosters::member::Times,
-    process::service::NodeService,
+    edge::{connections::admission::Admission, node::Node, rosters::member::Times, watches::subscribe::Watches},
+    routing::homes::Homes,
+    time::clock::Clock,
     wire::{
         call::{self, Call},
         request::{CheckedUser, GroupViewer, HomeError},
@@ -27,10 +28,28 @@ fn mask(viewer: &Viewer, blocked: bool, seen: &mut VisiblePresence) {
     }
 }
 
-impl NodeService {
+/// Reads users for a viewer.
+pub(crate) struct Reads<'a> {
+    clock: &'a dyn Clock,
+    homes: &'a Homes,
+    admission: &'a Admission,
+    watches: &'a Watches,
+}
+
+impl<'a> Reads<'a> {
+    pub(crate) fn of(node: &'a Node) -> Self {
+        Self { clock: &*node.clock, homes: &node.homes, admission: &node.admission, watches: &node.watches }
+    }
+
+    /// Sends a request to the home of `user`, unless this node is still starting.
+    pub(crate) async fn request<R>(&self, user: &UserId, call: Call<R>) -> Result<R, ServiceError> {
+        self.admission.admit_request()?;
+        Ok(self.homes.request(user, call).await?)
+    }
+
     /// Whether the viewer still has the groups that it was read with. That needs no request if its home `confirmed` them a moment ago.
     async fn has_groups(&self, of: &GroupViewer, confirmed: Option<Times>) -> Result<bool, ServiceError> {
-        if confirmed.is_some_and(|at| at.lease_left_ms(&*self.node.clock) > 0) {
+        if confirmed.is_some_and(|at| at.lease_left_ms(self.clock) > 0) {
             return Ok(true);
         }
         let user = &of.viewer.user;
@@ -44,10 +63,10 @@ impl NodeService {
         scope: &GroupScope,
         users: &[UserId],
     ) -> Result<Vec<Profile>, ServiceError> {
-        let began = Times::now(&*self.node.clock);
+        let began = Times::now(self.clock);
         // Each user is read only once. Otherwise a query that repeats a user would multiply any difference in time.
         let distinct: BTreeSet<UserId> = users.iter().cloned().collect();
-        let mut checked = self.node.check_blocks(viewer, distinct.into_iter().collect()).await?;
+        let mut checked = self.watches.check_blocks(viewer, distinct.into_iter().collect()).await?;
         checked.groups.retain(|group| scope.includes(group));
         if checked.stale {
             return Err(HomeError::NoHome.into());
@@ -92,8 +111,8 @@ impl NodeService {
             // No block binds a service.
             return reading.await;
         }
-        let began = Times::now(&*self.node.clock);
-        let (mut checked, mut all) = try_join(self.node.check_blocks(viewer, users.to_vec()), reading).await?;
+        let began = Times::now(self.clock);
+        let (mut checked, mut all) = try_join(self.watches.check_blocks(viewer, users.to_vec()), reading).await?;
         checked.groups.retain(|group| scope.includes(group));
         for (seen, subject) in all.iter_mut().zip(&checked.subjects) {
             seen.stale |= checked.stale;
@@ -132,7 +151,7 @@ impl NodeService {
         }
         let mut by_partition: BTreeMap<PartitionId, Vec<usize>> = BTreeMap::new();
         for (index, user) in users.iter().enumerate() {
-            by_partition.entry(self.node.homes.partition_of(user)).or_default().push(index);
+            by_partition.entry(self.homes.partition_of(user)).or_default().push(index);
         }
         let mut requests = Vec::new();
         for of in by_partition.values().flat_map(|of| of.chunks(SUBJECTS_PER_REQUEST)) {
@@ -167,7 +186,7 @@ impl NodeService {
         viewer: &Viewer,
         users: &[UserId],
     ) -> Result<Option<Vec<VisiblePresence>>, ServiceError> {
-        let checked = self.node.check_blocks(viewer, users.to_vec()).await?;
+        let checked = self.watches.check_blocks(viewer, users.to_vec()).await?;
         let all = checked.subjects.iter().all(|subject| subject.blocked);
         let unseen = |user: &UserId| VisiblePresence {
             presence: PublicPresence::never_seen(user.clone()),

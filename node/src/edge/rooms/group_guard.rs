@@ -44,7 +44,7 @@ impl GuardTask {
     async fn run(mut self) {
         let mut is_connected = true;
         while is_connected || self.has_members() {
-            self.node.groups.review(&self.feed, std::iter::empty());
+            self.node.rosters.directory.review(&self.feed, std::iter::empty());
             join_all(self.forbidden().into_iter().map(|room| self.remove_from(room))).await;
             tokio::select! {
                 () = poll_fn(|cx| self.feed.poll_pending(cx, false)) => {}
@@ -52,7 +52,7 @@ impl GuardTask {
                 () = sleep(Duration::from_millis(ROOMS_CHECK_MS)), if !is_connected => {}
             }
         }
-        self.node.groups.release(&self.feed);
+        self.node.rosters.directory.release(&self.feed);
     }
 
     fn has_members(&self) -> bool {
@@ -71,7 +71,7 @@ impl GuardTask {
         let Some(_changing) = room.lock_member(self.number).await else { return };
         // The user may have regained the room while another change held the lock.
         if self.forbidden().contains(&id) {
-            self.node.expel(&room, self.number).await;
+            self.node.rooms.expel(&room, self.number).await;
         }
     }
 }

@@ -2,17 +2,20 @@
 //!
 //! A room's home knows counted members only as one number per node, so the previous node must give the session up.
 
-use super::room::{Departure, LocalRoom, Loss};
+use super::{
+    members::Rooms,
+    room::{Departure, LocalRoom, Loss},
+};
 use crate::{
     base::limits::{DRAIN_BATCH, LEASE_POLL_MS, ROOM_STOPPING_MS},
-    edge::node::Node,
+    edge::gateways::table::lease,
     wire::{announcement::HeldSession, peer::PeerMessage, room::RoomRequest},
 };
 use futures::future::join_all;
 use rollcall_presence::{GatewayId, NodeInstance, RoomId, UserId, gateway::Lease};
 use std::{sync::Arc, time::Duration};
 
-impl Node {
+impl Rooms {
     /// Notifies the other nodes if a resumed session has joined or left a room. If the message is lost, the old member expires with its
     /// grace period.
     pub(super) fn announce_moved_session(&self, room: &RoomId, session: Option<&HeldSession>) {
@@ -29,8 +32,8 @@ impl Node {
         let Some(room) = self.registry.rooms().get(id) else { return };
         room.relocate(&session.id, holder);
         let Some(number) = room.predecessor(session) else { return };
-        let node = self.clone();
-        tokio::spawn(async move { node.discard_member(&room, number).await });
+        let this = self.clone();
+        tokio::spawn(async move { this.discard_member(&room, number).await });
     }
 
     /// Removes a member whose session has ended or moved, and reports that to the room's home at once.
@@ -72,7 +75,7 @@ impl Node {
         members: Vec<(Arc<LocalRoom>, u64)>,
     ) {
         let is_synced = |lease: Lease| lease.epoch > epoch && lease.unsynced_since.is_none();
-        while !self.lease(gateway).await.is_ok_and(|lease| lease.is_none_or(is_synced)) {
+        while !lease(&self.homes, gateway).await.is_ok_and(|lease| lease.is_none_or(is_synced)) {
             tokio::time::sleep(Duration::from_millis(LEASE_POLL_MS)).await;
         }
         for batch in members.chunks(DRAIN_BATCH) {

@@ -1,21 +1,21 @@
 //! Maintains the rooms of this node: changes that were missed, members of lost connections, and empty rooms.
 
+use super::members::Rooms;
 use crate::{
     base::limits::ROOM_REJOIN_MS,
-    edge::node::Node,
     time::grace_clock::Holder,
     wire::room::{KnownRoom, RoomReply, RoomRequest},
 };
 use rollcall_presence::PartitionId;
 use std::{collections::BTreeSet, sync::Arc};
 
-impl Node {
+impl Rooms {
     /// Maintains the rooms of this node. Call it every [`ROOMS_CHECK_MS`](crate::base::limits::ROOMS_CHECK_MS).
     pub(crate) fn maintain_rooms(self: &Arc<Self>) {
         let mut behind: BTreeSet<PartitionId> = BTreeSet::new();
         let mut empty: BTreeSet<PartitionId> = BTreeSet::new();
         // A member leaves when its session ends. This removes those whose sessions were resumed, but did not join again.
-        let (now, stays_ms) = (self.clock.monotonic_ms(), self.presence.grace_ms + ROOM_REJOIN_MS);
+        let (now, stays_ms) = (self.clock.monotonic_ms(), self.grace_ms + ROOM_REJOIN_MS);
         for (room, work) in
             self.registry.rooms().check(|since| self.grace.elapsed(since, Holder::Current, now) >= stays_ms)
         {
@@ -26,32 +26,32 @@ impl Node {
                 empty.insert(room.partition);
             }
             if work.has_unsent_count {
-                let (node, id) = (self.clone(), room.id.clone());
+                let (this, id) = (self.clone(), room.id.clone());
                 // Connection 0 does not exist: only the count is reported. If that fails, the next check repeats it.
-                tokio::spawn(async move { drop(node.report_with_retry(&id, 0, None).await) });
+                tokio::spawn(async move { drop(this.report_with_retry(&id, 0, None).await) });
             }
             for number in work.expired {
-                let (node, room) = (self.clone(), room.clone());
-                tokio::spawn(async move { node.remove_member(&room, number).await });
+                let (this, room) = (self.clone(), room.clone());
+                tokio::spawn(async move { this.remove_member(&room, number).await });
             }
         }
         for partition in behind {
             if self.registry.rooms().begin_catch_up(partition) {
-                let node = self.clone();
+                let this = self.clone();
                 tokio::spawn(async move {
-                    node.catch_up_rooms(partition).await;
-                    node.registry.rooms().end_catch_up(partition);
+                    this.catch_up_rooms(partition).await;
+                    this.registry.rooms().end_catch_up(partition);
                 });
             }
         }
         for partition in empty {
-            let node = self.clone();
-            tokio::spawn(async move { node.forget_empty_rooms(partition).await });
+            let this = self.clone();
+            tokio::spawn(async move { this.forget_empty_rooms(partition).await });
         }
         for id in self.registry.rooms().take_unknown() {
             let (instance, partition) = (self.registry.instance().clone(), self.registry.rooms().partition_of(&id));
-            let (node, request) = (self.clone(), RoomRequest::Forget { instance, rooms: vec![id] });
-            tokio::spawn(async move { drop(node.homes.request_room(partition, request).await) });
+            let (this, request) = (self.clone(), RoomRequest::Forget { instance, rooms: vec![id] });
+            tokio::spawn(async move { drop(this.homes.request_room(partition, request).await) });
         }
     }
 

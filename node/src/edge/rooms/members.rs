@@ -3,8 +3,12 @@
 use super::room::{Departure, LocalMember, LocalRoom, Loss};
 use crate::{
     base::limits::{HOME_POLL_MS, HOME_WAIT_MS, RETRY_AFTER_MS},
-    edge::{connections::outbox::Outbox, node::Node},
-    routing::peers::PeerError,
+    edge::{
+        connections::{outbox::Outbox, registry::ConnectionRegistry},
+        sync::HomeSync,
+    },
+    routing::{homes::Homes, peers::PeerError},
+    time::{clock::Clock, grace_clock::GraceClock},
     wire::{
         announcement::HeldSession,
         call::{self, Call, ReportResult},
@@ -43,7 +47,19 @@ pub(super) fn unavailable(reason: &'static str) -> ServiceError {
     ServiceError::Unavailable { why: reason, after_ms: RETRY_AFTER_MS }
 }
 
-impl Node {
+/// The room members of this node's connections, and the way to the homes of their rooms.
+pub(crate) struct Rooms {
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) homes: Arc<Homes>,
+    pub(crate) registry: Arc<ConnectionRegistry>,
+    pub(crate) sync: Arc<HomeSync>,
+    pub(crate) grace: Arc<GraceClock>,
+    pub(crate) grace_ms: u64,
+    /// The most rooms of one connection.
+    pub(crate) rooms_max: u32,
+}
+
+impl Rooms {
     /// Adds a connection to a room, or changes its membership. Returns the member list for the client.
     pub(crate) async fn join_room(
         &self,
@@ -55,7 +71,7 @@ impl Node {
         let joined_at = known.as_ref().filter(|local| local.entry.is_some()).map(|local| local.joined_at);
         let changing = known.map(|local| local.changing).unwrap_or_default();
         let _changing = changing.lock().await;
-        let max = self.limits.rooms;
+        let max = self.rooms_max;
         if self.registry.rooms().count_without(of.number, &id) >= max as usize {
             return Err(ServiceError::LimitExceeded { what: "rooms per connection", max: u64::from(max) });
         }
@@ -65,7 +81,7 @@ impl Node {
         let user = &of.outbox.viewer().user;
         if entry.is_some() {
             wanted._tracking = Some(Arc::new(self.registry.tracked.add(user, (id.clone(), of.number))));
-            let snapshot = self.nodes.home_sync().track(std::slice::from_ref(user)).await?.pop().unwrap_or_default();
+            let snapshot = self.sync.track(std::slice::from_ref(user)).await?.pop().unwrap_or_default();
             wanted = wanted.shown_as(&snapshot).ok_or(ServiceError::UnknownSession)?;
         }
         wanted.entry = entry;
@@ -158,14 +174,14 @@ impl Node {
 
     /// Reports to a room's home that a session has left. Retries until the home acknowledges it.
     pub(super) async fn report_left(self: &Arc<Self>, room: &Arc<LocalRoom>, session: HeldSession) {
-        let (node, room) = (self.clone(), room.clone());
+        let (this, room) = (self.clone(), room.clone());
         let order = self.registry.rooms().next_order();
         let sending = async move {
             loop {
                 let reply = {
-                    let _reporting = node.registry.rooms().reporting(room.partition).await;
-                    let report = room.leaving(node.registry.instance(), order, session.clone());
-                    node.homes.request_room(room.partition, RoomRequest::Report(report)).await
+                    let _reporting = this.registry.rooms().reporting(room.partition).await;
+                    let report = room.leaving(this.registry.instance(), order, session.clone());
+                    this.homes.request_room(room.partition, RoomRequest::Report(report)).await
                 };
                 match reply {
                     Ok(RoomReply::NotReady) => tokio::time::sleep(Duration::from_millis(HOME_POLL_MS)).await,
@@ -197,7 +213,7 @@ impl Node {
                 let Call { request, reply: expected } = call::room_report(report);
                 let reply = self.homes.request_room(partition, request).await.inspect_err(|error| {
                     if *error != HomeError::Busy {
-                        self.nodes.home_sync().announce_soon(partition); // if the report took effect, an announcement undoes it
+                        self.sync.announce_soon(partition); // if the report took effect, an announcement undoes it
                     }
                 })?;
                 if reply != RoomReply::NotReady {
@@ -232,9 +248,9 @@ impl Node {
             rooms.iter().for_each(|room| room.mark_lost(number, Loss::Since(self.clock.monotonic_ms())));
             self.registry.tracked.mark_changed(user);
         } else if let Ok(runtime) = tokio::runtime::Handle::try_current() {
-            let node = self.clone();
+            let this = self.clone();
             runtime.spawn(async move {
-                join_all(rooms.iter().map(|room| node.remove_member(room, number))).await;
+                join_all(rooms.iter().map(|room| this.remove_member(room, number))).await;
             });
         }
     }

@@ -1,9 +1,8 @@
 //! Serves the room queries of backends.
 
-use super::members::unavailable;
+use super::members::{Rooms, unavailable};
 use crate::{
     base::limits::{HOME_POLL_MS, HOME_WAIT_MS},
-    edge::node::Node,
     wire::{
         call::{self, RoomCall},
         room::{RoomMember, RoomReply, RoomSize},
@@ -28,7 +27,7 @@ fn member_page(mut members: Vec<(RoomMember, Option<bool>)>, limit: usize, total
     MemberPage { total, members: encoded.collect(), next, stale }
 }
 
-impl Node {
+impl Rooms {
     /// Sends a request to a home, and waits while it does not know all members yet. Also returns whether the response is stale: it is
     /// fresh only if the home has the members of all nodes in `live`.
     pub(crate) async fn read_rooms<R>(

@@ -3,10 +3,9 @@
 //! A read is fresh if the room's home has the members of every live node, and no session of a lost node is in its grace period. Only the
 //! users' homes know the latter, so they confirm it after this node starts and after each loss of a node.
 
+use super::members::Rooms;
 use crate::{
     base::limits::{GRACE_CHECK_MS, ROOM_REJOIN_MS},
-    edge::node::Node,
-    home::partition::Nodes,
     wire::call,
 };
 use futures::future::try_join_all;
@@ -14,19 +13,19 @@ use rollcall_cluster::aligned_sleep;
 use rollcall_presence::NodeInstance;
 use std::{sync::Arc, time::Duration};
 
-impl Node {
+impl Rooms {
     /// The nodes whose members a fresh read must include. `None` if every read is stale.
     pub(crate) fn nodes_for_fresh_read(&self) -> Option<Vec<NodeInstance>> {
         let live = self.observe_live_nodes();
         let is_settled = self.registry.rooms().node_losses.lock().is_settled();
         // An unreachable node may be dead, although it has not been declared so yet.
-        (is_settled && self.nodes.reachable() == live).then_some(live)
+        (is_settled && self.homes.peers().reachable() == live).then_some(live)
     }
 
     fn observe_live_nodes(&self) -> Vec<NodeInstance> {
         let mut losses = self.registry.rooms().node_losses.lock();
         let live = self.homes.peers().live();
-        losses.observe(&live, self.clock.monotonic_ms(), self.presence.grace_ms + ROOM_REJOIN_MS);
+        losses.observe(&live, self.clock.monotonic_ms(), self.grace_ms + ROOM_REJOIN_MS);
         live
     }
 

@@ -1,7 +1,7 @@
 //! Applies changes of users to their members: invisibility, device privacy, ended sessions and deletion.
 
-use super::room::LocalRoom;
-use crate::{base::limits::GRACE_CHECK_MS, edge::node::Node, home::Orphan};
+use super::{members::Rooms, room::LocalRoom};
+use crate::{base::limits::GRACE_CHECK_MS, edge::gateways::table::lease, wire::room::Orphan};
 use futures::future::join_all;
 use rollcall_api::service::ServiceError;
 use rollcall_cluster::aligned_sleep;
@@ -16,7 +16,7 @@ use tokio::task::JoinHandle;
 /// Users to read, each with its orphans in the rooms that this node is the home of.
 type DueUsers = BTreeMap<UserId, Vec<Orphan>>;
 
-impl Node {
+impl Rooms {
     /// Updates the members whose users have changed. Call it on every tick.
     pub(crate) fn update_members(self: &Arc<Self>) {
         for (id, number) in self.registry.tracked.take_changed() {
@@ -41,18 +41,18 @@ impl Node {
             None if local.loss.is_none() => return, // its connection is about to be closed
             _ => {}
         }
-        let node = self.clone();
+        let this = self.clone();
         tokio::spawn(async move {
             let is_obsolete = match wanted {
                 // The home rejects the member if a newer connection of the session has joined or left the room.
-                Some(wanted) => node.republish(&room.id, number, wanted).await == Err(ServiceError::UnknownSession),
+                Some(wanted) => this.republish(&room.id, number, wanted).await == Err(ServiceError::UnknownSession),
                 None => true,
             };
             drop(changing);
             if is_obsolete && local.loss.is_some() {
-                node.discard_member(&room, number).await;
+                this.discard_member(&room, number).await;
             } else {
-                node.registry.tracked.mark_changed(&local.user); // in case it has failed
+                this.registry.tracked.mark_changed(&local.user); // in case it has failed
             }
         });
     }
@@ -76,7 +76,7 @@ impl Node {
     async fn due_users(&self) -> BTreeMap<PartitionId, DueUsers> {
         let (homes, tracked) = (self.homes.partitions(), &self.registry.tracked);
         let orphans = join_all(homes.iter().map(|home| home.room_orphans())).await.into_iter().flatten();
-        let cut_off = homes.iter().map(|home| home.id()).filter(|id| self.nodes.home_sync().is_cut_off(*id));
+        let cut_off = homes.iter().map(|home| home.id()).filter(|id| self.sync.is_cut_off(*id));
         let own = cut_off.flat_map(|id| tracked.of_partition(id)).chain(tracked.take_outdated());
         let mut due: BTreeMap<PartitionId, DueUsers> = BTreeMap::new();
         for (user, orphan) in
@@ -89,7 +89,7 @@ impl Node {
 
     async fn refresh(self: Arc<Self>, due: DueUsers) {
         let users: Vec<UserId> = due.keys().cloned().collect();
-        let Ok(snapshots) = self.nodes.home_sync().track(&users).await else {
+        let Ok(snapshots) = self.sync.track(&users).await else {
             return users.iter().for_each(|user| self.registry.tracked.mark_outdated(user));
         };
         let mut synced_on = BTreeMap::new();
@@ -97,8 +97,11 @@ impl Node {
             for orphan in orphans {
                 for gateway in snapshot.sessions.iter().filter_map(|session| session.id.gateway()) {
                     if let Entry::Vacant(entry) = synced_on.entry(gateway) {
-                        let lease =
-                            self.lease(gateway).await.ok().flatten().filter(|lease| lease.unsynced_since.is_none());
+                        let lease = lease(&self.homes, gateway)
+                            .await
+                            .ok()
+                            .flatten()
+                            .filter(|lease| lease.unsynced_since.is_none());
                         entry.insert(lease.map(|lease| lease.held_by.instance));
                     }
                 }

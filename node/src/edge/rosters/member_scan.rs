@@ -1,16 +1,13 @@
-//! Reads and changes the members of a group over all partitions. A group has no home: each partition indexes its own members.
+//! Reads the members of a group over all partitions.
 
 use crate::{
-    base::limits::{MEMBER_SCAN_CONCURRENCY, MEMBER_SCAN_STEP, MEMBER_WRITE_CONCURRENCY},
+    base::limits::MEMBER_SCAN_CONCURRENCY,
     routing::homes::Homes,
     wire::{call, group_members::ScannedMembers, request::HomeError},
 };
-use futures::{StreamExt, TryStreamExt, future::try_join_all, stream};
-use rollcall_api::{
-    service::{ServiceError, UserPosition},
-    wire::GroupSize,
-};
-use rollcall_presence::{GroupId, Intent, PartitionId, Rejection, Status, UserId};
+use futures::future::try_join_all;
+use rollcall_api::service::UserPosition;
+use rollcall_presence::{GroupId, PartitionId, Status, UserId};
 
 /// Goes through the members of a group in the order of partitions, and then of ids.
 ///
@@ -47,9 +44,9 @@ impl<'a> MemberScan<'a> {
     pub(crate) async fn step(&mut self, limit: usize) -> Result<Vec<UserId>, HomeError> {
         let Some(UserPosition { partition: first, after }) = self.position.take() else { return Ok(Vec::new()) };
         let (homes, group, statuses) = (self.homes, self.group, self.statuses);
-        let partitions: Vec<_> = homes.partition_ids().skip(first.0.into()).take(self.concurrency + 1).collect();
+        let partitions: Vec<_> = partition_ids(homes).skip(first.0.into()).take(self.concurrency + 1).collect();
         let requests = partitions.iter().take(self.concurrency).map(|partition| {
-            homes.scan_members(*partition, group, after.clone().filter(|_| *partition == first), limit, statuses)
+            scan_members(homes, *partition, group, after.clone().filter(|_| *partition == first), limit, statuses)
         });
         let replies = try_join_all(requests).await?;
         let mut members = Vec::new();
@@ -68,93 +65,23 @@ impl<'a> MemberScan<'a> {
     }
 }
 
-impl Homes {
-    /// Adds and removes members, each with a write at their own home.
-    ///
-    /// # Errors
-    /// `TooManyGroups` names the first user who could not be added; all other changes are durable then. After `Unavailable` any of them
-    /// may be.
-    pub(crate) async fn change_members(
-        &self,
-        group: &GroupId,
-        add: Vec<UserId>,
-        remove: Vec<UserId>,
-        max: u32,
-    ) -> Result<(), ServiceError> {
-        let removal = Intent::ChangeGroups { add: Vec::new(), remove: vec![group.clone()], max };
-        let addition = Intent::ChangeGroups { add: vec![group.clone()], remove: Vec::new(), max };
-        let mut changes: Vec<_> = remove.into_iter().map(|user| (user, removal.clone())).collect();
-        changes.extend(add.into_iter().map(|user| (user, addition.clone())));
-        // Writes to one partition that are in flight together share log entries.
-        changes.sort_by_cached_key(|(user, _)| self.partition_of(user));
-        let writes = stream::iter(changes).map(|(user, intent)| async move {
-            match self.request(&user, call::write(user.clone(), intent, None)).await {
-                Ok(_) => Ok(None),
-                Err(HomeError::Rejected(Rejection::LimitExceeded { .. })) => Ok(Some(user)),
-                Err(error) => Err(error),
-            }
-        });
-        let rejected: Vec<Option<UserId>> = writes.buffer_unordered(MEMBER_WRITE_CONCURRENCY).try_collect().await?;
-        rejected.into_iter().flatten().min().map_or(Ok(()), |user| Err(ServiceError::TooManyGroups { user, max }))
+pub(super) async fn scan_members(
+    homes: &Homes,
+    partition: PartitionId,
+    group: &GroupId,
+    after: Option<UserId>,
+    limit: usize,
+    statuses: Option<&[Status]>,
+) -> Result<ScannedMembers, HomeError> {
+    let limit = u32::try_from(limit).unwrap_or(u32::MAX);
+    let call = call::scan_members(group.clone(), after, limit, statuses.map(<[_]>::to_vec));
+    let scanned = homes.request_partition(partition, call).await?;
+    if scanned.last.is_some() {
+        tokio::task::yield_now().await; // a local home responds without yielding
     }
+    Ok(scanned)
+}
 
-    /// Removes all members. One who is added meanwhile may stay.
-    ///
-    /// # Errors
-    /// `Unavailable`; some members may be removed then.
-    pub(crate) async fn delete_group(&self, group: &GroupId, max: u32) -> Result<(), ServiceError> {
-        let mut scan = MemberScan::new(self, group, None, None);
-        while scan.position.is_some() {
-            let members = scan.step(MEMBER_SCAN_STEP).await?;
-            self.change_members(group, Vec::new(), members, max).await?;
-        }
-        Ok(())
-    }
-
-    /// Counts the members, and those who are not shown offline.
-    ///
-    /// # Errors
-    /// [`HomeError`] if a home does not respond.
-    pub(crate) async fn group_size(&self, group: &GroupId) -> Result<GroupSize, HomeError> {
-        let partitions: Vec<_> = self.partition_ids().collect();
-        let counting = stream::iter(partitions).map(|partition| self.count_members(partition, group));
-        let counts: Vec<(u64, u64)> = counting.buffer_unordered(MEMBER_SCAN_CONCURRENCY).try_collect().await?;
-        let (members, online) = counts.into_iter().fold((0, 0), |sum, count| (sum.0 + count.0, sum.1 + count.1));
-        Ok(GroupSize { group: group.clone(), members, online })
-    }
-
-    async fn count_members(&self, partition: PartitionId, group: &GroupId) -> Result<(u64, u64), HomeError> {
-        const NOT_OFFLINE: &[Status] = &[Status::Online, Status::Away, Status::Dnd];
-        let (mut members, mut online, mut after) = (0, 0, None);
-        loop {
-            let step = self.scan_members(partition, group, after, MEMBER_SCAN_STEP, Some(NOT_OFFLINE)).await?;
-            members += u64::from(step.scanned);
-            online += step.matching.len() as u64;
-            after = step.last;
-            if after.is_none() {
-                return Ok((members, online));
-            }
-        }
-    }
-
-    async fn scan_members(
-        &self,
-        partition: PartitionId,
-        group: &GroupId,
-        after: Option<UserId>,
-        limit: usize,
-        statuses: Option<&[Status]>,
-    ) -> Result<ScannedMembers, HomeError> {
-        let limit = u32::try_from(limit).unwrap_or(u32::MAX);
-        let call = call::scan_members(group.clone(), after, limit, statuses.map(<[_]>::to_vec));
-        let scanned = self.request_partition(partition, call).await?;
-        if scanned.last.is_some() {
-            tokio::task::yield_now().await; // a local home responds without yielding
-        }
-        Ok(scanned)
-    }
-
-    fn partition_ids(&self) -> impl Iterator<Item = PartitionId> + use<> {
-        (0..u16::try_from(self.partitions().len()).unwrap_or(u16::MAX)).map(PartitionId)
-    }
+pub(super) fn partition_ids(homes: &Homes) -> impl Iterator<Item = PartitionId> + use<> {
+    (0..u16::try_from(homes.partitions().len()).unwrap_or(u16::MAX)).map(PartitionId)
 }

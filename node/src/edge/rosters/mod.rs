@@ -8,7 +8,7 @@ mod feed;
 pub(crate) mod following;
 pub(crate) mod member;
 mod member_scan;
-mod membership;
+pub(crate) mod membership;
 mod outbox_groups;
 pub(crate) mod polling;
 mod roster;

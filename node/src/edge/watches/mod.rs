@@ -9,4 +9,5 @@ pub(crate) mod latest;
 mod latest_tests;
 pub(crate) mod slot;
 pub(crate) mod subject;
+pub(crate) mod subscribe;
 pub(crate) mod teardown;

@@ -67,7 +67,8 @@ impl Leader {
         let leader_term = home.next_leader_term(nodes.this())?;
         // Before the store is read: an entry is either in the store by then, or is sent to this term.
         home.mailbox.set_leader_term(Some(leader_term.clone()));
-        let (Ok(revision), Ok(Ok(leases))) = (home.revision(), home.group.read(|view| view.leases())) else {
+        let (Ok(revision), Ok(Ok(leases))) = (home.change_feed.revision(), home.group.read(|view| view.leases()))
+        else {
             home.mailbox.set_leader_term(None);
             return None;
         };
@@ -140,7 +141,7 @@ impl Leader {
                 // A new connection requests its contacts last. In a storm of connections, actors that stayed would take as much memory as
                 // the sockets.
                 self.users.notify(&user, UserMsg::Passivate);
-                reply.send(self.home.contacts(&user));
+                reply.send(self.home.reads.contacts(&user));
             }
             LeaderMsg::Connected { user, at, held, reply } => self.connected(user, at, held, *reply),
             LeaderMsg::Respond(reply) => {

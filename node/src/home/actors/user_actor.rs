@@ -9,7 +9,7 @@ use super::{
     responder::{self, Responder},
 };
 use crate::{
-    home::{partition::HomePartition, term::TermEvent},
+    home::{partition::HomePartition, storage::growth::has_room_for, term::TermEvent},
     wire::{
         announcement::HeldSession,
         request::{HomeError, HomeReply, RequestedSession},
@@ -120,7 +120,7 @@ impl UserState {
         if home.term() != Some(term) {
             return self.respond(&Err(ProposeError::NotLeader { leader: None }), then);
         }
-        if !home.has_room_for(&user, &self.record, &intent)
+        if !has_room_for(&home, &user, &self.record, &intent)
             && let AfterCommit::Reply(reply) | AfterCommit::Connected { reply, .. } = then
         {
             reply.send(Err(HomeError::Full));

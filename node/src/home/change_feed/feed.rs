@@ -5,7 +5,7 @@
 
 use crate::{
     base::limits::{CHANGES_SCAN_MS, CHANGES_SCAN_USERS, CHANGES_STEP_USERS, CHANGES_WAIT_MS, SUBJECTS_PER_REQUEST},
-    home::partition::HomePartition,
+    home::{actors::mailbox::Mailbox, replica::Replica, webhooks::store::WebhookStore},
     wire::{
         change_feed::{ChangesReply, ChangesRequest},
         request::{HomeError, HomeReply},
@@ -13,7 +13,14 @@ use crate::{
 };
 use rollcall_cluster::{ReadError, View};
 use rollcall_presence::{PublicPresence, Status, UserId, limits::RESTORED_VERSION_GAP};
-use std::{collections::HashSet, sync::atomic::Ordering, time::Duration};
+use std::{
+    collections::HashSet,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
 /// The presence of a user as it is now. One without a record was deleted with the change that led to `revision`.
 fn presence_at(view: &View<'_>, user: &UserId, revision: u64) -> Result<PublicPresence, ReadError> {
@@ -23,20 +30,33 @@ fn presence_at(view: &View<'_>, user: &UserId, revision: u64) -> Result<PublicPr
     })
 }
 
-impl HomePartition {
+/// The change feed of one partition.
+pub struct ChangeFeed {
+    replica: Arc<Replica>,
+    mailbox: Arc<Mailbox>,
+    webhooks: Arc<WebhookStore>,
+    /// Scans of all users that were started.
+    full_scans: AtomicU64,
+}
+
+impl ChangeFeed {
+    pub(crate) fn new(replica: Arc<Replica>, mailbox: Arc<Mailbox>, webhooks: Arc<WebhookStore>) -> Self {
+        Self { replica, mailbox, webhooks, full_scans: AtomicU64::new(0) }
+    }
+
     /// Serves a change feed request.
     pub(crate) async fn serve_changes(&self, request: ChangesRequest) -> Result<HomeReply, HomeError> {
-        self.confirm_lease().await?;
+        self.replica.confirm_lease().await?;
         let reply = match request {
             ChangesRequest::Now => ChangesReply::At(self.revision()?),
             ChangesRequest::After(revision) => self.changes_after(revision).await?,
             ChangesRequest::UpdateWebhook { webhook, update } => {
-                ChangesReply::At(self.serve_webhook_update(&webhook, update).await?)
+                ChangesReply::At(self.webhooks.serve_webhook_update(&webhook, update).await?)
             }
-            ChangesRequest::ClaimReset { webhook, node } => ChangesReply::At(self.claim_reset(webhook, node)?),
+            ChangesRequest::ClaimReset { webhook, node } => ChangesReply::At(self.webhooks.claim_reset(webhook, node)?),
             ChangesRequest::WebhookState { webhook } => {
-                let rooms = self.occupancy()?.subscriptions.remove(&webhook).unwrap_or_default().rooms;
-                ChangesReply::WebhookState(Box::new((self.webhook_state(&webhook)?, rooms)))
+                let rooms = self.webhooks.occupancy()?.subscriptions.remove(&webhook).unwrap_or_default().rooms;
+                ChangesReply::WebhookState(Box::new((self.webhooks.webhook_state(&webhook)?, rooms)))
             }
             ChangesRequest::Since { revision, after, is_shown } => {
                 self.changed_since(revision, after, is_shown).await?
@@ -58,18 +78,18 @@ impl HomePartition {
             }
             Ok(presences)
         };
-        Ok(self.group.read(read)??)
+        Ok(self.replica.group.read(read)??)
     }
 
     /// The current revision of the partition.
     pub(crate) fn revision(&self) -> Result<u64, HomeError> {
-        Ok(self.group.read(|view| view.ledger().revision)?)
+        Ok(self.replica.group.read(|view| view.ledger().revision)?)
     }
 
     /// Whether all changes since `revision` are known. Versions jump when a user is restored or lost replicas are given
     /// up, and deletions are forgotten after a day.
     fn is_known_since(&self, revision: u64) -> Result<bool, HomeError> {
-        let (current, forgotten) = self.group.read(|view| (view.ledger().revision, view.pruned_deletion()))?;
+        let (current, forgotten) = self.replica.group.read(|view| (view.ledger().revision, view.pruned_deletion()))?;
         Ok((forgotten?..=current).contains(&revision) && current - revision < RESTORED_VERSION_GAP)
     }
 
@@ -97,7 +117,7 @@ impl HomePartition {
         // Each user once, with the latest state.
         let mut seen = HashSet::new();
         let latest: Vec<&(u64, UserId)> = changes.iter().rev().filter(|(_, user)| seen.insert(user)).collect();
-        let presences = self.group.read(|view| {
+        let presences = self.replica.group.read(|view| {
             latest.iter().rev().map(|(revision, user)| presence_at(view, user, *revision)).collect::<Result<_, _>>()
         })??;
         Ok(ChangesReply::Changed { presences, up_to, next: None })
@@ -125,7 +145,7 @@ impl HomePartition {
         }
         let mut presences = Vec::new();
         if after.is_none() && !is_shown {
-            presences = self.group.read(|view| {
+            presences = self.replica.group.read(|view| {
                 let gone = view.deleted_users(revision, usize::MAX)?;
                 gone.iter().map(|(revision, user)| presence_at(view, user, *revision)).collect::<Result<Vec<_>, _>>()
             })??;
@@ -143,7 +163,7 @@ impl HomePartition {
     /// Appends the presences of `users`. One that was deleted in the meantime is skipped: the deletion is a later change.
     async fn read_presences(&self, users: &[UserId], presences: &mut Vec<PublicPresence>) -> Result<(), HomeError> {
         for step in users.chunks(CHANGES_STEP_USERS) {
-            self.group.read(|view| {
+            self.replica.group.read(|view| {
                 for user in step {
                     presences.extend(view.record(user)?.map(|record| PublicPresence::of(user, &record)));
                 }
@@ -163,15 +183,16 @@ impl HomePartition {
         presences: &mut Vec<PublicPresence>,
     ) -> Result<Option<UserId>, HomeError> {
         self.full_scans.fetch_add(u64::from(after.is_none()), Ordering::Relaxed);
-        let until = self.clock.monotonic_ms() + CHANGES_SCAN_MS;
+        let until = self.replica.clock.monotonic_ms() + CHANGES_SCAN_MS;
         for _ in 0..CHANGES_SCAN_USERS / CHANGES_STEP_USERS {
-            let found = self.group.read(|view| view.changed_users(revision, after.as_ref(), CHANGES_STEP_USERS))??;
+            let found =
+                self.replica.group.read(|view| view.changed_users(revision, after.as_ref(), CHANGES_STEP_USERS))??;
             presences.extend(found.presences.into_iter().filter(|one| !is_shown || one.status != Status::Offline));
             if found.is_end {
                 return Ok(None);
             }
             after = found.last;
-            if presences.len() >= SUBJECTS_PER_REQUEST || self.clock.monotonic_ms() >= until {
+            if presences.len() >= SUBJECTS_PER_REQUEST || self.replica.clock.monotonic_ms() >= until {
                 break;
             }
             tokio::task::yield_now().await;

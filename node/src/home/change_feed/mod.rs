@@ -1,4 +1,4 @@
 //! The users of a partition that have changed, for the change feed and for webhooks.
 
-mod feed;
+pub(crate) mod feed;
 pub(crate) mod recent_changes;

@@ -9,7 +9,7 @@ mod occupancy;
 mod origin;
 mod partition_rooms;
 mod recorder;
-mod recording;
+pub(crate) mod recording;
 mod room;
 #[cfg(test)]
 mod tests;
@@ -17,4 +17,3 @@ mod tests;
 pub(crate) use occupancy::Completeness;
 pub use partition_rooms::RoomCounts;
 pub(crate) use partition_rooms::{Moment, PartitionRooms, RoomUpdates};
-pub(crate) use room::Orphan;

@@ -3,7 +3,7 @@
 use super::{
     occupancy::{Completeness, OccupancyTracker},
     origin::ReportOrigin,
-    room::{HomeRoom, JoinRejection, Orphan},
+    room::{HomeRoom, JoinRejection},
 };
 use crate::{
     base::{
@@ -14,8 +14,8 @@ use crate::{
     wire::{
         leader_term::LeaderTerm,
         room::{
-            InvisibleSession, KnownRoom, MemberChange, RoomAnnouncement, RoomDelta, RoomReply, RoomReport, RoomRequest,
-            RoomSize, RoomUpdate, RoomVersion,
+            InvisibleSession, KnownRoom, MemberChange, Orphan, RoomAnnouncement, RoomDelta, RoomReply, RoomReport,
+            RoomRequest, RoomSize, RoomUpdate, RoomVersion,
         },
         user_state::UserSnapshot,
     },

@@ -5,18 +5,26 @@
 use super::recorder::OccupancyRecorder;
 use crate::{
     base::limits::{OCCUPANCY_BATCH_MS, OCCUPANCY_CHECK_MS, ROOM_WEBHOOK_UNUSED_MS},
-    edge::node::Node,
     home::partition::HomePartition,
 };
 use rollcall_cluster::{Role, aligned_sleep};
-use rollcall_presence::occupancy::{Occupancy, OccupancyUpdate};
+use rollcall_presence::{
+    NodeInstance,
+    occupancy::{Occupancy, OccupancyUpdate},
+};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::sleep;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(OCCUPANCY_CHECK_MS);
 const BATCH_INTERVAL: Duration = Duration::from_millis(OCCUPANCY_BATCH_MS);
 
-impl Node {
+/// Records the occupants of rooms.
+pub(crate) struct Recording {
+    /// Returns the nodes whose members a fresh read must include, or `None` if every read is stale.
+    pub(crate) fresh_nodes: Box<dyn Fn() -> Option<Vec<NodeInstance>> + Send + Sync>,
+}
+
+impl Recording {
     /// Records the occupants of a partition's rooms whenever this node is its home.
     pub(crate) async fn record_occupancy(self: Arc<Self>, home: Arc<HomePartition>) {
         let mut role = home.role_changes();
@@ -33,9 +41,9 @@ impl Node {
     }
 
     async fn record_while_leading(&self, home: &Arc<HomePartition>) {
-        let mut changes = home.occupancy_changes();
+        let mut changes = home.webhooks.occupancy_changes();
         loop {
-            if home.occupancy().is_ok_and(|occupancy| !occupancy.is_unused())
+            if home.webhooks.occupancy().is_ok_and(|occupancy| !occupancy.is_unused())
                 && let Some(recorder) = OccupancyRecorder::start(home).await
             {
                 self.record_generation(home, recorder).await;
@@ -49,12 +57,12 @@ impl Node {
 
     /// Records until the named rooms change, or an update fails.
     async fn record_generation(&self, home: &HomePartition, mut recorder: OccupancyRecorder) -> Option<()> {
-        let (mut changes, mut registered_at) = (home.occupancy_changes(), BTreeMap::new());
+        let (mut changes, mut registered_at) = (home.webhooks.occupancy_changes(), BTreeMap::new());
         loop {
             changes.mark_unchanged();
-            let occupancy = home.occupancy().ok().filter(|now| now.generation == recorder.generation)?;
-            self.remove_unused_webhook(home, &occupancy, &mut registered_at).await;
-            let is_idle = recorder.record(self.nodes_for_fresh_read()).await?;
+            let occupancy = home.webhooks.occupancy().ok().filter(|now| now.generation == recorder.generation)?;
+            Self::remove_unused_webhook(home, &occupancy, &mut registered_at).await;
+            let is_idle = recorder.record((self.fresh_nodes)()).await?;
             // Changes that arrive meanwhile share the next log entry.
             sleep(BATCH_INTERVAL).await;
             if is_idle {
@@ -69,18 +77,17 @@ impl Node {
 
     /// Removes a webhook that no running node has had in its settings for a while. If it returns, it starts with a reset.
     async fn remove_unused_webhook(
-        &self,
         home: &HomePartition,
         occupancy: &Occupancy,
         registered_at: &mut BTreeMap<String, u64>,
     ) {
-        let now = self.clock.monotonic_ms();
-        registered_at.extend(home.registered_webhooks().into_iter().map(|webhook| (webhook, now)));
+        let now = home.clock.monotonic_ms();
+        registered_at.extend(home.webhooks.registered_webhooks().into_iter().map(|webhook| (webhook, now)));
         for (webhook, subscription) in &occupancy.subscriptions {
             let unused_ms = now.saturating_sub(*registered_at.entry(webhook.clone()).or_insert(now));
             if unused_ms >= ROOM_WEBHOOK_UNUSED_MS || subscription.rooms.is_empty() {
                 // The next round repeats it until the webhook is gone.
-                home.update_occupancy(OccupancyUpdate::Unsubscribe { webhook: webhook.as_str().into() }).await;
+                home.webhooks.update_occupancy(OccupancyUpdate::Unsubscribe { webhook: webhook.as_str().into() }).await;
                 return;
             }
         }

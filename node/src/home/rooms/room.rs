@@ -4,7 +4,6 @@
 mod occupants;
 mod orphans;
 
-pub(crate) use super::room::orphans::Orphan;
 use super::{invisible::InvisibleMembers, origin::ReportOrigin};
 use crate::{
     base::limits::{ROOM_LEFT_KEPT, ROOM_THROTTLE_MS, ROOM_UPDATES_KEPT},

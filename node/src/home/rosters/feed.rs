@@ -2,7 +2,7 @@
 
 use crate::{
     base::limits::{CHANGES_WAIT_MS, FEED_PART_BYTES, FEED_READS_PER_POLL},
-    home::{partition::HomePartition, reads::public_presence, term::PendingChange},
+    home::{actors::mailbox::Mailbox, reads::public_presence, replica::Replica, term::PendingChange},
     wire::{
         member_feed::{FeedJob, FeedReply, FeedRequest, JobResult, MemberChange, MemberState},
         request::HomeError,
@@ -39,7 +39,17 @@ impl Budget {
     }
 }
 
-impl HomePartition {
+/// The member feed of one partition.
+pub(crate) struct MemberFeed {
+    replica: Arc<Replica>,
+    mailbox: Arc<Mailbox>,
+}
+
+impl MemberFeed {
+    pub(crate) fn new(replica: Arc<Replica>, mailbox: Arc<Mailbox>) -> Self {
+        Self { replica, mailbox }
+    }
+
     /// Serves a poll. `None` tells the node to begin a new subscription.
     pub(crate) async fn serve_member_feed(&self, request: FeedRequest) -> Result<Option<FeedReply>, HomeError> {
         let request = Arc::new(request);
@@ -52,12 +62,12 @@ impl HomePartition {
             let _changed_or_timed_out = tokio::time::timeout(wait, changed).await;
         }
         // No other home has acknowledged a change until now, and this one queues each change before it acknowledges it.
-        self.confirm_lease().await?;
+        self.replica.confirm_lease().await?;
         let poll = Arc::clone(&request);
         let backlog = self.mailbox.ask(move |state, _| state.members.backlog(&poll.instance, poll.sequence));
         let Some(backlog) = backlog.await? else { return Ok(None) };
-        let (changes, taken) = self.group.read(|view| read_changes(view, backlog.changes))??;
-        let results = self.group.read(|view| run_jobs(view, &request.jobs))??;
+        let (changes, taken) = self.replica.group.read(|view| read_changes(view, backlog.changes))??;
+        let results = self.replica.group.read(|view| run_jobs(view, &request.jobs))??;
         let mut cursor = backlog.cursor;
         cursor.position += taken as u64;
         Ok(Some(FeedReply { cursor, changes, is_current: taken == backlog.total, results }))

@@ -2,7 +2,7 @@
 
 use crate::{
     base::limits::MEMBER_SCAN_STEP,
-    home::partition::HomePartition,
+    home::replica::Replica,
     wire::{
         group_members::{ClaimEffect, MembersReply, MembersRequest, ScannedMembers},
         request::{HomeError, HomeReply},
@@ -10,14 +10,6 @@ use crate::{
 };
 use rollcall_cluster::{ReadError, View};
 use rollcall_presence::{GroupId, Status, UnixMs, UserId};
-
-impl HomePartition {
-    /// Serves a read of group membership from the local replica.
-    pub(crate) fn read_members(&self, request: &MembersRequest) -> Result<HomeReply, HomeError> {
-        let now = self.clock.unix_ms();
-        Ok(HomeReply::Members(Box::new(self.group.read(|view| read(view, request, now))??)))
-    }
-}
 
 /// Any mark counts, because removing a deleted user from a group replaces the mark of the deletion.
 fn is_deleted(view: &View<'_>, user: &UserId, now: UnixMs) -> Result<bool, ReadError> {
@@ -83,4 +75,10 @@ fn scan(
         }
     }
     Ok(ScannedMembers { matching, scanned, last })
+}
+
+/// Serves a read of group membership from the local replica.
+pub(crate) fn read_members(replica: &Replica, request: &MembersRequest) -> Result<HomeReply, HomeError> {
+    let now = replica.clock.unix_ms();
+    Ok(HomeReply::Members(Box::new(replica.group.read(|view| read(view, request, now))??)))
 }

@@ -10,44 +10,42 @@ use crate::{
 use rollcall_presence::{CommandReply, ConnectionRef, GatewayId, Intent, Session, UserId, gateway::StreamCommand};
 use std::sync::Arc;
 
-impl HomePartition {
-    /// Opens a lease or a stream with `intent`, and links its session to the connection.
-    pub(crate) async fn open_for_gateway(
-        self: &Arc<Self>,
-        user: &UserId,
-        at: &ConnectionRef,
-        intent: Intent,
-    ) -> Result<Session, HomeError> {
-        let epoch = if let Intent::Stream(stream, _) = &intent { Some(stream.epoch) } else { None };
-        let session = match self.unchanged_stream(user, &intent)? {
-            Some(session) => self.confirm_lease().await.map(|()| session)?,
-            None => match self.write(user.clone(), intent, None).await? {
-                HomeReply::Written(CommandReply::Session(session)) => session,
-                _ => return Err(HomeError::OutcomeUnknown),
-            },
-        };
-        let held = HeldSession { id: session.id.clone(), attachment: epoch.unwrap_or(session.attachment) };
-        let (home, user, at) = (self.clone(), user.clone(), at.clone());
-        let linking = self.mailbox.ask_with_effects(move |state, cx| match home.record(&user) {
-            Ok(record) => (true, state.on(TermEvent::Connected { user, at, held, record }, cx)),
-            Err(_) => (false, Vec::new()),
-        });
-        (linking.await == Ok(true)).then_some(session).ok_or(HomeError::OutcomeUnknown)
-    }
+/// Opens a lease or a stream with `intent`, and links its session to the connection.
+pub(crate) async fn open_for_gateway(
+    home: &Arc<HomePartition>,
+    user: &UserId,
+    at: &ConnectionRef,
+    intent: Intent,
+) -> Result<Session, HomeError> {
+    let epoch = if let Intent::Stream(stream, _) = &intent { Some(stream.epoch) } else { None };
+    let session = match unchanged_stream(home, user, &intent)? {
+        Some(session) => home.confirm_lease().await.map(|()| session)?,
+        None => match home.write(user.clone(), intent, None).await? {
+            HomeReply::Written(CommandReply::Session(session)) => session,
+            _ => return Err(HomeError::OutcomeUnknown),
+        },
+    };
+    let held = HeldSession { id: session.id.clone(), attachment: epoch.unwrap_or(session.attachment) };
+    let (reader, user, at) = (home.clone(), user.clone(), at.clone());
+    let linking = home.mailbox.ask_with_effects(move |state, cx| match reader.record(&user) {
+        Ok(record) => (true, state.on(TermEvent::Connected { user, at, held, record }, cx)),
+        Err(_) => (false, Vec::new()),
+    });
+    (linking.await == Ok(true)).then_some(session).ok_or(HomeError::OutcomeUnknown)
+}
 
-    /// The session of a stream that `intent` opens again as it is, which needs no log entry.
-    fn unchanged_stream(&self, user: &UserId, intent: &Intent) -> Result<Option<Session>, HomeError> {
-        let Intent::Stream(stream, command) = intent else { return Ok(None) };
-        let StreamCommand::Open(open) = &**command else { return Ok(None) };
-        let session =
-            self.record(user)?.sessions.iter().find(|session| stream.owns(session) && !open.changes(session)).cloned();
-        let lease = self.group.read(|view| view.lease(stream.gateway))??;
-        Ok(session.filter(|_| lease.is_some_and(|lease| lease.epoch == stream.epoch)))
-    }
+/// The session of a stream that `intent` opens again as it is, which needs no log entry.
+fn unchanged_stream(home: &HomePartition, user: &UserId, intent: &Intent) -> Result<Option<Session>, HomeError> {
+    let Intent::Stream(stream, command) = intent else { return Ok(None) };
+    let StreamCommand::Open(open) = &**command else { return Ok(None) };
+    let session =
+        home.record(user)?.sessions.iter().find(|session| stream.owns(session) && !open.changes(session)).cloned();
+    let lease = home.group.read(|view| view.lease(stream.gateway))??;
+    Ok(session.filter(|_| lease.is_some_and(|lease| lease.epoch == stream.epoch)))
+}
 
-    pub(crate) async fn streams(&self, gateway: GatewayId, from: i64) -> Result<HomeReply, HomeError> {
-        self.confirm_lease().await?;
-        let page = self.mailbox.ask(move |state, _| state.sessions.streams(gateway, from)).await?;
-        page.map(HomeReply::Streams).ok_or(HomeError::NoHome)
-    }
+pub(crate) async fn streams(home: &HomePartition, gateway: GatewayId, from: i64) -> Result<HomeReply, HomeError> {
+    home.confirm_lease().await?;
+    let page = home.mailbox.ask(move |state, _| state.sessions.streams(gateway, from)).await?;
+    page.map(HomeReply::Streams).ok_or(HomeError::NoHome)
 }

@@ -3,7 +3,10 @@
 //! The state machine decides which users come next and stores the progress; the home sets the pace. A node has one step in flight for all
 //! partitions that it leads, and converts them one after the other.
 
-use crate::{base::limits::HOME_DEADLINE_MS, home::partition::HomePartition};
+use crate::{
+    base::limits::HOME_DEADLINE_MS,
+    home::{partition::HomePartition, replica::Replica},
+};
 use rollcall_cluster::aligned_sleep;
 use rollcall_presence::{Command, Intent, UserId};
 use std::{sync::Arc, time::Duration};
@@ -24,29 +27,28 @@ const PLACEHOLDER_USER: &str = "conversion";
 pub(crate) async fn convert_rows(partitions: Vec<Arc<HomePartition>>) {
     loop {
         aligned_sleep(CHECK_INTERVAL).await;
-        for partition in partitions.iter().filter(|partition| partition.conversion_term().is_some()) {
-            partition.guard_async("converting rows", partition.convert()).await;
+        for partition in partitions.iter().filter(|partition| conversion_term(partition).is_some()) {
+            partition.guard_async("converting rows", convert(partition)).await;
         }
     }
 }
 
-impl HomePartition {
-    /// The term, if this node is the home and the partition needs converting.
-    fn conversion_term(&self) -> Option<u64> {
-        self.term().filter(|_| !self.is_suspended() && self.group.read(|view| view.needs_conversion()) == Ok(true))
-    }
+/// The term, if this node is the home and the partition needs converting.
+fn conversion_term(replica: &Replica) -> Option<u64> {
+    replica.term().filter(|_| !replica.is_suspended() && replica.group.read(|view| view.needs_conversion()) == Ok(true))
+}
 
-    /// Proposes steps until the partition is converted or a step fails.
-    async fn convert(&self) {
-        while let (Some(term), Ok(user)) = (self.conversion_term(), UserId::new(PLACEHOLDER_USER)) {
-            let intent = Intent::ConvertRows { rows: STEP_ROWS };
-            let step = self.group.clone().propose(Command { user, term, at: self.clock.unix_ms(), key: None, intent });
-            let began = Instant::now();
-            let Ok(Ok(_)) = timeout(Duration::from_millis(HOME_DEADLINE_MS), step).await else { return };
-            if let Ok((false, users)) = self.group.read(|view| (view.needs_conversion(), view.ledger().users)) {
-                tracing::info!(partition = %self.id(), users, "converted the partition to packed rows");
-            }
-            sleep(STEP_PAUSE.max(began.elapsed() * PAUSE_PER_STEP_TIME)).await;
+/// Proposes steps until the partition is converted or a step fails.
+async fn convert(replica: &Replica) {
+    while let (Some(term), Ok(user)) = (conversion_term(replica), UserId::new(PLACEHOLDER_USER)) {
+        let intent = Intent::ConvertRows { rows: STEP_ROWS };
+        let step =
+            replica.group.clone().propose(Command { user, term, at: replica.clock.unix_ms(), key: None, intent });
+        let began = Instant::now();
+        let Ok(Ok(_)) = timeout(Duration::from_millis(HOME_DEADLINE_MS), step).await else { return };
+        if let Ok((false, users)) = replica.group.read(|view| (view.needs_conversion(), view.ledger().users)) {
+            tracing::info!(partition = %replica.id(), users, "converted the partition to packed rows");
         }
+        sleep(STEP_PAUSE.max(began.elapsed() * PAUSE_PER_STEP_TIME)).await;
     }
 }

@@ -53,57 +53,55 @@ pub async fn drop_expired(partitions: Vec<Arc<HomePartition>>) {
     loop {
         ticks.tick().await;
         for (partition, pass) in &mut passes {
-            partition.guard_async("deleting expired data", partition.drop_some_expired(pass)).await;
+            partition.guard_async("deleting expired data", drop_some_expired(partition, pass)).await;
         }
     }
 }
 
-impl HomePartition {
-    /// The time between two passes, ms. It is shorter when history is kept only briefly.
-    fn pass_ms(&self) -> u64 {
-        (self.history_age_ms() / 8).clamp(EXPIRY_SCAN_MS, EXPIRY_PASS_MS)
-    }
+/// The time between two passes, ms. It is shorter when history is kept only briefly.
+fn pass_ms(home: &HomePartition) -> u64 {
+    (home.reads.history_age_ms() / 8).clamp(EXPIRY_SCAN_MS, EXPIRY_PASS_MS)
+}
 
-    async fn drop_some_expired(self: &Arc<Self>, pass: &mut ExpiryPass) {
-        let now_ms = self.clock.monotonic_ms();
-        if self.term().is_none() || self.is_suspended() {
-            *pass = ExpiryPass::default(); // another home goes through its users
-            return;
-        }
-        let ahead_until = self.group.read(|view| view.ahead_until()).unwrap_or_default();
-        if ahead_until > 0 && ahead_until != pass.ahead_until {
-            pass.begin(ahead_until); // the time was corrected: start over, so that no user keeps a time in the future
-        }
-        let age_ms = self.history_age_ms();
-        if std::mem::replace(&mut pass.age_ms, age_ms) > age_ms {
-            pass.begin(ahead_until); // the maximum age was lowered, so entries that this pass kept may have expired
-        }
-        if pass.next_ms.is_some_and(|next| now_ms < next) {
-            return;
-        }
-        let now = self.clock.unix_ms();
-        if !pass.trusts_clock(self.clock.is_confirmed()) {
-            return;
-        }
-        let read = self.group.read(|view| view.expired(pass.after.as_ref(), EXPIRY_SCAN_USERS, now, age_ms));
-        let found = match read {
-            Ok(Ok(found)) => found,
-            Ok(Err(error)) => return tracing::error!(partition = %self.id(), %error, "failed to read expired rows"),
-            Err(_) => return, // the replica was dropped, and the home with it
-        };
-        let drop_of = |user| self.serve(HomeRequest::Write { user, intent: Intent::DropExpired, key: None });
-        // The next pass finds again what fails, or what one command does not delete.
-        join_all(found.users.into_iter().map(drop_of)).await;
-        pass.found_ahead |= found.is_ahead;
-        match (found.is_end, pass.found_ahead) {
-            (false, _) => pass.after = found.last,
-            (true, true) => pass.begin(ahead_until), // the next pass checks that all of them are corrected
-            (true, false) => {
-                if ahead_until > 0 {
-                    self.group.forget_ahead(ahead_until);
-                }
-                (pass.after, pass.next_ms) = (None, Some(now_ms.saturating_add(self.pass_ms())));
+async fn drop_some_expired(home: &Arc<HomePartition>, pass: &mut ExpiryPass) {
+    let now_ms = home.clock.monotonic_ms();
+    if home.term().is_none() || home.is_suspended() {
+        *pass = ExpiryPass::default(); // another home goes through its users
+        return;
+    }
+    let ahead_until = home.group.read(|view| view.ahead_until()).unwrap_or_default();
+    if ahead_until > 0 && ahead_until != pass.ahead_until {
+        pass.begin(ahead_until); // the time was corrected: start over, so that no user keeps a time in the future
+    }
+    let age_ms = home.reads.history_age_ms();
+    if std::mem::replace(&mut pass.age_ms, age_ms) > age_ms {
+        pass.begin(ahead_until); // the maximum age was lowered, so entries that this pass kept may have expired
+    }
+    if pass.next_ms.is_some_and(|next| now_ms < next) {
+        return;
+    }
+    let now = home.clock.unix_ms();
+    if !pass.trusts_clock(home.clock.is_confirmed()) {
+        return;
+    }
+    let read = home.group.read(|view| view.expired(pass.after.as_ref(), EXPIRY_SCAN_USERS, now, age_ms));
+    let found = match read {
+        Ok(Ok(found)) => found,
+        Ok(Err(error)) => return tracing::error!(partition = %home.id(), %error, "failed to read expired rows"),
+        Err(_) => return, // the replica was dropped, and the home with it
+    };
+    let drop_of = |user| home.serve(HomeRequest::Write { user, intent: Intent::DropExpired, key: None });
+    // The next pass finds again what fails, or what one command does not delete.
+    join_all(found.users.into_iter().map(drop_of)).await;
+    pass.found_ahead |= found.is_ahead;
+    match (found.is_end, pass.found_ahead) {
+        (false, _) => pass.after = found.last,
+        (true, true) => pass.begin(ahead_until), // the next pass checks that all of them are corrected
+        (true, false) => {
+            if ahead_until > 0 {
+                home.group.forget_ahead(ahead_until);
             }
+            (pass.after, pass.next_ms) = (None, Some(now_ms.saturating_add(pass_ms(home))));
         }
     }
 }

@@ -1,48 +1,11 @@
 //! Decides which writes a home still proposes when its replicas run out of memory or disk space. A committed write is always applied.
 
-use crate::home::partition::HomePartition;
+use crate::home::replica::Replica;
 use rollcall_cluster::Pressure;
 use rollcall_presence::{
     Intent, ListChanges, ListKind, ManualStatus, UserId, UserRecord,
     gateway::{LeaseCommand, StreamCommand},
 };
-
-impl HomePartition {
-    pub(crate) fn has_room_for(&self, user: &UserId, record: &UserRecord, intent: &Intent) -> bool {
-        match self.group.write_pressure() {
-            Pressure::Normal | Pressure::High => true,
-            Pressure::Full => !self.is_growth(user, record, intent),
-            Pressure::Exhausted => !self.is_growth(user, record, intent) && !is_dispensable(intent),
-        }
-    }
-
-    fn is_growth(&self, user: &UserId, record: &UserRecord, intent: &Intent) -> bool {
-        match intent {
-            Intent::OpenSession { .. }
-            | Intent::OpenSessionWithStatus { .. }
-            | Intent::OpenSessionWithMeta(..)
-            | Intent::Lease(LeaseCommand::Create(_))
-            | Intent::Restore(_) => true,
-            Intent::Stream(stream, command) => {
-                matches!(**command, StreamCommand::Open(_))
-                    && !record.sessions.iter().any(|session| stream.owns(session))
-            }
-            Intent::ChangeList(ListChanges { list: ListKind::Contacts, add, remove }) => {
-                let is_listed = |other: &&UserId| {
-                    matches!(self.group.read(|view| view.is_listed(user, ListKind::Contacts, other)), Ok(Ok(true)))
-                };
-                add.len() > add.iter().chain(remove).filter(is_listed).count()
-            }
-            Intent::ChangeGroups { add, .. } => !add.is_empty(),
-            Intent::PutProfile(_) | Intent::ClaimProfile(_) => !record.has_profile,
-            // Rejecting the groups of a token would fail every request of a connected user.
-            Intent::PutStatus { .. } | Intent::PutPrivacy(_) | Intent::SetGroups { .. } | Intent::UseGroups { .. } => {
-                matches!(self.group.read(|view| view.resident_record(user)), Ok(Ok(None)))
-            }
-            _ => false,
-        }
-    }
-}
 
 /// The frequent writes that neither keep a session nor protect a user. Their history would take the last space of a disk.
 fn is_dispensable(intent: &Intent) -> bool {
@@ -57,6 +20,40 @@ fn is_dispensable(intent: &Intent) -> bool {
             StreamCommand::PutStatus(status, ..) => *status != ManualStatus::Invisible,
             other => matches!(other, StreamCommand::Update(_)),
         },
+        _ => false,
+    }
+}
+
+pub(crate) fn has_room_for(replica: &Replica, user: &UserId, record: &UserRecord, intent: &Intent) -> bool {
+    match replica.group.write_pressure() {
+        Pressure::Normal | Pressure::High => true,
+        Pressure::Full => !is_growth(replica, user, record, intent),
+        Pressure::Exhausted => !is_growth(replica, user, record, intent) && !is_dispensable(intent),
+    }
+}
+
+fn is_growth(replica: &Replica, user: &UserId, record: &UserRecord, intent: &Intent) -> bool {
+    match intent {
+        Intent::OpenSession { .. }
+        | Intent::OpenSessionWithStatus { .. }
+        | Intent::OpenSessionWithMeta(..)
+        | Intent::Lease(LeaseCommand::Create(_))
+        | Intent::Restore(_) => true,
+        Intent::Stream(stream, command) => {
+            matches!(**command, StreamCommand::Open(_)) && !record.sessions.iter().any(|session| stream.owns(session))
+        }
+        Intent::ChangeList(ListChanges { list: ListKind::Contacts, add, remove }) => {
+            let is_listed = |other: &&UserId| {
+                matches!(replica.group.read(|view| view.is_listed(user, ListKind::Contacts, other)), Ok(Ok(true)))
+            };
+            add.len() > add.iter().chain(remove).filter(is_listed).count()
+        }
+        Intent::ChangeGroups { add, .. } => !add.is_empty(),
+        Intent::PutProfile(_) | Intent::ClaimProfile(_) => !record.has_profile,
+        // Rejecting the groups of a token would fail every request of a connected user.
+        Intent::PutStatus { .. } | Intent::PutPrivacy(_) | Intent::SetGroups { .. } | Intent::UseGroups { .. } => {
+            matches!(replica.group.read(|view| view.resident_record(user)), Ok(Ok(None)))
+        }
         _ => false,
     }
 }

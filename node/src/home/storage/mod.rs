@@ -3,4 +3,4 @@
 pub mod backup_sections;
 pub(crate) mod conversion;
 pub mod expiry;
-mod growth;
+pub(crate) mod growth;

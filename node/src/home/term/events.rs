@@ -1,15 +1,13 @@
 //! What goes into the state of a leader term, and what comes out.
 
 use crate::{
-    home::{
-        nodes::Nodes,
-        rooms::{Moment, Orphan},
-    },
+    home::{nodes::Nodes, rooms::Moment},
     time::grace_clock::Holder,
     wire::{
         announcement::HeldSession,
         peer::{SessionSeen, UpdateBatch},
         request::{CheckedUser, Permission},
+        room::Orphan,
         user_state::UserSnapshot,
     },
 };

@@ -6,7 +6,9 @@
 pub(crate) mod events;
 mod publish;
 #[cfg(test)]
-pub(crate) mod tests;
+mod session_tests;
+#[cfg(test)]
+mod tests;
 mod tracking;
 
 pub(crate) use super::rosters::subscribers::PendingChange;

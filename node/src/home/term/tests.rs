@@ -15,28 +15,28 @@ use rollcall_presence::{
 };
 use std::sync::Arc;
 
-pub(crate) const TTL_MS: u64 = 30_000;
-pub(crate) const GRACE_MS: u64 = 5_000;
+pub(super) const TTL_MS: u64 = 30_000;
+pub(super) const GRACE_MS: u64 = 5_000;
 const EPOCH_MS: u64 = 1_700_000_000_000;
 
-pub(crate) fn node(name: &str) -> NodeInstance {
+pub(super) fn node(name: &str) -> NodeInstance {
     NodeInstance { node: NodeName::new(name).unwrap(), generation: 1 }
 }
 
-pub(crate) fn alice() -> UserId {
+pub(super) fn alice() -> UserId {
     UserId::new("alice").unwrap()
 }
 
-pub(crate) fn at(name: &str, number: u64) -> ConnectionRef {
+pub(super) fn at(name: &str, number: u64) -> ConnectionRef {
     ConnectionRef { instance: node(name), number }
 }
 
-pub(crate) fn id() -> SessionId {
+pub(super) fn id() -> SessionId {
     SessionId::new("s").unwrap()
 }
 
 /// Alice's record with one session: a WebSocket session if a connection holds it.
-pub(crate) fn online(held_by: Option<ConnectionRef>, attachment: u32) -> Arc<UserRecord> {
+pub(super) fn online(held_by: Option<ConnectionRef>, attachment: u32) -> Arc<UserRecord> {
     let session = Session {
         meta: None,
         stream: None,
@@ -55,7 +55,7 @@ pub(crate) fn online(held_by: Option<ConnectionRef>, attachment: u32) -> Arc<Use
 }
 
 /// An outcome that changes Alice's presence.
-pub(crate) fn change(revision: u64) -> Outcome {
+pub(super) fn change(revision: u64) -> Outcome {
     let command = Command { user: alice(), term: 1, at: EPOCH_MS, key: None, intent: Intent::ClearStatus };
     let presence = Some(PublicPresence { version: revision, ..PublicPresence::never_seen(alice()) });
     let unchanged = Outcome::unchanged(&Ledger::default(), &command, Ok(CommandReply::Done));
@@ -72,7 +72,7 @@ fn batches(effects: Vec<TermEffect>) -> Vec<(NodeInstance, u64, Vec<Update>)> {
 }
 
 /// The live nodes. The first is the home.
-pub(super) struct Members(pub(crate) Vec<NodeInstance>);
+pub(super) struct Members(pub(super) Vec<NodeInstance>);
 
 impl Nodes for Members {
     fn this(&self) -> &NodeInstance {
@@ -113,14 +113,14 @@ impl Nodes for Members {
 }
 
 /// A home on `n1`, with `n2` and `n3` beside it.
-pub(crate) struct Home {
-    pub(crate) state: TermState,
-    pub(crate) members: Members,
-    pub(crate) now: Moment,
+pub(super) struct Home {
+    pub(super) state: TermState,
+    pub(super) members: Members,
+    pub(super) now: Moment,
 }
 
 impl Home {
-    pub(crate) fn new() -> Self {
+    pub(super) fn new() -> Self {
         let config = HomeConfig {
             visibility: Some(Visibility::Contacts),
             session_ttl_ms: TTL_MS,
@@ -134,11 +134,11 @@ impl Home {
         Self { state, members: Members(["n1", "n2", "n3"].map(node).into()), now }
     }
 
-    pub(crate) fn with<R>(&mut self, work: impl FnOnce(&mut TermState, Context<'_>) -> R) -> R {
+    pub(super) fn with<R>(&mut self, work: impl FnOnce(&mut TermState, Context<'_>) -> R) -> R {
         work(&mut self.state, Context { now: self.now, nodes: &self.members })
     }
 
-    pub(crate) fn on(&mut self, event: TermEvent) -> Vec<TermEffect> {
+    pub(super) fn on(&mut self, event: TermEvent) -> Vec<TermEffect> {
         self.with(|state, cx| state.on(event, cx))
     }
 
@@ -146,7 +146,7 @@ impl Home {
         assert!(self.with(|state, cx| state.watch(&node(name), vec![alice()], cx)));
     }
 
-    pub(crate) fn apply(&mut self, outcome: Outcome, record: &Arc<UserRecord>) -> Vec<TermEffect> {
+    pub(super) fn apply(&mut self, outcome: Outcome, record: &Arc<UserRecord>) -> Vec<TermEffect> {
         let command = AppliedCommand {
             outcome: Arc::new(outcome),
             record: Some(record.clone()),
@@ -156,18 +156,18 @@ impl Home {
         self.on(TermEvent::Applied { commands: vec![command], visibility: Visibility::Contacts })
     }
 
-    pub(crate) fn connect(&mut self, at: ConnectionRef, attachment: u32, record: &Arc<UserRecord>) -> Vec<TermEffect> {
+    pub(super) fn connect(&mut self, at: ConnectionRef, attachment: u32, record: &Arc<UserRecord>) -> Vec<TermEffect> {
         let held = HeldSession { id: id(), attachment };
         self.on(TermEvent::Connected { user: alice(), at, held, record: record.clone() })
     }
 
-    pub(crate) fn tick(&mut self) -> Vec<TermEffect> {
+    pub(super) fn tick(&mut self) -> Vec<TermEffect> {
         self.now = Moment { unix_ms: self.now.unix_ms + TICK_MS, monotonic_ms: self.now.monotonic_ms + TICK_MS };
         self.on(TermEvent::Tick { is_clock_trusted: true, may_end: DUE_PER_TICK })
     }
 
     /// Ticks for at most `ms`, while the store holds `record`. Returns the first intent that is proposed, and after how long.
-    pub(crate) fn run(&mut self, ms: u64, record: &Arc<UserRecord>) -> Option<(u64, Intent)> {
+    pub(super) fn run(&mut self, ms: u64, record: &Arc<UserRecord>) -> Option<(u64, Intent)> {
         for passed in (1..=ms / TICK_MS).map(|tick| tick * TICK_MS) {
             for effect in self.tick().into_iter().filter(|effect| !matches!(effect, TermEffect::Replicate(_))) {
                 let TermEffect::ReadRecord { user, timer } = effect else { panic!("{effect:?}") };
@@ -181,7 +181,7 @@ impl Home {
     }
 
     /// After how long Alice's session is ended, and why.
-    pub(crate) fn end_of_session(&mut self, record: &Arc<UserRecord>) -> Option<(u64, EndCause)> {
+    pub(super) fn end_of_session(&mut self, record: &Arc<UserRecord>) -> Option<(u64, EndCause)> {
         self.run(3 * TTL_MS, record).map(|(passed, intent)| match intent {
             Intent::EndSession { cause, .. } => (passed, cause),
             other => panic!("{other:?}"),

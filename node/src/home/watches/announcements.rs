@@ -44,7 +44,7 @@ pub(crate) async fn handle(home: &Arc<HomePartition>, instance: NodeInstance, st
         }
         AnnouncementStep::Resume(of, page) => resume_page(home, instance, of, page, stale).await,
         AnnouncementStep::Digest => {
-            let visibility = home.knows_visibility().then(|| home.visibility());
+            let visibility = home.reads.knows_visibility().then(|| home.reads.visibility());
             let digesting = home.mailbox.ask(move |state, _| {
                 let (digest, number) = state.digest(&instance);
                 let point = visibility.map(|visibility| ResumePoint { revision: state.published(), visibility });
@@ -135,7 +135,7 @@ async fn correct_page(
     AnnouncementPage { connections, subjects }: AnnouncementPage,
     stale: bool,
 ) -> Option<Corrections> {
-    if !home.knows_visibility() && subjects.iter().any(|entry| !entry.viewers.is_empty()) {
+    if !home.reads.knows_visibility() && subjects.iter().any(|entry| !entry.viewers.is_empty()) {
         return None;
     }
     let watched = subjects.iter().map(|entry| entry.user.clone()).collect();
@@ -162,7 +162,7 @@ async fn resume_page(
     ResumePage { from, connections, subjects }: ResumePage,
     stale: bool,
 ) -> Option<PeerReply> {
-    if !home.knows_visibility() || home.visibility() != from.visibility {
+    if !home.reads.knows_visibility() || home.reads.visibility() != from.visibility {
         return Some(PeerReply::Resumed(None));
     }
     let watched = subjects.iter().map(|entry| entry.user.clone()).collect();
@@ -232,7 +232,7 @@ fn correct_subject(
     let mut decisions = Vec::new();
     for Permission { user, allowed: announced_allowed } in entry.viewers {
         let viewer = Viewer { user, service: false };
-        let (allowed, _) = home.check_watch(view, &viewer, &entry.user)?;
+        let (allowed, _) = home.reads.check_watch(view, &viewer, &entry.user)?;
         if allowed != announced_allowed {
             decisions.push(Permission { user: viewer.user, allowed });
         }

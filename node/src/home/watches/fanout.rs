@@ -47,11 +47,11 @@ fn forward(home: &HomePartition, outcomes: &[Arc<Outcome>]) {
         home.reported.lock().forget(session);
     }
     if outcomes.iter().any(|outcome| matches!(outcome.reply, Ok(CommandReply::Restored(_)))) {
-        home.webhooks.notify();
+        home.webhooks.table.notify();
     }
     // A leader term that begins later reads this entry's results from the store.
     let Some(leader_term) = home.mailbox.leader_term().filter(|_| !outcomes.is_empty()) else { return };
-    let visibility = home.visibility();
+    let visibility = home.reads.visibility();
     let read =
         home.group.read(|view| (0..outcomes.len()).map(|at| applied(view, &outcomes[at..], visibility)).collect());
     // Without a replica there is nothing to publish.

@@ -2,5 +2,5 @@
 
 pub(crate) mod announcements;
 pub mod fanout;
-mod subscribe;
+pub(crate) mod subscribe;
 pub(crate) mod table;

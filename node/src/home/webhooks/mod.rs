@@ -1,4 +1,4 @@
 //! What a partition knows about each webhook.
 
-mod store;
+pub(crate) mod store;
 pub(crate) mod table;

@@ -125,7 +125,8 @@ impl NodeCore {
     #[must_use]
     pub fn service(&self) -> NodeService {
         let (http, peer) = self.addresses.clone();
-        let view = ClusterView::new(self.cluster.identity().cluster_id.clone(), http, peer);
+        let view =
+            ClusterView::new(self.assembled.reporter.clone(), self.cluster.identity().cluster_id.clone(), http, peer);
         NodeService::new(self.node().clone(), view.with_data_dir(self.data_dir.clone()), self.cluster.clone())
     }
 
@@ -133,7 +134,11 @@ impl NodeCore {
     pub(super) fn set_stats_sources(&self, requests: ClientRequests, webhooks: Arc<Webhooks>) {
         let node = Arc::downgrade(self.node());
         let webhooks = Box::new(move || node.upgrade().map(|node| webhooks.stats(&node)).unwrap_or_default());
-        self.node().stats_sources.get_or_init(|| StatsSources { data_dir: self.data_dir.clone(), requests, webhooks });
+        self.assembled.reporter.sources.get_or_init(|| StatsSources {
+            data_dir: self.data_dir.clone(),
+            requests,
+            webhooks,
+        });
     }
 
     /// Makes [`stop`](Self::stop) abort these tasks too.
@@ -181,7 +186,7 @@ impl NodeCore {
         // If there are other nodes, clients can go there at once. Otherwise they must wait until this node is back.
         let is_alone = self.cluster.placement().borrow().members.len() <= 1;
         let reason = if is_alone { GoodbyeReason::Shutdown } else { GoodbyeReason::Drain };
-        node.withdraw_counted_members().await;
+        node.rooms.withdraw_counted_members().await;
         node.registry.goodbye_all(reason, token::jitter(RECONNECT_JITTER_MS));
         let left = async {
             while !node.registry.have_all_ended() {

@@ -7,8 +7,15 @@ mod load;
 
 pub use error::PeerError;
 
-use crate::wire::peer::{self, PeerMessage, PeerReply, PeerRequest};
-use futures::future::BoxFuture;
+use crate::{
+    base::limits::REPORT_DEADLINE_MS,
+    wire::peer::{self, PeerMessage, PeerReply, PeerRequest},
+};
+use futures::{
+    StreamExt,
+    future::BoxFuture,
+    stream::{BoxStream, FuturesUnordered},
+};
 use load::PeerLoad;
 use parking_lot::Mutex;
 use rollcall_cluster::{LinkError, MemoryUsage, ReplicationStats};
@@ -184,5 +191,24 @@ impl PeerNodes {
             return instance.generation >= self.this.generation;
         }
         self.placement().members.get(&instance.node).is_none_or(|member| instance.generation >= member.generation)
+    }
+
+    /// The live nodes that this node has had contact with recently, this one first.
+    pub(crate) fn reachable(&self) -> Vec<NodeInstance> {
+        self.live().into_iter().filter(|node| *node == self.this || self.links.reaches(&node.node)).collect()
+    }
+
+    /// Sends each node its request, and yields the responses that arrive within [`REPORT_DEADLINE_MS`].
+    pub(crate) fn request_reports(
+        &self,
+        requests: impl Iterator<Item = (NodeName, PeerRequest)>,
+    ) -> BoxStream<'_, (NodeName, PeerReply)> {
+        let pending: FuturesUnordered<_> = requests.map(|(node, request)| self.request_report(node, request)).collect();
+        pending.filter_map(std::future::ready).boxed()
+    }
+
+    async fn request_report(&self, node: NodeName, request: PeerRequest) -> Option<(NodeName, PeerReply)> {
+        let reply = self.request(&node, &request, Duration::from_millis(REPORT_DEADLINE_MS)).await.ok()?;
+        Some((node, reply))
     }
 }

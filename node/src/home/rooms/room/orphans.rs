@@ -1,17 +1,11 @@
 //! Applies changes of users to orphans: listed members whose node has stopped, died, become unreachable or abandoned them.
 
 use super::{Claim, HomeMember, HomeRoom, member_id, next_since};
-use crate::wire::{room::RoomMember, user_state::UserSnapshot};
-use rollcall_presence::{MemberId, NodeInstance, RoomId, SessionId, UnixMs, UserId};
-
-/// A listed member that no reachable node holds.
-#[derive(Debug, Clone)]
-pub(crate) struct Orphan {
-    pub(crate) room: RoomId,
-    pub(crate) user: UserId,
-    member: MemberId,
-    pub(crate) node: NodeInstance,
-}
+use crate::wire::{
+    room::{Orphan, RoomMember},
+    user_state::UserSnapshot,
+};
+use rollcall_presence::{NodeInstance, SessionId, UnixMs};
 
 impl HomeRoom {
     /// The members, hidden or not, of all nodes that are not in `reachable`.

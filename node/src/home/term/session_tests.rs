@@ -1,12 +1,10 @@
 //! Many sessions in the state of a leader term: reports to replicas, mass expiry and sweeps.
 
-use crate::{
-    base::limits::{DUE_PER_TICK, LAST_SEEN_INTERVAL_MS, LAST_SEEN_SLICE, TICK_MS},
-    home::term::{
-        tests::{GRACE_MS, Home, TTL_MS, alice, at, change, id, node, online},
-        *,
-    },
+use super::{
+    tests::{GRACE_MS, Home, TTL_MS, alice, at, change, id, node, online},
+    *,
 };
+use crate::base::limits::{DUE_PER_TICK, LAST_SEEN_INTERVAL_MS, LAST_SEEN_SLICE, TICK_MS};
 use rollcall_presence::Outcome;
 use std::collections::HashMap;
 
