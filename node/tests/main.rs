@@ -14,7 +14,6 @@ mod alive;
 #[allow(unreachable_pub, reason = "shared by the modules here")]
 mod alone;
 mod idle_actors;
-mod layers;
 mod pauses;
 mod unknown_outcomes;
 mod virtual_actors;

@@ -6,6 +6,7 @@
 
 mod import_cycles;
 mod imports;
+mod layers;
 
 use std::{
     collections::BTreeSet,

@@ -2,7 +2,7 @@
 //!
 //! One mechanism repairs every loss: when the home or the link changes, when a batch is missing, or when a `comparison` finds a lasting
 //! difference, the node announces what concerns the partition again, and the home responds with corrections. `partition_sync` decides when,
-//! and is pure; `driver` executes the effects, and receives the updates that homes send by `delivery`.
+//! and is pure; `driver` executes the effects, and receives the updates that homes send.
 
 mod announce;
 mod comparison;
