@@ -45,6 +45,11 @@ impl CutLinks {
         self.reach.dead.and_then(|at| usize::try_from(at).ok())
     }
 
+    /// Whether the placement group and every partition keep a majority.
+    pub(super) fn keeps_quorums(&self) -> bool {
+        self.reach.leads_placement() && self.voters.iter().all(|voters| self.reach.serves(voters))
+    }
+
     /// The pairs of nodes that cannot reach each other.
     pub(super) fn pairs(&self) -> impl Iterator<Item = (usize, usize)> {
         self.reach

@@ -13,6 +13,8 @@ pub const RESTART: &str = "restart";
 pub const CUT_OFF: &str = "cut_off";
 /// Every node was cut off from every other in both directions. Ends when the links are restored.
 pub const CUT_ALL: &str = "cut_all";
+/// Cuts of single links left a Raft group without a majority. It accompanies the fault that cut them, and names no nodes.
+pub const NO_QUORUM: &str = "no_quorum";
 
 /// A fault that was injected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

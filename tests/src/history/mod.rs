@@ -22,7 +22,7 @@ mod settling;
 mod watcher;
 mod writer;
 
-pub use fault::{CUT_ALL, CUT_OFF, Fault, KILL, PAUSE, RESTART};
+pub use fault::{CUT_ALL, CUT_OFF, Fault, KILL, NO_QUORUM, PAUSE, RESTART};
 pub(crate) use group_load::GroupLoad;
 pub use groups::{
     FinalMember, GroupEnd, GroupRecord, HeldViews, Presences, Relation, RelationChange, RosterFrame, RosterFrameKind,

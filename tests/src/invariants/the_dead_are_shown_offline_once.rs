@@ -5,7 +5,7 @@
 //! counts anew, and grace periods pause first.
 
 use super::{Verdict, watches};
-use crate::history::{CUT_ALL, History, Life, Micros, Presence, RESTART, Sign};
+use crate::history::{CUT_ALL, CUT_OFF, History, KILL, Life, Micros, NO_QUORUM, PAUSE, Presence, Sign};
 use std::collections::BTreeMap;
 
 /// Judges every watcher of each user who fell silent or left early enough before the end.
@@ -35,10 +35,11 @@ pub fn the_dead_are_shown_offline_once(history: &History) -> Verdict {
 /// Until when a user who fell silent at `since` may be shown online.
 fn deadline(history: &History, since: Micros) -> Micros {
     let all = history.promises.nodes.len();
-    let cuts = history
-        .faults
-        .iter()
-        .filter(|fault| fault.kind == CUT_ALL || (fault.kind != RESTART && 2 * fault.nodes.len() >= all));
+    let cuts = history.faults.iter().filter(|fault| match fault.kind.as_str() {
+        CUT_ALL | NO_QUORUM => true,
+        KILL | PAUSE | CUT_OFF => 2 * fault.nodes.len() >= all,
+        _ => false,
+    });
     cuts.fold(since + history.promises.death_us(), |deadline, cut| match cut.end {
         Some(end) if end > since && cut.start < deadline => {
             deadline.max(end + history.promises.death_after_outage_us())
@@ -159,7 +160,7 @@ mod tests {
         let (since, nodes) = (1_000_000, history.promises.nodes.clone());
         let usual = since + history.promises.death_us();
         let cut = |nodes: &[String]| Fault {
-            kind: crate::history::KILL.into(),
+            kind: KILL.into(),
             nodes: nodes.to_vec(),
             start: usual - 2,
             end: Some(usual - 1),
@@ -168,6 +169,16 @@ mod tests {
         assert_eq!(deadline(&history, since), usual);
         history.faults = vec![cut(&nodes)];
         assert_eq!(deadline(&history, since), usual - 1 + history.promises.death_after_outage_us());
+    }
+
+    #[test]
+    fn a_fault_that_names_all_nodes_but_leaves_a_majority_excuses_nothing() {
+        let mut history = holding();
+        for kind in ["loss", "cut_sockets", "cut_bridge", "cut_links", NO_QUORUM] {
+            history.faults =
+                vec![Fault { kind: kind.into(), nodes: history.promises.nodes.clone(), start: 1, end: Some(2) }];
+            assert_eq!(deadline(&history, 0) > history.promises.death_us(), kind == NO_QUORUM, "{kind}");
+        }
     }
 
     #[test]
