@@ -159,10 +159,22 @@ impl Commits {
         std::iter::once(*during.start()).chain(changed_at.filter(|at| during.contains(at))).map(allows).collect()
     }
 
-    /// Whether `user` has joined any group since `since`, or else left one.
-    pub(super) fn has_member_change(&self, user: &UserId, has_joined: bool, since: u64) -> bool {
-        let is_wanted = |change: &ListChange| change.is_listed == has_joined && change.at >= since;
-        self.groups.iter().any(|group| self.changes(&Entry::member(user, group)).any(is_wanted))
+    /// Whether only groups permit the view, and those of `viewer` at one time since `since` include none of `subject` at another. A node
+    /// learns of each from another home.
+    pub(super) fn may_seem_unrelated(&self, viewer: &UserId, subject: &UserId, since: u64) -> bool {
+        let (own, others) = (self.memberships(viewer, since), self.memberships(subject, since));
+        self.was(&Entry::contact(subject, viewer), false, since)
+            && own.iter().any(|own| others.iter().any(|other| own.is_disjoint(other)))
+    }
+
+    /// The groups of `user` at `since`, and after each later change.
+    fn memberships(&self, user: &UserId, since: u64) -> Vec<BTreeSet<&GroupId>> {
+        let groups_after = |has_happened: &dyn Fn(&ListChange) -> bool| {
+            self.groups.iter().filter(|group| self.is_listed(&Entry::member(user, group), has_happened)).collect()
+        };
+        let changes = self.groups.iter().flat_map(|group| self.changes(&Entry::member(user, group)));
+        let later = changes.filter(|last| last.at > since).map(|last| groups_after(&|it| it.revision <= last.revision));
+        later.chain([groups_after(&|it| it.at <= since)]).collect()
     }
 
     /// How many changes since `since` removed a reason why `viewer` may not see `subject`.
@@ -172,5 +184,28 @@ impl Commits {
             self.changes(&entry).filter(is_grant).filter(|change| change.at >= since).count()
         };
         self.entries(viewer, subject).into_iter().map(grants).sum()
+    }
+}
+
+/// Tests that a switch of groups hides only users whom nothing else relates.
+pub(super) fn self_test() -> Result<(), String> {
+    let ([Ok(viewer), Ok(subject)], [Ok(old), Ok(new), Ok(third)]) =
+        (["v", "s"].map(UserId::new), ["a", "b", "c"].map(GroupId::new))
+    else {
+        return Err("invalid ids".into());
+    };
+    let may_hide = |lasting: &[Entry]| {
+        let mut commits = Commits { groups: [&old, &new, &third].map(Clone::clone).into(), ..Commits::default() };
+        let before = [Entry::member(&viewer, &old), Entry::member(&viewer, &new), Entry::member(&subject, &old)];
+        let switch = [(Entry::member(&subject, &new), 2, true), (Entry::member(&viewer, &old), 3, false)];
+        for (entry, at, is_listed) in before.iter().chain(lasting).map(|it| (it.clone(), 0, true)).chain(switch) {
+            commits.lists.entry(entry).or_default().insert(at, ListChange { revision: at, at, is_listed });
+        }
+        commits.may_seem_unrelated(&viewer, &subject, 1)
+    };
+    let shared = [Entry::member(&viewer, &third), Entry::member(&subject, &third)];
+    match [may_hide(&[]), may_hide(&[Entry::contact(&subject, &viewer)]), may_hide(&shared)] {
+        [true, false, false] => Ok(()),
+        found => Err(format!("switching groups: {found:?}")),
     }
 }

@@ -234,7 +234,7 @@ pub(super) fn find_ghost(commits: &Commits, in_use: &[SessionId]) -> Option<Stri
 }
 
 /// Tests the checks of this module at their limits.
-pub(crate) fn self_test() -> Result<(), String> {
+pub(super) fn self_test() -> Result<(), String> {
     let (Ok(session), Ok(user)) = (SessionId::new("s"), UserId::new("u")) else { return Err("invalid ids".into()) };
     let (in_use, ttl_us) = ([session.clone()], TTL_MS * 1_000);
     let mut commits = Commits::default();

@@ -41,7 +41,6 @@ mod watch;
 mod workload;
 
 pub(crate) use commits::Commits;
-pub(crate) use liveness::self_test;
 pub(crate) use process::{WholeNode, start};
 pub(crate) use room_webhook::RoomReceiver;
 
@@ -79,6 +78,11 @@ const DELIVERY_MAX: Duration = Duration::from_secs(2);
 const MEMBERSHIP_MAX: Duration = Duration::from_secs(3);
 /// The pause before a final read is repeated.
 const RETRY: Duration = Duration::from_millis(200);
+
+/// Tests the checks themselves.
+pub(crate) fn self_test() -> Result<(), String> {
+    liveness::self_test().and_then(|()| commits::self_test())
+}
 
 /// Uses a formed cluster while faults happen, lets it recover, and checks it.
 pub(crate) async fn run(world: &Arc<World>) -> RunStats {

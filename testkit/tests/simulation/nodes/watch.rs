@@ -34,15 +34,9 @@ impl Sighting<'_> {
         if version == 0 {
             // After a failover, a removed contact may be hidden until its node has read the groups that the two share.
             let lost_contact = commits.changes(&Entry::contact(subject, viewer)).any(|change| !change.is_listed);
-            // The node may learn that one of the two has left a group before it learns that the other has joined the next.
-            let since = self.now.saturating_sub(APPLY_LAG_US + FEED_LAG_US);
-            let has_switched = |one, other| {
-                commits.has_member_change(one, false, since) && commits.has_member_change(other, true, since)
-            };
             let is_explained = presence.stale
                 || lost_contact
-                || has_switched(viewer, subject)
-                || has_switched(subject, viewer)
+                || commits.may_seem_unrelated(viewer, subject, self.now.saturating_sub(APPLY_LAG_US + FEED_LAG_US))
                 || permissions(self.populated_at).contains(&false);
             return if is_explained { None } else { violation("no-false-offline", "but was always allowed to see it") };
         }
