@@ -6,6 +6,7 @@
 //! - `counted`: as many members as the machine opens who are only counted, beside ten listed ones.
 //! - `faults`: kills a room's home, a node full of members, and both in one, and cuts a link, all under load.
 //! - `webhook-faults`: users move between rooms while nodes are killed and the receiver fails. Checks the room webhook's guarantees.
+//! - `gateway-faults`: kills the node of a gateway with 100,000 streams in rooms, and then the gateway. Counts false and lost exits.
 //! - `joins`: the cost of a join with and without a webhook on the room.
 //!
 //! Exits with 1 if what it checks does not hold. `--help` lists the options. This needs Linux, since it reads `/proc`.
@@ -13,6 +14,8 @@
 
 mod counted;
 mod faults;
+mod gateway_faults;
+mod gateway_process;
 mod joins;
 mod listed;
 mod meter;
@@ -67,6 +70,11 @@ enum Measurement {
     },
     /// A room webhook, while users move between rooms, nodes are killed and the receiver fails half of its requests.
     WebhookFaults(webhook_faults::Options),
+    /// A room webhook, while the node of a large gateway is killed, and then the gateway.
+    GatewayFaults(gateway_faults::Options),
+    /// The gateway. Started by `gateway-faults`.
+    #[command(hide = true)]
+    Gateway,
     /// The cost of a join in rooms with and without a webhook.
     Joins(joins::Options),
 }
@@ -84,6 +92,11 @@ async fn main() -> ExitCode {
         }
         Measurement::Faults { members } => faults::run(members.into()).await,
         Measurement::WebhookFaults(plan) => webhook_faults::run(plan).await,
+        Measurement::GatewayFaults(plan) => gateway_faults::run(&options.program, plan).await,
+        Measurement::Gateway => {
+            gateway_process::run().await;
+            return ExitCode::SUCCESS;
+        }
         Measurement::Joins(plan) => joins::run(plan).await,
     };
     println!("{}", if holds { "kept" } else { "FAILED" });
