@@ -22,7 +22,7 @@ use std::{
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// The default number of partitions: more than there are nodes, but few enough for a quick start.
-const PARTITIONS: &str = "8";
+pub(crate) const PARTITIONS: u16 = 8;
 /// How long a small cluster may take to form or to become whole again. Only failures take this long.
 pub const FORMING_MAX: Duration = Duration::from_secs(60);
 

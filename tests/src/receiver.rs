@@ -50,7 +50,15 @@ impl Receiver {
     /// # Panics
     /// If no port is free.
     pub async fn responding(respond: impl Fn(usize, &Value) -> &'static str + Send + Sync + 'static) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        Self::listening("127.0.0.1", respond).await
+    }
+
+    /// The same on another address of this machine.
+    pub(crate) async fn listening(
+        host: &str,
+        respond: impl Fn(usize, &Value) -> &'static str + Send + Sync + 'static,
+    ) -> Self {
+        let listener = TcpListener::bind((host, 0)).await.expect("a free port");
         let url = format!("http://{}/presence", listener.local_addr().expect("an address"));
         let secret = format!("whsec_{}", STANDARD.encode([7; 32]));
         let key = Arc::new(Webhook::new(&secret).expect("a secret"));

@@ -40,6 +40,9 @@ pub(crate) struct Options {
     /// The number of users whose memberships in groups change. With 0 or `--previous`, the run has no groups.
     #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u8).range(..=100))]
     group_members: u8,
+    /// The number of gateways whose streams move between rooms that a webhook names. Every second one rejoins slowly.
+    #[arg(long, default_value_t = 0, conflicts_with = "previous", value_parser = clap::value_parser!(u8).range(..=20))]
+    room_gateways: u8,
     /// The number of users who are created before the first fault, and must be intact at the end.
     #[arg(long, value_name = "USERS", default_value_t = 0)]
     preload: usize,
@@ -97,6 +100,7 @@ impl Options {
             writers: self.writers,
             heartbeats: self.heartbeats,
             group_members: usize::from(self.group_members),
+            room_gateways: usize::from(self.room_gateways),
             preload: self.preload,
             resident_bytes: self.resident_bytes,
             slack: self.slack,

@@ -6,6 +6,7 @@
 mod cut_links;
 mod delay;
 mod equipment;
+mod gateway_rooms;
 mod heartbeats;
 mod inject;
 mod kind;
@@ -57,6 +58,8 @@ pub struct ChaosPlan {
     /// The number of users whose memberships in groups change. There are no groups with fewer than two, or with a `previous` build, which
     /// may not support them.
     pub group_members: usize,
+    /// The number of gateways whose streams move between rooms that a webhook names.
+    pub room_gateways: usize,
     /// The number of users who are created before the first fault, and verified after the last.
     pub preload: usize,
     /// The setting `limits.resident_bytes` of the first node and every second one after it.
@@ -80,6 +83,7 @@ impl Default for ChaosPlan {
             writers: 24,
             heartbeats: 8,
             group_members: 6,
+            room_gateways: 0,
             preload: 0,
             resident_bytes: None,
             pace: Duration::from_millis(100),

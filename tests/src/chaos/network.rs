@@ -51,7 +51,7 @@ impl FaultyNetwork {
         let host = self.name.replace(PREFIX, "rc");
         ip(&format!("link add {host} type veth peer name host netns {hub}"))?;
         ip(&format!("-n {hub} link set host master clients up"))?;
-        ip(&format!("address add {}.254/24 dev {host}", self.subnet("clients")))?;
+        ip(&format!("address add {}/24 dev {host}", self.host()))?;
         ip(&format!("link set {host} up"))?;
         (0..self.nodes).try_for_each(|at| self.make_node(at))
     }
@@ -92,6 +92,11 @@ impl FaultyNetwork {
 
     fn address(&self, bridge: &str, at: usize) -> String {
         format!("{}.{}", self.subnet(bridge), at + 1)
+    }
+
+    /// The IP address at which the nodes reach this process.
+    pub(super) fn host(&self) -> String {
+        format!("{}.254", self.subnet("clients"))
     }
 
     /// The address where the node at `at` listens for clients.

@@ -3,14 +3,16 @@
 use super::{
     ChaosPlan, Injected, PlannedFault, Programs, Report, Schedule, TTL_MS,
     equipment::{FaultEquipment, NotRun},
+    gateway_rooms::GatewayRooms,
     heartbeats::Heartbeats,
     inject::{self, Active},
     members::ClusterMembers,
+    network::FaultyNetwork,
     preload,
     schedule::FaultRound,
 };
 use crate::{
-    cluster::ProcessCluster,
+    cluster::{PARTITIONS, ProcessCluster},
     cluster_status::StatusAnswer,
     history::{
         GroupLoad, History, Observed, ObservedPlan, Phase, Promises, Record, RecordedWatcher, Recorder, sample_process,
@@ -71,9 +73,13 @@ pub async fn run(plan: &ChaosPlan) -> Report {
         .set("presence.grace_ms", GRACE_MS)
         .set("presence.session_ttl_ms", TTL_MS)
         .set("presence.heartbeat_ms", HEARTBEAT_MS)
-        .set("limits.history_entries", HISTORY)
-        .prepare()
-        .await;
+        .set("limits.history_entries", HISTORY);
+    let mut rooms = None;
+    if plan.room_gateways > 0 {
+        let host = equipment.network.as_ref().map_or_else(|| "127.0.0.1".into(), FaultyNetwork::host);
+        cluster = cluster.set("webhooks", rooms.insert(GatewayRooms::listen(&host).await).setting());
+    }
+    let mut cluster = cluster.prepare().await;
     let programs = Programs::new(plan.previous.clone());
     for at in 0..cluster.len() {
         cluster.relaunch(at, |launch| programs.launch(launch));
@@ -98,7 +104,7 @@ pub async fn run(plan: &ChaosPlan) -> Report {
     if let Err(why) = preload::create(&members, plan.preload).await {
         members.fail(why);
     }
-    Running { plan, equipment, members, injected: Vec::new() }.run(&kinds, not_run).await
+    Running { plan, rooms, equipment, members, injected: Vec::new() }.run(&kinds, not_run).await
 }
 
 /// The promises that the run is judged by: its settings, and the default times multiplied by the slack.
@@ -113,13 +119,16 @@ fn promises(plan: &ChaosPlan) -> Promises {
         batch_us: usual.batch_us * plan.slack,
         load_min: LOAD,
         // In the end one node may hold all client sockets, while it held only its share in the beginning. A group member has two.
-        fds_slack: usual.fds_slack + (plan.writers + plan.heartbeats + 2 * plan.group_members + plan.nodes + 1) as u64,
+        fds_slack: usual.fds_slack
+            + (plan.writers + plan.heartbeats + 2 * plan.group_members + 2 * plan.room_gateways + plan.nodes + 1)
+                as u64,
         ..usual
     }
 }
 
 struct Running<'a> {
     plan: &'a ChaosPlan,
+    rooms: Option<GatewayRooms>,
     // Fields are dropped in this order: the nodes must end before their networks and disks are removed.
     members: ClusterMembers,
     equipment: FaultEquipment,
@@ -144,6 +153,9 @@ impl Running<'_> {
         let watching = tokio::spawn(watcher.clone().run(over.clone()));
         let groups = (self.plan.group_members >= 2 && self.plan.previous.is_none())
             .then(|| GroupLoad::begin(&recorder, &roll, self.plan.group_members, self.plan.seed));
+        if let Some(rooms) = &mut self.rooms {
+            rooms.begin(&roll, self.plan.room_gateways, PARTITIONS);
+        }
         let observed = Observed::begin(&recorder, &roll, &load).await;
         observed.more(LOAD + LOAD / 2).await;
         self.sample(Phase::Before).await;
@@ -157,6 +169,11 @@ impl Running<'_> {
         self.sample(Phase::After).await;
         if let Some(groups) = groups {
             groups.settle().await;
+        }
+        if let Some(rooms) = self.rooms.take() {
+            let (findings, has_resumed) = rooms.settle(&roll).await;
+            self.members.findings.extend(findings);
+            self.members.failures.extend((!has_resumed).then(|| "no gateway in rooms has resumed".into()));
         }
         let names = self.members.names(&self.members.all());
         let promises = recorder.look(|history| history.promises.clone());
