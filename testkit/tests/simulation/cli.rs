@@ -1,11 +1,11 @@
 //! The command line of the simulation. Without options it is a test like others; with `--seeds N` or `--seed N` it runs these seeds.
-//! `--whole-nodes` selects whole nodes instead of the consensus layer.
+//! `--whole-nodes` selects whole nodes instead of the consensus layer, and `--gateways` skips the seeds without gateways.
 
 use super::{
     batch::{Variant, batch, regression_seeds, replay_command, run_in_subprocess, seed_base, temp_dir},
     history, nodes,
     run::run_here,
-    world::{Scope, has_groups, has_room_webhook},
+    world::{Scope, has_gateways, has_groups, has_room_webhook},
 };
 use rollcall_node::base::injected_bugs;
 use std::{path::PathBuf, process::ExitCode, time::Instant};
@@ -28,6 +28,7 @@ struct Args {
     seed: Option<u64>,
     bug: Option<String>,
     here: Option<PathBuf>,
+    gateways: bool,
     verbose: bool,
 }
 
@@ -49,6 +50,7 @@ fn args() -> Result<Args, String> {
             "--plant" => args.bug = Some(value()?),
             "--here" => args.here = Some(value()?.into()),
             "--whole-nodes" => args.scope = Scope::WholeNodes,
+            "--gateways" => (args.scope, args.gateways) = (Scope::WholeNodes, true),
             "--verbose" => args.verbose = true,
             // Ignores the options that cargo passes to every test binary.
             _ => {}
@@ -87,7 +89,8 @@ fn run_seeds(args: &Args) -> Result<bool, String> {
         None => regression_seeds(args.scope).map_err(|error| error.to_string())?,
     };
     println!("{} regression seeds, and {count} seeds starting at {from}", seeds.len());
-    seeds.extend((0..count).map(|n| from.wrapping_add(n)));
+    let fresh = (0..).map(|n| from.wrapping_add(n)).filter(|seed| !args.gateways || has_gateways(*seed));
+    seeds.extend(fresh.take(count as usize));
     many(args, &seeds)
 }
 
@@ -183,7 +186,7 @@ const TESTS: &[Test] = &[
 /// Runs the seeds that the command line selects, or else the tests. Their output has the form of cargo's own tests.
 pub(crate) fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
-    if words.iter().any(|word| word.starts_with("--seed") || word == "--whole-nodes") {
+    if words.iter().any(|word| word.starts_with("--seed") || word == "--whole-nodes" || word == "--gateways") {
         return program();
     }
     let filters: Vec<&String> = words.iter().filter(|word| !word.starts_with('-')).collect();

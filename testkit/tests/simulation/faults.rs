@@ -15,6 +15,8 @@ const LASTS_MS: std::ops::Range<u64> = 300..7_000;
 /// How long a quarter of the cuts and kills of whole nodes last, in milliseconds: until the node is declared dead, sends its clients away,
 /// or outlasts their grace period.
 const LONG_MS: std::ops::Range<u64> = 7_000..25_000;
+/// How long a partition has no quorum, in milliseconds: often for longer than the grace period.
+const NO_QUORUM_MS: std::ops::Range<u64> = 5_000..35_000;
 /// The pause before the next fault starts, in milliseconds. It is shorter than most faults, so they overlap.
 const PAUSE_MS: std::ops::Range<u64> = 500..4_000;
 /// How far a wrong clock is off, in milliseconds. Nodes with such clocks are given no partitions to lead. A clock that is an hour ahead can
@@ -35,6 +37,7 @@ enum Fault {
     StallDisk,
     Kill,
     KillHome,
+    LoseQuorum,
     PowerCut,
     PowerCutOfAll,
     CrashAtPoint,
@@ -122,6 +125,9 @@ pub(crate) async fn inject(world: &Arc<World>) -> u64 {
 /// Draws a fault and its duration.
 fn draw(world: &World) -> Option<(Fault, Duration)> {
     let (rng, is_whole) = (&world.rng, world.scope == Scope::WholeNodes);
+    if world.loses_quorums && rng.percent(25) {
+        return Some((Fault::LoseQuorum, Duration::from_millis(rng.within(NO_QUORUM_MS))));
+    }
     let fault = if world.suspends && rng.percent(50) {
         Fault::Pause(Pause::Machine)
     } else if world.room_receiver.is_some() && rng.percent(25) {
@@ -173,6 +179,7 @@ async fn one(world: &Arc<World>, number: u64, fault: Fault, lasts: Duration) -> 
             took_effect = doomed.as_ref().map(|incarnation| incarnation.stall(until)).is_some();
         }
         Fault::Kill | Fault::KillHome => took_effect = world.kill(victim, false),
+        Fault::LoseQuorum => took_effect = lose_quorum(world, number, &all).is_some(),
         Fault::PowerCut => took_effect = world.kill(victim, true),
         Fault::PowerCutOfAll => took_effect = all.iter().filter(|n| world.kill(**n, true)).count() > 0,
         Fault::CrashAtPoint => {
@@ -207,7 +214,7 @@ async fn one(world: &Arc<World>, number: u64, fault: Fault, lasts: Duration) -> 
 async fn end(world: &Arc<World>, number: u64, fault: Fault, victim: u64, all: Vec<u64>) {
     world.net.heal(number);
     world.skew(victim, 0);
-    if matches!(fault, Fault::PowerCutOfAll) {
+    if matches!(fault, Fault::PowerCutOfAll | Fault::LoseQuorum) {
         for n in all {
             sleep(Duration::from_millis(world.rng.within(0..1_000))).await;
             world.start(n);
@@ -236,6 +243,22 @@ pub(crate) fn home(world: &Arc<World>) -> Option<u64> {
     let is_home =
         |cluster: &rollcall_cluster::Cluster| matches!(&*cluster.partition(id).role().borrow(), Role::Leader { .. });
     world.running().into_iter().find(|(_, _, cluster)| is_home(cluster)).map(|(n, ..)| n)
+}
+
+/// Kills or cuts off all voters of a random partition but one.
+fn lose_quorum(world: &Arc<World>, number: u64, all: &[u64]) -> Option<()> {
+    let (_, _, cluster) = world.rng.one(&world.running())?;
+    let voters = world.rng.one(&cluster.placement().borrow().partitions)?.voters;
+    let voters: Vec<u64> = all.iter().copied().filter(|n| voters.contains(&name(*n))).collect();
+    for victim in others(&voters, world.rng.one(&voters)?) {
+        world.note(format_args!("fault {number} hits n{victim}"));
+        if world.rng.percent(50) {
+            world.kill(victim, false);
+        } else {
+            degrade_links(world, number, all, victim, LinkFault::CUT);
+        }
+    }
+    Some(())
 }
 
 /// Pauses a node for a while.

@@ -78,6 +78,8 @@ pub(crate) struct World {
     pub(crate) has_overload: bool,
     /// Whether some clients connect through gateways.
     pub(crate) has_gateways: bool,
+    /// Whether partitions lose their quorum while most nodes and the gateways go on.
+    pub(crate) loses_quorums: bool,
     /// The receiver of the room webhook, if whole nodes have one.
     pub(crate) room_receiver: Option<Mutex<RoomReceiver>>,
     /// The setting `limits.roster`.
@@ -112,6 +114,11 @@ pub(crate) fn has_room_webhook(seed: u64) -> bool {
     seed % 32 >= 16
 }
 
+/// Whether a seed of whole nodes has gateways.
+pub(crate) fn has_gateways(seed: u64) -> bool {
+    seed % 7 < 3
+}
+
 pub(crate) fn name(n: u64) -> NodeName {
     // A letter followed by digits is a valid name.
     #[allow(clippy::expect_used, reason = "the input is a valid constant format")]
@@ -136,11 +143,14 @@ impl World {
         let rng = Arc::new(SeededRng::new(seed));
         // Only one seed in eight cuts single links. These runs take ten times as long, since they have more nodes for a longer time.
         let cuts_links = seed % 8 == 2;
+        let has_gateways = scope == Scope::WholeNodes && has_gateways(seed);
+        let loses_quorums = has_gateways && seed.is_multiple_of(3);
         let nodes_at_first = match cuts_links {
             true => rng.within(cuts::NODES),
+            false if loses_quorums => NODES_MAX as u64,
             false => 3 + u64::from(rng.percent(20)),
         };
-        let partitions = u16::try_from(rng.within(1..5)).unwrap_or(1);
+        let partitions = u16::try_from(rng.within(if loses_quorums { 3..6 } else { 1..5 })).unwrap_or(1);
         let snapshot_entries = rng.within(SNAPSHOT_ENTRIES);
         Arc::new(Self {
             scope,
@@ -154,7 +164,8 @@ impl World {
             suspends: seed.is_multiple_of(8),
             has_groups: has_groups(seed),
             has_overload: seed % 5 == 2,
-            has_gateways: seed % 7 < 3,
+            has_gateways,
+            loses_quorums,
             room_receiver: (scope == Scope::WholeNodes && has_room_webhook(seed)).then(Mutex::default),
             roster_limit: ROSTER_LIMITS[usize::from(seed.is_multiple_of(5))],
             timeouts: Timeouts::of(seed),

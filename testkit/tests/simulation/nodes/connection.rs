@@ -3,6 +3,7 @@
 mod groups;
 
 use super::{
+    gateway,
     socket_client::SocketClient,
     view::{RoomView, View, members_of},
     watch::Watch,
@@ -57,6 +58,8 @@ pub(super) struct OpenConnection<'a> {
     unwatched: BTreeSet<UserId>,
     /// The rooms that it has yet to join, or in which its state is uncertain.
     unjoined: BTreeSet<RoomId>,
+    /// When it begins to join them, µs.
+    joins_at: u64,
 }
 
 impl<'a> OpenConnection<'a> {
@@ -69,7 +72,19 @@ impl<'a> OpenConnection<'a> {
         let workload = Arc::clone(&client.workload);
         let unwatched = workload.users.iter().filter(|user| !client.follows_contacts && **user != client.user);
         let (unwatched, unjoined) = (unwatched.cloned().collect(), client.rooms.keys().cloned().collect());
-        Self { opened_at: workload.world.now(), client, workload, server, session, connection, unwatched, unjoined }
+        let has_resumed = client.gateway.as_ref().is_some_and(|gateway| gateway.resumed);
+        let joins_at = if has_resumed { gateway::draw_rejoin(&workload) } else { 0 };
+        Self {
+            opened_at: workload.world.now(),
+            joins_at,
+            client,
+            workload,
+            server,
+            session,
+            connection,
+            unwatched,
+            unjoined,
+        }
     }
 
     /// Uses the connection until it ends.
@@ -186,7 +201,8 @@ impl<'a> OpenConnection<'a> {
         if !self.unwatched.is_empty() {
             self.watch().await;
         }
-        for room in self.unjoined.clone() {
+        let is_waiting = self.workload.world.now() < self.joins_at;
+        for room in self.unjoined.clone().into_iter().filter(|_| !is_waiting) {
             self.join(room).await;
         }
         self.follow_groups().await;
@@ -197,7 +213,7 @@ impl<'a> OpenConnection<'a> {
         {
             gateway.unsynced_for = None;
         }
-        self.view(|view| view.is_complete = is_complete);
+        self.view(|view| view.is_complete = is_complete || (is_waiting && self.unwatched.is_empty()));
         is_complete
     }
 

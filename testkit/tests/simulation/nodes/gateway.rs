@@ -1,10 +1,35 @@
 //! Carries a client's session as the stream of a gateway. Its lease is in every partition, whichever the user is in.
 
-use super::workload::{Server, Workload};
+use super::{
+    GRACE_MS, RETRY,
+    workload::{Server, Workload},
+};
 use rollcall_api::service::{
     ConnectRequest, ConnectedGateway, Connection, GatewayRequest, ServiceError, StreamRequest,
 };
 use rollcall_presence::SessionId;
+use std::{future::poll_fn, ops::Range, sync::atomic::Ordering};
+use tokio::time::timeout;
+
+/// The percentage of failed streams that are opened again on the same connection.
+const RETRY_PERCENT: u64 = 80;
+/// The percentage of resumes after which a gateway is slow to join its rooms again, as a large one is.
+const SLOW_PERCENT: u64 = 40;
+/// How long it then takes, ms: longer than a home waits for the members of sockets.
+const SLOW_REJOIN_MS: Range<u64> = GRACE_MS..4 * GRACE_MS;
+
+/// When a gateway that has just resumed begins to join its rooms again, µs.
+pub(super) fn draw_rejoin(workload: &Workload) -> u64 {
+    let world = &workload.world;
+    if workload.is_quiet() || !world.rng.percent(SLOW_PERCENT) {
+        return 0;
+    }
+    workload.count("slow_rejoins");
+    let at = world.now() + world.rng.within(SLOW_REJOIN_MS) * 1_000;
+    world.note(format_args!("the gateway joins again at {at} µs"));
+    workload.last_rejoin.fetch_max(at, Ordering::SeqCst);
+    at
+}
 
 /// What a client gets when it connects.
 pub(super) struct Connected {
@@ -21,7 +46,7 @@ pub(super) async fn connect(
     request: ConnectRequest,
 ) -> Result<Connected, ServiceError> {
     let (user, wanted) = (request.viewer.user, request.session.ok_or(ServiceError::Internal)?);
-    let gateway = server
+    let mut gateway = server
         .service()
         .connect_gateway(GatewayRequest { subject: user.clone(), name: None, resume: wanted.resume })
         .await?;
@@ -32,7 +57,18 @@ pub(super) async fn connect(
         watch_contacts: request.watch_contacts,
         setting: false,
     };
-    let (connection, is_new) = gateway.streams.clone().open(1, stream).await?;
+    let (connection, is_new) = loop {
+        match gateway.streams.clone().open(1, stream.clone()).await {
+            // The user's partition may be back before this connection ends.
+            Err(ServiceError::Unavailable { .. })
+                if workload.world.rng.percent(RETRY_PERCENT)
+                    && timeout(RETRY, poll_fn(|cx| gateway.lease.poll_goodbye(cx))).await.is_err() =>
+            {
+                workload.count("stream_retries");
+            }
+            opened => break opened?,
+        }
+    };
     workload.count("streams");
     let commits = workload.commits();
     let session =

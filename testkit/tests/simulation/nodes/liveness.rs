@@ -1,7 +1,8 @@
 //! Tracks which sessions and room members were provably alive, and checks that exactly the others ended.
 //!
 //! A session may end once it has gone without evidence for its TTL or grace period. The evidence of an HTTP session is an acknowledged
-//! heartbeat. That of a connection is a running node that holds it, and that no placement declares dead.
+//! heartbeat. That of a connection is a running node that holds it, and that no placement declares dead. A resumed gateway is also evidence
+//! for the members that it has yet to join again.
 //!
 //! Rooms have a known limit. If a room gets a new home while a member's node cannot announce to it, the home relies on the lists of other
 //! nodes. Those may lack the member or place it on the wrong node, so it may leave early. Such departures are counted, but fail no run.
@@ -68,6 +69,8 @@ struct Member {
     node: Arc<Incarnation>,
     /// The times at which that node could not announce it to a new home.
     unannounced_at: Vec<u64>,
+    /// Whether its session has joined the room again under another id.
+    is_replaced: bool,
 }
 
 /// The state of the cluster at one moment, as far as evidence depends on it.
@@ -103,11 +106,22 @@ impl Liveness {
         let evidence = self.sessions.entry(session.clone()).or_insert_with(|| Evidence::new(GRACE_MS, sent));
         evidence.add(sent, now);
         evidence.holder = Some(Arc::clone(node));
+        let is_kept = |it: &&mut Member| it.session == *session && !it.is_replaced && session.gateway().is_some();
+        for member in self.members.values_mut().filter(is_kept) {
+            member.evidence.add(sent, now);
+            member.evidence.holder = Some(Arc::clone(node));
+        }
     }
 
     /// The connection of `session` has joined a room.
     pub(super) fn joined(&mut self, id: &MemberId, occupant: Occupant, session: &SessionId, sent: u64, now: u64) {
         let Some(node) = self.sessions.get(session).and_then(|session| session.holder.clone()) else { return };
+        for (other, member) in
+            self.members.iter_mut().filter(|(_, it)| it.session == *session && it.occupant == occupant)
+        {
+            member.is_replaced = other != id;
+            member.evidence.holder.take_if(|_| session.gateway().is_some());
+        }
         let member = self.members.entry(id.clone()).or_insert_with(|| Member {
             session: session.clone(),
             occupant,
@@ -116,6 +130,7 @@ impl Liveness {
             evidence: Evidence::new(GRACE_MS, sent),
             node: Arc::clone(&node),
             unannounced_at: Vec::new(),
+            is_replaced: false,
         });
         member.evidence.add(sent, now);
         (member.evidence.holder, member.node) = (Some(Arc::clone(&node)), node);
@@ -169,11 +184,12 @@ impl Liveness {
         }
         for member in self.members.values_mut() {
             let home = homes.get(&member.occupant.room);
-            if is_live(&member.node) && home.is_none_or(|(home, _)| !is_cut(*home, member.node.number)) {
-                if member.evidence.holder.is_some() {
-                    member.evidence.add(now, now);
-                }
-            } else if home.is_some_and(|(_, is_new)| *is_new) {
+            let reaches_home =
+                |node: &Arc<Incarnation>| is_live(node) && home.is_none_or(|(home, _)| !is_cut(*home, node.number));
+            if member.evidence.holder.as_ref().is_some_and(reaches_home) {
+                member.evidence.add(now, now);
+            }
+            if !reaches_home(&member.node) && home.is_some_and(|(_, is_new)| *is_new) {
                 member.unannounced_at.push(now);
             }
         }

@@ -51,7 +51,11 @@ use super::{
 };
 use rollcall_presence::{EndCause, Intent, ListChanges, ListKind, SessionId};
 use socket_client::SocketClient;
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 use tokio::time::{Instant, sleep};
 use view::{View, expected_members, members_of};
 use workload::{ClientState, Workload};
@@ -100,6 +104,13 @@ pub(crate) async fn run(world: &Arc<World>) -> RunStats {
     run::settle(world, users).await;
     expect(&workload, "watchers-converge", CONVERGENCE_MAX, wrong_presence).await;
     expect(&workload, "rosters-converge", CONVERGENCE_MAX, wrong_roster).await;
+    if let Some(left_us) = workload.last_rejoin.load(Ordering::SeqCst).checked_sub(world.now()) {
+        sleep(Duration::from_micros(left_us)).await;
+    }
+    if world.has_gateways {
+        sleep(MEMBERSHIP_MAX).await; // a slow gateway joins with its next operation
+        expect(&workload, "watchers-converge", CONVERGENCE_MAX, wrong_presence).await;
+    }
     let has_ghosts = || find_ghost(&workload).is_some() || wrong_list(&workload).is_some();
     within(GHOSTS_MAX + grace_pause(&workload).await, || !has_ghosts()).await;
     expect(&workload, "no-ghosts", Duration::ZERO, find_ghost).await;

@@ -56,7 +56,7 @@ pub(super) struct View {
     pub(super) session: SessionId,
     /// Whether it watches the user's contacts instead of a fixed set of users.
     pub(super) follows_contacts: bool,
-    /// Whether the client has all the watches and rooms that it wants.
+    /// Whether the client has all the watches and rooms that it wants by now.
     pub(super) is_complete: bool,
     pub(super) watches: BTreeMap<UserId, Watch>,
     pub(super) rooms: BTreeMap<RoomId, RoomView>,

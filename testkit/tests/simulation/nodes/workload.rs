@@ -99,6 +99,8 @@ pub(super) struct Workload {
     is_quiet: AtomicBool,
     /// While this is set, connections break.
     pub(super) is_overloaded: AtomicBool,
+    /// When the slowest gateway joins its rooms again, µs.
+    pub(super) last_rejoin: AtomicU64,
     next_number: AtomicU64,
 }
 
@@ -118,6 +120,7 @@ impl Workload {
             populated_at: OnceLock::new(),
             is_quiet: AtomicBool::new(false),
             is_overloaded: AtomicBool::new(false),
+            last_rejoin: AtomicU64::new(0),
             next_number: AtomicU64::new(0),
         })
     }
