@@ -101,7 +101,7 @@ impl Scene {
 }
 
 /// For each node, a room whose home it is.
-async fn rooms_by_home(cluster: &ProcessCluster, stem: &str) -> Vec<String> {
+pub(super) async fn rooms_by_home(cluster: &ProcessCluster, stem: &str) -> Vec<String> {
     eventually("every node is a home", async || {
         let status = cluster.status(0).await?;
         let room_of = |node: usize| {

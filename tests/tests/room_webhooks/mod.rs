@@ -6,6 +6,7 @@ mod configuration;
 mod delivery;
 mod events;
 mod failures;
+mod gateways;
 mod resets;
 
 use crate::webhooks::PATIENCE;
