@@ -43,10 +43,12 @@ pub enum InjectedBug {
     StreamSeesAll,
     /// The close of a replaced gateway connection ends the gateway's sessions.
     ReplacedGatewayEndsSessions,
+    /// Rooms wait for a resumed gateway only as long as for a socket.
+    GatewaysNotAwaited,
 }
 
 /// All bugs by name.
-pub const ALL: [(&str, InjectedBug); 18] = [
+pub const ALL: [(&str, InjectedBug); 19] = [
     ("ttl-not-restarted-at-takeover", InjectedBug::TtlNotRestartedAtTakeover),
     ("re-announce-dropped", InjectedBug::ReAnnounceDropped),
     ("late-frame-after-revoke", InjectedBug::LateFrameAfterRevoke),
@@ -65,6 +67,7 @@ pub const ALL: [(&str, InjectedBug); 18] = [
     ("tracked-user-not-updated", InjectedBug::TrackedUserNotUpdated),
     ("stream-sees-all", InjectedBug::StreamSeesAll),
     ("replaced-gateway-ends-sessions", InjectedBug::ReplacedGatewayEndsSessions),
+    ("gateways-not-awaited", InjectedBug::GatewaysNotAwaited),
 ];
 
 /// Whether bugs can be injected in this build.

@@ -263,6 +263,12 @@ pub const INVISIBLE_MEMBERS_PER_PAGE: usize = 400;
 pub const OCCUPANCY_BATCH_MS: u64 = 20;
 /// How often an idle home checks whether it may record the exits that it holds back, and whether its room webhooks have changed, ms.
 pub const OCCUPANCY_CHECK_MS: u64 = 1_000;
+/// The time between two reads of the users whose exits wait for a gateway, ms per user: 500 reads a second in a partition.
+pub const HELD_EXIT_READ_MS: u64 = 2;
+/// Leaves that a home remembers of a gateway that has not synced: a few hundred KiB. The exits of further ones may wait for `synced`.
+pub const GATEWAY_LEAVES_KEPT: usize = 4_096;
+/// How long a node waits to learn whether its connections were replaced, ms. An unavailable home of a user must not hold up rooms.
+pub const SUPERSEDED_WAIT_MS: u64 = 1_000;
 /// How long a home keeps recording for a room webhook that no running node has in its settings, ms: longer than a restart of a node.
 pub const ROOM_WEBHOOK_UNUSED_MS: u64 = 300_000;
 /// How often a node maintains its rooms, ms: grace periods that ended, members that were only counted, rooms that are empty.

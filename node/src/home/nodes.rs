@@ -43,6 +43,11 @@ pub trait Nodes: Send + Sync + 'static {
     fn is_member(&self, instance: &NodeInstance) -> bool;
     /// Whether no later incarnation of the same node is known.
     fn is_current_incarnation(&self, instance: &NodeInstance) -> bool;
+    /// The protocol version of the cluster.
+    fn protocol_version(&self) -> u16 {
+        rollcall_presence::PROTOCOL_VERSION
+    }
+
     /// How much has passed of a grace period that began at `since`, by the monotonic clock.
     fn grace_elapsed(&self, since: u64, _holder: Holder<'_>, now: u64) -> u64 {
         now.saturating_sub(since)

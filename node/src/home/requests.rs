@@ -13,6 +13,7 @@ use super::{
 use crate::{
     base::limits::{CONTACTS_WITH_OPEN_MAX, HOME_DEADLINE_MS},
     wire::{
+        announcement::HeldSession,
         grace::{GraceReply, GraceRequest, LostConnection},
         request::{HomeError, HomeReply, HomeRequest, Open, Opened},
         user_state::UserState,
@@ -196,6 +197,17 @@ impl HomePartition {
         reporting.await?.map(|()| HomeReply::Done)
     }
 
+    /// Whether a session has ended, or has a newer connection than `held`.
+    fn is_superseded(&self, user: &UserId, held: &HeldSession) -> Result<bool, HomeError> {
+        Ok(match (self.record(user)?.session(&held.id), held.id.gateway()) {
+            (None, _) => true,
+            (Some(session), None) => session.attachment > held.attachment,
+            (Some(_), Some(gateway)) => {
+                self.group.read(|view| view.lease(gateway))??.is_some_and(|lease| lease.epoch > held.attachment)
+            }
+        })
+    }
+
     async fn serve_grace(&self, request: GraceRequest) -> Result<GraceReply, HomeError> {
         self.confirm_lease().await?;
         Ok(match request {
@@ -203,10 +215,15 @@ impl HomePartition {
                 let remaining = self.mailbox.ask(move |state, cx| state.sessions.remaining_grace(&live, cx));
                 GraceReply::Remaining(remaining.await.ok().flatten())
             }
+            GraceRequest::Superseded(sessions) => {
+                let flags = sessions.iter().map(|(user, held)| self.is_superseded(user, held));
+                GraceReply::Superseded(flags.collect::<Result<_, _>>()?)
+            }
             GraceRequest::Read { request, live } => {
                 let reading = self.mailbox.ask_with_effects(move |state, cx| {
                     let (reply, effects) = state.serve_room(request, cx);
-                    (GraceReply::Read { reply, is_complete: state.has_room_members_of(&live, cx) }, effects)
+                    let is_complete = state.has_room_members_of(&live, cx) && state.rooms.gateways.awaited().is_empty();
+                    (GraceReply::Read { reply, is_complete }, effects)
                 });
                 reading.await?
             }

@@ -159,7 +159,15 @@ fn spawn_tasks(node: &Arc<Node>, reporter: &Arc<Reporter>, on_fatal: &OnFatal) -
         spawn_critical("polling group members", on_fatal, polling)
     }));
     let rooms = node.rooms.clone();
-    let recording = Arc::new(Recording { fresh_nodes: Box::new(move || rooms.nodes_for_fresh_read()) });
+    let sync = rooms.sync.clone();
+    let recording = Arc::new(Recording {
+        partitions: node.homes.partitions().len() as u16,
+        read_users: Box::new(move |users| {
+            let sync = sync.clone();
+            Box::pin(async move { sync.track(&users).await.ok() })
+        }),
+        fresh_nodes: Box::new(move || rooms.nodes_for_fresh_read()),
+    });
     tasks.extend(node.homes.partitions().iter().map(|home| {
         let (recording, home) = (recording.clone(), home.clone());
         spawn_supervised("recording the occupants of rooms", move || recording.clone().record_occupancy(home.clone()))

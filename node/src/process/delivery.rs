@@ -84,6 +84,10 @@ impl Nodes for AllNodes {
         self.peers.is_current_incarnation(instance)
     }
 
+    fn protocol_version(&self) -> u16 {
+        self.peers.protocol_version()
+    }
+
     fn grace_elapsed(&self, since: u64, holder: Holder<'_>, now: u64) -> u64 {
         self.grace.elapsed(since, holder, now)
     }

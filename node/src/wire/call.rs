@@ -3,6 +3,7 @@
 //! On the wire, all requests share one enum and all replies another. This is the only place that matches the two.
 
 use super::{
+    announcement::HeldSession,
     change_feed::{ChangesReply, ChangesRequest},
     grace::{GraceReply, GraceRequest},
     group_members::{ClaimEffect, MembersReply, MembersRequest, ScannedMembers},
@@ -279,6 +280,12 @@ pub(crate) fn remaining_grace(live: Vec<NodeInstance>) -> Call<Option<u64>> {
     boxed_call!(request, HomeReply::Grace, GraceReply::Remaining(remaining_ms) => remaining_ms)
 }
 
+/// Whether each of these sessions has ended, or has a newer connection.
+pub(crate) fn superseded(sessions: Vec<(UserId, HeldSession)>) -> Call<Vec<bool>> {
+    let request = HomeRequest::Grace(Box::new(GraceRequest::Superseded(sessions)));
+    boxed_call!(request, HomeReply::Grace, GraceReply::Superseded(flags) => flags)
+}
+
 /// Any request about rooms.
 pub(crate) fn room(request: RoomRequest) -> Call<RoomReply> {
     call!(HomeRequest::Room(Box::new(request)), HomeReply::Room(reply) => *reply)
@@ -302,13 +309,16 @@ pub(crate) enum ReportResult {
 }
 
 /// Reports a change of a room on this node.
-pub(crate) fn room_report(report: RoomReport) -> RoomCall<ReportResult> {
+pub(crate) fn room_report(report: RoomReport, stream: Option<HeldSession>) -> RoomCall<ReportResult> {
     call!(
-        RoomRequest::Report(report),
-        RoomReply::Reported { membership, delta, total } => ReportResult::Accepted { membership, delta, total },
-        RoomReply::Full { max } => ReportResult::Full { max },
-        RoomReply::Outdated => ReportResult::Outdated
-    )
+           match stream {
+    Some(stream) => RoomRequest::StreamReport(report, stream),
+    None => RoomRequest::Report(report),
+    },
+           RoomReply::Reported { membership, delta, total } => ReportResult::Accepted { membership, delta, total },
+           RoomReply::Full { max } => ReportResult::Full { max },
+           RoomReply::Outdated => ReportResult::Outdated
+       )
 }
 
 /// A room's total, and a page of its listed members.

@@ -1,6 +1,7 @@
 //! The messages about grace periods: lost connections, pauses, and rooms that may lack members.
 
 use super::{
+    announcement::HeldSession,
     retired::Retired,
     room::{RoomReply, RoomRequest},
 };
@@ -59,6 +60,8 @@ pub enum GraceRequest {
         /// The nodes that the sender considers live.
         live: Vec<NodeInstance>,
     },
+    /// Protocol 7: return whether each of these sessions has ended, or has a newer connection.
+    Superseded(Vec<(UserId, HeldSession)>),
 }
 
 /// The response to a [`GraceRequest`].
@@ -75,6 +78,8 @@ pub enum GraceReply {
         /// Whether the home has the members of every live node.
         is_complete: bool,
     },
+    /// To `Superseded`, in the order of the request.
+    Superseded(Vec<bool>),
 }
 
 #[cfg(test)]
@@ -104,6 +109,10 @@ mod tests {
         assert_eq!(encode(&UserSnapshot { is_invisible: true, sessions }), [1, 1, 1, b's', 1, b'd']);
         assert_eq!(reply(GraceReply::Remaining(Some(7))), [17, 1, 1, 7]);
         assert_eq!(reply(GraceReply::Read { reply: RoomReply::Done, is_complete: true }), [17, 2, 8, 1]);
+        assert_eq!(request(GraceRequest::Superseded(Vec::new())), [21, 3, 0]);
+        assert_eq!(reply(GraceReply::Superseded(vec![true])), [17, 3, 1, 1]);
+        assert_eq!(encode(&RoomRequest::Missing(Vec::new())), [13, 0]);
+        assert_eq!(encode(&RoomReply::Missing(vec![true])), [10, 1, 1]);
 
         let (room, session) = (RoomId::new("r").unwrap(), HeldSession { id, attachment: 3 });
         assert_eq!(encode(&PeerMessage::SessionMoved { room, session }), [5, 1, b'r', 1, b's', 3]);

@@ -5,6 +5,9 @@ use bincode::{Decode, Encode};
 use rollcall_presence::{Device, MemberId, Meta, NodeInstance, RoomId, SessionId, UnixMs, UserId};
 use sha2::{Digest, Sha256};
 
+/// The first protocol version in which rooms are fenced, and wait for resumed gateways.
+pub(crate) const PROTOCOL_WITH_FENCED_ROOMS: u16 = 7;
+
 /// What a message about a room takes beside its members, bytes: ids of up to 128 bytes.
 const UPDATE_BYTES: usize = 512;
 
@@ -334,6 +337,10 @@ pub enum RoomRequest {
     },
     /// Like `Members`, including the invisible ones.
     AllMembers(RoomId, Option<MemberId>, u32),
+    /// Protocol 7: a `Report` of what this stream has requested. It is `Outdated` if the gateway has a newer connection.
+    StreamReport(RoomReport, HeldSession),
+    /// Protocol 7: whether each of these sessions is missing from its room.
+    Missing(Vec<(RoomId, SessionId)>),
 }
 
 /// The response of a home.
@@ -374,4 +381,6 @@ pub enum RoomReply {
     Done,
     /// To `AllMembers`: the total, and each member with whether it is invisible.
     AllMembers(u64, Vec<(RoomMember, bool)>),
+    /// To `Missing`, in request order.
+    Missing(Vec<bool>),
 }

@@ -14,6 +14,7 @@ mod links;
 mod operating;
 mod real;
 mod resuming;
+mod room_fencing;
 mod room_grace;
 mod rooms;
 mod settings;

@@ -15,10 +15,10 @@ use rollcall_presence::{
 use std::time::Duration;
 
 /// Longer than any test.
-const LONG_GRACE_MS: u64 = 600_000;
+pub const LONG_GRACE_MS: u64 = 600_000;
 
 /// Three nodes at a protocol version, and a room whose home is node `home`.
-async fn stage(grace_ms: u64, home: usize) -> (Stage, RoomId) {
+pub async fn stage(grace_ms: u64, home: usize) -> (Stage, RoomId) {
     let stage = Stage::with(|settings| settings.presence.grace_ms = grace_ms).await;
     // New leader terms, to which the nodes announce their rooms.
     (0..PARTITIONS).for_each(|p| stage.make_home(PartitionId(p), usize::from(p) % 3));
@@ -28,7 +28,7 @@ async fn stage(grace_ms: u64, home: usize) -> (Stage, RoomId) {
     (stage, room)
 }
 
-async fn until(stage: &Stage, room: &RoomId, what: &str, wanted: impl Fn(&MemberPage) -> bool) -> MemberPage {
+pub async fn until(stage: &Stage, room: &RoomId, what: &str, wanted: impl Fn(&MemberPage) -> bool) -> MemberPage {
     let met = async {
         loop {
             match stage.service(0).room_members(room, None, 10, false).await {
@@ -44,7 +44,7 @@ async fn join(client: &mut Client, room: &RoomId, is_listed: bool) {
     client.connection.join_room(room.clone(), Some(RoomEntry { state: Meta::empty(), is_listed })).await.unwrap();
 }
 
-async fn member(stage: &Stage, at: usize, user: &UserId, room: &RoomId, is_listed: bool) -> Client {
+pub async fn member(stage: &Stage, at: usize, user: &UserId, room: &RoomId, is_listed: bool) -> Client {
     let mut client = Client::connect(stage, at, user).await;
     join(&mut client, room, is_listed).await;
     client
@@ -56,7 +56,7 @@ async fn set_status(stage: &Stage, user: &UserId, status: ManualStatus) {
 }
 
 /// Cuts node 2 off, moves its partitions to node 1, and declares it dead.
-fn lose_node_2(stage: &Stage) {
+pub fn lose_node_2(stage: &Stage) {
     for other in [0, 1] {
         stage.net.cut(&node_name(2), &node_name(other));
         stage.net.cut(&node_name(other), &node_name(2));

@@ -146,6 +146,7 @@ const NODE_BUGS: [Expectation; injected_bugs::ALL.len()] = [
     ("tracked-user-not-updated", &["invisible-members"], WHOLE_NODE_SEEDS),
     ("stream-sees-all", &["no-revived-view"], 50),
     ("replaced-gateway-ends-sessions", &["no-false-offline"], 50),
+    ("gateways-not-awaited", &["no-false-exit"], 400),
 ];
 
 const CONSENSUS_BUGS: [Expectation; rollcall_cluster::injected::ALL.len()] = [
@@ -250,6 +251,7 @@ fn is_caught((bug, checks, seeds_max): &Expectation, scope: Scope) -> Result<boo
     let seeds = (1..=*seeds_max).filter(|seed| !needs_repair || super::repairs::is_drawn(*seed));
     let needs_webhook = checks.iter().all(|check| check.ends_with("-exit"));
     let seeds = seeds.filter(|seed| !needs_webhook || has_room_webhook(*seed));
+    let seeds = seeds.filter(|seed| !bug.contains("gateway") || has_gateways(*seed));
     let seeds: Vec<u64> = seeds.filter(|seed| !bug.starts_with("group-") || has_groups(*seed)).collect();
     let check_in =
         |output: &str| checks.iter().find(|check| output.lines().any(|line| line.starts_with(&format!("{check}: "))));

@@ -1,9 +1,10 @@
 //! Announces this node's rooms to a new home.
 
+use super::{fence, room::LocalRoom};
 use crate::{
     base::{
         injected_bugs::{self, InjectedBug},
-        limits::INVISIBLE_MEMBERS_PER_PAGE,
+        limits::{ENTRIES_PER_PAGE, INVISIBLE_MEMBERS_PER_PAGE},
     },
     edge::sync::driver::{HomeLost, HomeSync},
     wire::{
@@ -28,6 +29,9 @@ impl HomeSync {
             self.send_to_rooms(partition, RoomRequest::Stopping(instance.clone())).await?;
         }
         self.check_declared_dead();
+        if fence::is_supported(&self.homes) {
+            self.drop_superseded(partition).await?;
+        }
         let visible = rooms.announcement(partition, instance, leader_term);
         let mut pages: Vec<_> = visible.into_iter().map(|rooms| (rooms, Vec::new())).collect();
         let invisible = rooms.invisible_members(partition, instance);
@@ -46,10 +50,36 @@ impl HomeSync {
         Ok(())
     }
 
+    /// Drops the members that an announcement would bring back, although their sessions have ended or moved on.
+    async fn drop_superseded(&self, partition: PartitionId) -> Result<(), HomeLost> {
+        let rooms = self.registry.rooms();
+        let members: Vec<_> = rooms.of_partition(partition).iter().flat_map(LocalRoom::reported_members).collect();
+        let mut is_missing = Vec::new();
+        for page in members.chunks(ENTRIES_PER_PAGE) {
+            let request =
+                RoomRequest::Missing(page.iter().map(|it| (it.room.id.clone(), it.session.id.clone())).collect());
+            // A new home does not know yet who is missing.
+            let RoomReply::Missing(flags) = self.request_rooms(partition, request).await? else { break };
+            is_missing.extend(flags);
+        }
+        let missing = members.iter().enumerate().filter(|(at, it)| *is_missing.get(*at).unwrap_or(&it.may_have_left));
+        let missing = missing.map(|(at, it)| (at, &it.user, &it.session)).collect();
+        for at in fence::superseded(&self.homes, missing).await {
+            let member = &members[at];
+            rooms.leave(member.number, &member.room.id);
+            member.room.remove(member.number);
+        }
+        Ok(())
+    }
+
     async fn send_to_rooms(&self, partition: PartitionId, request: RoomRequest) -> Result<(), HomeLost> {
+        (self.request_rooms(partition, request).await? == RoomReply::Done).then_some(()).ok_or(HomeLost)
+    }
+
+    async fn request_rooms(&self, partition: PartitionId, request: RoomRequest) -> Result<RoomReply, HomeLost> {
         let request = HomeRequest::Room(Box::new(request));
         match self.request_once(partition, PeerRequest::Home { partition, request }).await? {
-            PeerReply::Home(Ok(HomeReply::Room(reply))) if *reply == RoomReply::Done => Ok(()),
+            PeerReply::Home(Ok(HomeReply::Room(reply))) => Ok(*reply),
             _ => Err(HomeLost),
         }
     }

@@ -1,5 +1,6 @@
 //! Adds connections to rooms and removes them.
 
+use super::fence;
 use super::room::{Departure, LocalMember, LocalRoom, Loss};
 use crate::{
     base::limits::{HOME_POLL_MS, HOME_WAIT_MS, RETRY_AFTER_MS},
@@ -14,7 +15,7 @@ use crate::{
         call::{self, Call, ReportResult},
         peer::{PeerReply, PeerRequest},
         request::HomeError,
-        room::{Membership, RoomReply, RoomRequest},
+        room::{Membership, RoomReply},
     },
 };
 use futures::future::join_all;
@@ -80,12 +81,13 @@ impl Rooms {
         wanted.joined_at = joined_at.unwrap_or_else(|| self.clock.unix_ms());
         let user = &of.outbox.viewer().user;
         if entry.is_some() {
+            self.check_not_replaced(user, of.session).await?;
             wanted._tracking = Some(Arc::new(self.registry.tracked.add(user, (id.clone(), of.number))));
             let snapshot = self.sync.track(std::slice::from_ref(user)).await?.pop().unwrap_or_default();
             wanted = wanted.shown_as(&snapshot).ok_or(ServiceError::UnknownSession)?;
         }
         wanted.entry = entry;
-        let taken = self.report_with_retry(&id, of.number, Some(&wanted)).await?;
+        let taken = self.report_as(&id, of.number, Some(&wanted), of.session).await?;
         let AcceptedReport { room, membership, reporting: _reporting } = taken;
         let list = room.upsert(of.number, wanted, membership);
         of.outbox.forget_removed(&id);
@@ -94,6 +96,19 @@ impl Rooms {
         self.registry.tracked.mark_changed(user);
         self.announce_moved_session(&id, of.session);
         Ok(list)
+    }
+
+    /// Fails if a newer connection has the session, and this node has missed that.
+    async fn check_not_replaced(&self, user: &UserId, session: Option<&HeldSession>) -> Result<(), ServiceError> {
+        let is_unsure = self.sync.may_have_missed_resume(user) && fence::is_supported(&self.homes);
+        let Some(session) = session.filter(|_| is_unsure) else { return Ok(()) };
+        let superseded = Box::pin(fence::superseded(&self.homes, vec![((), user, session)])).await;
+        if superseded.is_empty() { Ok(()) } else { Err(ServiceError::UnknownSession) }
+    }
+
+    /// The session of a client whose requests the room's home checks against its gateway's lease.
+    fn fenced_stream(&self, client: Option<&HeldSession>) -> Option<HeldSession> {
+        client.filter(|session| session.id.gateway().is_some() && fence::is_supported(&self.homes)).cloned()
     }
 
     /// Shows others a member in another way. Its connection may leave meanwhile.
@@ -123,7 +138,8 @@ impl Rooms {
         };
         let entry = RoomEntry { state, ..entry };
         wanted.entry = Some(entry.clone());
-        let taken = self.report_with_retry(id, number, Some(&wanted)).await?;
+        self.check_not_replaced(&wanted.user, wanted.session.as_ref()).await?;
+        let taken = self.report_as(id, number, Some(&wanted), wanted.session.as_ref()).await?;
         taken.room.set_entry(number, entry);
         Ok(())
     }
@@ -133,6 +149,11 @@ impl Rooms {
     pub(crate) async fn leave_room(self: &Arc<Self>, number: u64, session: Option<&HeldSession>, id: &RoomId) {
         let rooms = self.registry.rooms();
         let outbox = self.registry.outbox(number);
+        if let Some(outbox) = &outbox
+            && self.check_not_replaced(&outbox.viewer().user, session).await.is_err()
+        {
+            return;
+        }
         let _changing = match rooms.get(id) {
             Some(room) => room.lock_member(number).await,
             None => None,
@@ -143,13 +164,13 @@ impl Rooms {
         }
         let departure = rooms.get(id).map_or(Departure::Absent, |room| room.remove(number));
         match (departure, session) {
-            (Departure::Listed(session), _) => self.report_left(&rooms.open(id), session).await,
+            (Departure::Listed(held), _) => self.report_left_as(&rooms.open(id), held, session).await,
             (Departure::Counted, _) => self.report_count(id).await,
             // An earlier connection may have left the session in the room, perhaps on another node.
             (Departure::Absent, Some(session)) => {
                 let room = rooms.open(id);
-                room.remove_session(&session.id);
-                self.report_left(&room, session.clone()).await;
+                room.remove_session(session);
+                self.report_left_as(&room, session.clone(), Some(session)).await;
                 self.announce_moved_session(id, Some(session));
             }
             _ => {}
@@ -174,6 +195,17 @@ impl Rooms {
 
     /// Reports to a room's home that a session has left. Retries until the home acknowledges it.
     pub(super) async fn report_left(self: &Arc<Self>, room: &Arc<LocalRoom>, session: HeldSession) {
+        self.report_left_as(room, session, None).await;
+    }
+
+    /// The same at the request of a `client`.
+    async fn report_left_as(
+        self: &Arc<Self>,
+        room: &Arc<LocalRoom>,
+        session: HeldSession,
+        client: Option<&HeldSession>,
+    ) {
+        let stream = self.fenced_stream(client);
         let (this, room) = (self.clone(), room.clone());
         let order = self.registry.rooms().next_order();
         let sending = async move {
@@ -181,7 +213,7 @@ impl Rooms {
                 let reply = {
                     let _reporting = this.registry.rooms().reporting(room.partition).await;
                     let report = room.leaving(this.registry.instance(), order, session.clone());
-                    this.homes.request_room(room.partition, RoomRequest::Report(report)).await
+                    this.homes.request_room(room.partition, call::room_report(report, stream.clone()).request).await
                 };
                 match reply {
                     Ok(RoomReply::NotReady) => tokio::time::sleep(Duration::from_millis(HOME_POLL_MS)).await,
@@ -201,6 +233,17 @@ impl Rooms {
         number: u64,
         wanted: Option<&LocalMember>,
     ) -> Result<AcceptedReport<'_>, ServiceError> {
+        self.report_as(id, number, wanted, None).await
+    }
+
+    /// The same at the request of a `client`.
+    async fn report_as(
+        &self,
+        id: &RoomId,
+        number: u64,
+        wanted: Option<&LocalMember>,
+        client: Option<&HeldSession>,
+    ) -> Result<AcceptedReport<'_>, ServiceError> {
         let rooms = self.registry.rooms();
         let (partition, began) = (rooms.partition_of(id), Instant::now());
         loop {
@@ -210,7 +253,7 @@ impl Rooms {
                 let order = rooms.next_order();
                 let report = room.report(self.registry.instance(), order, number, wanted);
                 let (counted, known) = (report.counted, report.known);
-                let Call { request, reply: expected } = call::room_report(report);
+                let Call { request, reply: expected } = call::room_report(report, self.fenced_stream(client));
                 let reply = self.homes.request_room(partition, request).await.inspect_err(|error| {
                     if *error != HomeError::Busy {
                         self.sync.announce_soon(partition); // if the report took effect, an announcement undoes it

@@ -107,6 +107,10 @@ impl Mirror {
         self.members.len()
     }
 
+    pub(super) fn contains(&self, member: &MemberId) -> bool {
+        self.members.contains_key(member)
+    }
+
     /// Whether an update is missing.
     pub(super) fn has_gap(&self) -> bool {
         !self.ahead.is_empty()

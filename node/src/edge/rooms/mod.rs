@@ -1,6 +1,7 @@
 //! Rooms on the client's node: its own members, its copy of each list, and the queries of backends.
 
 mod announce;
+pub(crate) mod fence;
 pub(crate) mod group_guard;
 mod handover;
 mod maintenance;

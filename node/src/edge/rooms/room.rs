@@ -179,6 +179,17 @@ pub(crate) enum Departure {
     Listed(HeldSession),
 }
 
+/// A member that the home knows by its session.
+#[derive(Debug)]
+pub(crate) struct ReportedMember {
+    pub(crate) room: Arc<LocalRoom>,
+    pub(crate) number: u64,
+    pub(crate) user: UserId,
+    pub(crate) session: HeldSession,
+    /// Whether the last home has removed it, or the cluster has run without this node.
+    pub(crate) may_have_left: bool,
+}
+
 /// What is to be done for a room.
 #[derive(Debug, Default)]
 pub(crate) struct RoomWork {
@@ -235,6 +246,18 @@ impl LocalRoom {
     /// Maps the members on this node.
     pub(crate) fn map_members<T>(&self, map: impl FnMut(&LocalMember) -> Option<T>) -> Vec<T> {
         self.state.lock().locals.values().filter_map(map).collect()
+    }
+
+    /// The listed and the invisible members on this node.
+    pub(crate) fn reported_members(self: &Arc<Self>) -> Vec<ReportedMember> {
+        let state = self.state.lock();
+        let reported = state.locals.iter().filter(|(_, local)| local.is_reported()).filter_map(|(number, local)| {
+            let is_removed = local.membership.as_ref().is_some_and(|own| !state.mirror.contains(&own.member));
+            let (user, session, may_have_left) =
+                (local.user.clone(), local.session.clone()?, is_removed || state.is_outdated);
+            Some(ReportedMember { room: self.clone(), number: *number, user, session, may_have_left })
+        });
+        reported.collect()
     }
 
     /// The number of a connection here that held `session` before it was resumed.
@@ -378,10 +401,13 @@ impl LocalRoom {
         }
     }
 
-    /// Takes out what a lost connection of this session has left here.
-    pub(crate) fn remove_session(&self, session: &SessionId) {
+    /// Takes out what a lost connection of this session has left here, but nothing of a newer one.
+    pub(crate) fn remove_session(&self, session: &HeldSession) {
         let mut state = self.state.lock();
-        if let Some(number) = state.by_session.get(session).copied() {
+        let held = |number: &u64| Some(state.locals.get(number)?.session.as_ref()?.attachment);
+        if let Some(number) =
+            state.by_session.get(&session.id).copied().filter(|it| held(it) <= Some(session.attachment))
+        {
             state.remove(number);
         }
     }

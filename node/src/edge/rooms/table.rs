@@ -147,7 +147,7 @@ impl LocalRooms {
         !self.of(partition).lock().is_empty()
     }
 
-    fn of_partition(&self, partition: PartitionId) -> Vec<Arc<LocalRoom>> {
+    pub(crate) fn of_partition(&self, partition: PartitionId) -> Vec<Arc<LocalRoom>> {
         self.of(partition).lock().values().cloned().collect()
     }
 

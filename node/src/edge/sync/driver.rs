@@ -202,6 +202,14 @@ impl HomeSync {
         self.partitions.get(usize::from(partition.0)).is_some_and(|sync| sync.lock().is_lost())
     }
 
+    /// Whether this node may have missed that a connection of `user` was replaced.
+    pub(crate) fn may_have_missed_resume(&self, user: &UserId) -> bool {
+        let since_tick = self.clock.monotonic_ms().saturating_sub(self.ticked_at[0].load(Ordering::Relaxed));
+        since_tick > PAUSE_THRESHOLD_MS
+            || self.was_isolated.load(Ordering::Acquire)
+            || self.is_cut_off(self.homes.partition_of(user))
+    }
+
     /// Whether the next announcement to the home of `partition` can be a resumed one.
     #[must_use]
     pub fn can_resume(&self, partition: PartitionId) -> bool {

@@ -86,6 +86,7 @@ impl Leader {
         for lease in leases {
             let (holder, record) = (lease.gateway.lease_holder(home.id().0), lease.as_record());
             leader.with_state(|state, cx| state.recover(&holder, &record, &mut home.reported.lock(), cx));
+            leader.with_state(|state, cx| state.set_room_lease(lease.gateway, Some(lease), cx));
         }
         nodes.term_started(home.id(), &leader_term);
         leader.continue_recovery();
@@ -114,7 +115,10 @@ impl Leader {
             _ => {}
         }
         match message {
-            LeaderMsg::Event(event) => self.on(event),
+            LeaderMsg::Event(event) => {
+                self.read_changed_leases(&event);
+                self.on(event);
+            }
             LeaderMsg::Query(query) => {
                 let (effects, reply) = self.with_state(query);
                 self.execute(effects);
@@ -150,6 +154,19 @@ impl Leader {
             LeaderMsg::Refresh(user) => self.users.notify(&user, UserMsg::Refresh),
             LeaderMsg::Idle { user, actor, handled } => self.users.stop_if_idle(&user, actor, handled),
             LeaderMsg::ContinueRecovery => self.continue_recovery(),
+        }
+    }
+
+    /// Passes the leases that a log entry has changed to the rooms.
+    fn read_changed_leases(&mut self, event: &TermEvent) {
+        let TermEvent::Applied { commands, .. } = event else { return };
+        let changed = commands.iter().filter(|command| command.outcome.record_changed);
+        for (gateway, _) in changed.filter_map(|command| command.outcome.user.as_lease_holder()) {
+            match self.home.group.read(|view| view.lease(gateway)) {
+                Ok(Ok(lease)) => self.with_state(|state, cx| state.set_room_lease(gateway, lease, cx)),
+                Ok(Err(error)) => self.home.fail(format!("reading a lease failed: {error}")),
+                Err(_) => {} // the replica was dropped, and the home with it
+            }
         }
     }
 

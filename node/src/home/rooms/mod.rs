@@ -4,6 +4,8 @@
 //! A new home serves no requests until every node that it reaches has announced its members, so that no one seems to leave and return. The
 //! members of a node that died stay for the grace period: their clients may come back to another node.
 
+mod gateways;
+mod held_exits;
 mod invisible;
 mod occupancy;
 mod origin;

@@ -3,12 +3,13 @@
 //! The stored occupants follow the members at the home. A new home may lack members that are in their grace period, so it holds back exits
 //! until it has all of them. Entries are never held back.
 
+use super::held_exits::HeldExits;
 use crate::{
     base::injected_bugs::{self, InjectedBug},
     time::grace_clock::{Elapsed, Holder},
 };
 use rollcall_presence::{
-    RoomId,
+    GatewayId, RoomId,
     occupancy::{NamedRooms, OCCUPANTS_PER_UPDATE, Occupant},
 };
 use std::collections::BTreeSet;
@@ -53,6 +54,8 @@ pub(super) struct OccupancyTracker {
     held: BTreeSet<Occupant>,
     /// Stored occupants that this home has not seen. They wait for [`Trust::All`].
     unseen: BTreeSet<Occupant>,
+    /// Exits that wait for a gateway.
+    pub(super) for_gateways: HeldExits,
     trust: Trust,
     /// When the home first had the members of all live nodes, ms of the monotonic clock.
     announced_at: Option<u64>,
@@ -77,6 +80,7 @@ impl OccupancyTracker {
             round: BTreeSet::new(),
             held: BTreeSet::new(),
             unseen,
+            for_gateways: HeldExits::default(),
             trust: Trust::None,
             announced_at: None,
             trusted_rounds: 0,
@@ -96,8 +100,22 @@ impl OccupancyTracker {
     /// Notes that a member of this occupant has joined or left.
     pub(super) fn note(&mut self, occupant: Occupant) {
         self.unseen.remove(&occupant);
+        self.for_gateways.forget(&occupant);
         self.changed.insert(occupant);
         self.wakeups.send_replace(());
+    }
+
+    /// Notes that no gateway holds a member of this occupant that the home lacks.
+    pub(super) fn release(&mut self, occupant: Occupant) {
+        if self.for_gateways.is_waiting() && self.stored.contains(&occupant) {
+            self.note(occupant.clone());
+            self.for_gateways.release(occupant);
+        }
+    }
+
+    /// Applies the gateways whose members the home may lack.
+    pub(super) fn set_awaited(&mut self, awaited: &BTreeSet<GatewayId>) {
+        self.changed.append(&mut self.for_gateways.set_awaited(awaited));
     }
 
     /// Whether the store has had everyone who is in the rooms or in their grace period.
@@ -121,7 +139,8 @@ impl OccupancyTracker {
         self.update_trust(completeness, now, elapsed);
         if self.round.is_empty() {
             self.round = std::mem::take(&mut self.changed);
-            self.trusted_rounds += u64::from(self.trust > Trust::None);
+            let is_complete = self.trust > Trust::None && !self.for_gateways.is_waiting();
+            self.trusted_rounds += u64::from(is_complete || self.trusted_rounds > 0);
         }
         let mut changes = Vec::new();
         while changes.len() < OCCUPANTS_PER_UPDATE
@@ -134,7 +153,8 @@ impl OccupancyTracker {
                 }
             } else if is_named && self.trust == Trust::None && self.stored.contains(&occupant) {
                 self.held.insert(occupant);
-            } else if self.stored.remove(&occupant) {
+            } else if self.stored.contains(&occupant) && !(is_named && self.for_gateways.hold(&occupant)) {
+                self.stored.remove(&occupant);
                 changes.push((occupant, false));
             }
         }

@@ -1,6 +1,7 @@
 //! All rooms of one partition in one leader term of their home. It is pure.
 
 use super::{
+    gateways::RoomGateways,
     occupancy::{Completeness, OccupancyTracker},
     origin::ReportOrigin,
     room::{HomeRoom, JoinRejection},
@@ -12,6 +13,7 @@ use crate::{
     },
     time::grace_clock::{Elapsed, Holder},
     wire::{
+        announcement::HeldSession,
         leader_term::LeaderTerm,
         room::{
             InvisibleSession, KnownRoom, MemberChange, Orphan, RoomAnnouncement, RoomDelta, RoomReply, RoomReport,
@@ -85,6 +87,7 @@ pub(crate) struct PartitionRooms {
     has_abandoned: bool,
     /// The generation of the rooms that webhooks name, and their occupants. `None` without room webhooks.
     occupancy: Option<(u64, OccupancyTracker)>,
+    pub(crate) gateways: RoomGateways,
 }
 
 impl PartitionRooms {
@@ -102,6 +105,7 @@ impl PartitionRooms {
             checked_at: 0,
             has_abandoned: false,
             occupancy,
+            gateways: RoomGateways::default(),
         }
     }
 
@@ -169,8 +173,24 @@ impl PartitionRooms {
         elapsed: Elapsed<'_>,
     ) -> Option<(Vec<(Occupant, bool)>, bool)> {
         let (_, tracker) = self.occupancy.as_mut()?;
+        tracker.set_awaited(self.gateways.awaited());
         let is_member = |of: &Occupant| self.rooms.get(&of.room).is_some_and(|room| room.has_user(&of.user));
         Some((tracker.take(completeness, now.monotonic_ms, elapsed, is_member), tracker.is_idle()))
+    }
+
+    /// The exits that wait for a gateway, and whose users are to be read now.
+    pub(crate) fn take_held_exits(&mut self, now: Moment) -> Vec<Occupant> {
+        self.occupancy.as_mut().map(|(_, tracker)| tracker.for_gateways.take_due(now.monotonic_ms)).unwrap_or_default()
+    }
+
+    /// Releases such an exit, unless an awaited gateway has a stream of the user.
+    pub(crate) fn review_exit(&mut self, occupant: Occupant, user: &UserSnapshot) {
+        if let Some((_, tracker)) = &mut self.occupancy
+            && tracker.for_gateways.contains(&occupant)
+            && !user.sessions.iter().any(|session| self.gateways.may_hold(&occupant.room, &session.id))
+        {
+            tracker.release(occupant);
+        }
     }
 
     /// Whether the store has had everyone who is in the named rooms of this generation, or in their grace period.
@@ -241,6 +261,11 @@ impl PartitionRooms {
             }
             _ if !self.all_announced => RoomReply::NotReady,
             RoomRequest::Report(report) => self.report(report, now, max, updates),
+            RoomRequest::StreamReport(report, stream) => self.stream_report(report, &stream, now, max, updates),
+            RoomRequest::Missing(members) => {
+                let is_missing = |(id, session)| self.rooms.get(&id).is_none_or(|room| !room.has_session(&session));
+                RoomReply::Missing(members.into_iter().map(is_missing).collect())
+            }
             RoomRequest::CatchUp { instance, rooms } => self.missed(&instance, rooms),
             RoomRequest::Forget { instance, rooms } => {
                 for id in rooms {
@@ -271,6 +296,9 @@ impl PartitionRooms {
                     room.drop_user(&user, is_gone);
                     self.publish_changes(&id, now, updates);
                 }
+                if let Some((_, tracker)) = &mut self.occupancy {
+                    tracker.release(Occupant { room: id, user });
+                }
                 RoomReply::Done
             }
         }
@@ -282,6 +310,36 @@ impl PartitionRooms {
         let node = self.nodes.entry(instance.clone()).or_default();
         (node.has_announced, node.lost_at) = (true, None);
         node.announcement
+    }
+
+    /// Applies the report of a stream, unless its gateway has a newer connection.
+    fn stream_report(
+        &mut self,
+        report: RoomReport,
+        stream: &HeldSession,
+        now: Moment,
+        max: u32,
+        updates: &mut RoomUpdates,
+    ) -> RoomReply {
+        let leaves = matches!(report.change, MemberChange::Leaves(_));
+        if !self.gateways.is_replaced(stream) {
+            if leaves {
+                self.gateways.note_left(&report.room, &stream.id);
+            }
+            return self.report(report, now, max, updates);
+        }
+        // A node drops a member before it reports the leave, so nothing else would end this one.
+        if leaves && let Some(room) = self.rooms.get_mut(&report.room) {
+            let from = ReportOrigin { instance: &report.instance, order: report.order, announcement: 0 };
+            if self.gateways.may_rejoin(stream) && room.abandon(stream, now.monotonic_ms) {
+                self.has_abandoned = true;
+            } else {
+                self.gateways.await_resuming();
+                room.leave(from, stream);
+                self.publish_changes(&report.room, now, updates);
+            }
+        }
+        RoomReply::Outdated
     }
 
     fn report(&mut self, report: RoomReport, now: Moment, max: u32, updates: &mut RoomUpdates) -> RoomReply {
@@ -364,8 +422,9 @@ impl PartitionRooms {
             self.publish_changes(&id, now, updates);
         }
         if is_last {
+            self.gateways.await_resuming();
             for room in self.rooms.values_mut() {
-                self.has_abandoned |= room.keep_moved(&instance, announcement, now.monotonic_ms);
+                self.has_abandoned |= room.keep_moved(&instance, announcement, &self.gateways, now.monotonic_ms);
                 room.drop_unannounced(&instance, announcement);
             }
             let node = self.nodes.entry(instance).or_default();
@@ -449,7 +508,9 @@ impl PartitionRooms {
             elapsed(since, Holder::Node(node)) >= grace_ms && !injected_bugs::is_active(InjectedBug::DeadStayInRooms)
         };
         if std::mem::take(&mut self.has_abandoned) {
-            self.rooms.values_mut().for_each(|room| self.has_abandoned |= room.expire_abandoned(is_over));
+            self.rooms
+                .values_mut()
+                .for_each(|room| self.has_abandoned |= room.expire_abandoned(&self.gateways, is_over));
             has_changed = true;
         }
         let dead: Vec<NodeInstance> = self
@@ -458,7 +519,12 @@ impl PartitionRooms {
             .map(|(node, _)| node)
             .collect();
         if has_changed || !dead.is_empty() {
-            self.rooms.values_mut().for_each(|room| dead.iter().for_each(|node| room.drop_node(node)));
+            for node in &dead {
+                for room in self.rooms.values_mut() {
+                    self.has_abandoned |= room.keep_resuming(node, &self.gateways, now.monotonic_ms);
+                    room.drop_node(node);
+                }
+            }
             self.publish_all(now, updates);
         }
     }

@@ -8,7 +8,7 @@ use crate::{
 };
 use rollcall_presence::{
     Intent, NodeInstance,
-    occupancy::{OCCUPANTS_PER_UPDATE, OccupancyUpdate},
+    occupancy::{OCCUPANTS_PER_UPDATE, OccupancyUpdate, Occupant},
 };
 use std::{collections::BTreeSet, sync::Arc};
 use tokio::sync::watch;
@@ -18,6 +18,8 @@ pub(crate) struct OccupancyRecorder {
     home: Arc<HomePartition>,
     leader_term: LeaderTerm,
     pub(crate) generation: u64,
+    /// The exits that wait for a gateway, and whose users are to be read.
+    pub(crate) held_exits: Vec<Occupant>,
     /// Signals changes of members. It closes with the leader term.
     pub(crate) wakeups: watch::Receiver<()>,
 }
@@ -46,7 +48,13 @@ impl OccupancyRecorder {
             let is_current = *state.leader_term() == expected;
             is_current.then(|| state.rooms.track_occupancy(generation, occupancy.named_rooms(), stored, grace_ms))
         });
-        Some(Self { home: home.clone(), leader_term, generation, wakeups: wakeups.await.ok()?? })
+        Some(Self {
+            home: home.clone(),
+            leader_term,
+            generation,
+            held_exits: Vec::new(),
+            wakeups: wakeups.await.ok()??,
+        })
     }
 
     /// Records the next entries and exits. `fresh` has the nodes whose members a fresh read must include, unless every read is stale.
@@ -62,12 +70,16 @@ impl OccupancyRecorder {
             } else {
                 Completeness::Partial
             };
-            state.rooms.take_occupancy_changes(completeness, cx.now, &|since, holder| cx.grace_elapsed(since, holder))
+            let taken = state
+                .rooms
+                .take_occupancy_changes(completeness, cx.now, &|since, holder| cx.grace_elapsed(since, holder))?;
+            Some((taken, state.rooms.take_held_exits(cx.now)))
         });
-        let (changes, is_idle) = match taking.await {
+        let ((changes, is_idle), held_exits) = match taking.await {
             Err(HomeError::Busy) => return Some(false),
             taken => taken.ok()??,
         };
+        self.held_exits.extend(held_exits);
         if !changes.is_empty() {
             let update = OccupancyUpdate::Record { generation: self.generation, changes };
             let intent = Intent::UpdateOccupancy(Box::new(update));

@@ -6,11 +6,14 @@ use super::recorder::OccupancyRecorder;
 use crate::{
     base::limits::{OCCUPANCY_BATCH_MS, OCCUPANCY_CHECK_MS, ROOM_WEBHOOK_UNUSED_MS},
     home::partition::HomePartition,
+    wire::user_state::UserSnapshot,
 };
+use futures::future::BoxFuture;
 use rollcall_cluster::{Role, aligned_sleep};
 use rollcall_presence::{
-    NodeInstance,
-    occupancy::{Occupancy, OccupancyUpdate},
+    NodeInstance, UserId,
+    occupancy::{Occupancy, OccupancyUpdate, Occupant},
+    partition_of,
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::sleep;
@@ -18,10 +21,15 @@ use tokio::time::sleep;
 const CHECK_INTERVAL: Duration = Duration::from_millis(OCCUPANCY_CHECK_MS);
 const BATCH_INTERVAL: Duration = Duration::from_millis(OCCUPANCY_BATCH_MS);
 
+/// Reads users of one partition at their home.
+type ReadUsers = Box<dyn Fn(Vec<UserId>) -> BoxFuture<'static, Option<Vec<UserSnapshot>>> + Send + Sync>;
+
 /// Records the occupants of rooms.
 pub(crate) struct Recording {
     /// Returns the nodes whose members a fresh read must include, or `None` if every read is stale.
     pub(crate) fresh_nodes: Box<dyn Fn() -> Option<Vec<NodeInstance>> + Send + Sync>,
+    pub(crate) read_users: ReadUsers,
+    pub(crate) partitions: u16,
 }
 
 impl Recording {
@@ -63,6 +71,7 @@ impl Recording {
             let occupancy = home.webhooks.occupancy().ok().filter(|now| now.generation == recorder.generation)?;
             Self::remove_unused_webhook(home, &occupancy, &mut registered_at).await;
             let is_idle = recorder.record((self.fresh_nodes)()).await?;
+            self.review_exits(home, std::mem::take(&mut recorder.held_exits));
             // Changes that arrive meanwhile share the next log entry.
             sleep(BATCH_INTERVAL).await;
             if is_idle {
@@ -72,6 +81,22 @@ impl Recording {
                     () = aligned_sleep(CHECK_INTERVAL) => {}
                 }
             }
+        }
+    }
+
+    /// Reads the users of exits that wait for a gateway. An unavailable home delays only its own users, who are read again later.
+    fn review_exits(&self, home: &HomePartition, exits: Vec<Occupant>) {
+        let mut by_partition: BTreeMap<_, Vec<Occupant>> = BTreeMap::new();
+        for exit in exits {
+            by_partition.entry(partition_of(&exit.user, self.partitions)).or_default().push(exit);
+        }
+        for exits in by_partition.into_values() {
+            let reading = (self.read_users)(exits.iter().map(|exit| exit.user.clone()).collect());
+            let mailbox = home.mailbox.clone();
+            tokio::spawn(async move {
+                let read = exits.into_iter().zip(reading.await?);
+                mailbox.ask(|state, _| read.for_each(|(exit, user)| state.rooms.review_exit(exit, &user))).await.ok()
+            });
         }
     }
 

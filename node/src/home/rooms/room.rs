@@ -15,7 +15,7 @@ use crate::{
         },
     },
 };
-use rollcall_presence::{MemberId, NodeInstance, RoomId, SessionId, UnixMs, UserId, ledger::is_ahead};
+use rollcall_presence::{GatewayId, MemberId, NodeInstance, RoomId, SessionId, UnixMs, UserId, ledger::is_ahead};
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
 /// A listed member at the room's home.
@@ -29,6 +29,8 @@ struct HomeMember {
     /// The number of its node's announcement that had it last.
     announcement: u64,
     claim: Claim,
+    /// The gateway of a member without `session`, once its user has been read.
+    gateway: Option<GatewayId>,
 }
 
 /// Whether a member's node knows that it holds the member.
@@ -270,6 +272,14 @@ impl HomeRoom {
         self.by_session.get(session).or_else(|| unclaimed().map(|held| &held.shown.member)).cloned()
     }
 
+    /// Whether a session has a member here, visible or not.
+    pub(super) fn has_session(&self, session: &SessionId) -> bool {
+        let mut unindexed = self.members.values().filter(|held| held.session.is_none()).chain(&self.hidden);
+        self.by_session.contains_key(session)
+            || self.invisible.get(session).is_some()
+            || unindexed.any(|held| held.belongs_to(session, &self.room))
+    }
+
     fn insert(&mut self, shown: RoomMember, session: Option<HeldSession>, order: u64, announcement: u64) {
         let member = shown.member.clone();
         if let Some(session) = &session {
@@ -277,7 +287,8 @@ impl HomeRoom {
         }
         self.joined.push(member.clone());
         self.touch(&shown.user);
-        self.members.insert(member, HomeMember { shown, session, order, announcement, claim: Claim::Held });
+        self.members
+            .insert(member, HomeMember { shown, session, order, announcement, claim: Claim::Held, gateway: None });
     }
 
     fn remove(&mut self, member: &MemberId) -> Option<HomeMember> {
@@ -362,6 +373,7 @@ impl HomeRoom {
                         order: from.order,
                         announcement: from.announcement,
                         claim: Claim::Held,
+                        gateway: None,
                     };
                 }
                 None => self.insert(shown, Some(session), from.order, from.announcement),

@@ -38,11 +38,14 @@ use crate::{
         leader_term::LeaderTerm,
         request::Update,
         resume::BucketDigest,
-        room::{RoomReply, RoomRequest},
+        room::{PROTOCOL_WITH_FENCED_ROOMS, RoomReply, RoomRequest},
         user_state::UserState,
     },
 };
-use rollcall_presence::{ConnectionRef, EndCause, NodeInstance, PartitionId, Session, SessionKind, UserId, UserRecord};
+use rollcall_presence::{
+    ConnectionRef, EndCause, GatewayId, NodeInstance, PartitionId, Session, SessionKind, UserId, UserRecord,
+    gateway::Lease,
+};
 
 /// What becomes of an announced connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -151,6 +154,9 @@ impl TermState {
     }
 
     fn tick(&mut self, is_clock_trusted: bool, may_end: usize, cx: Context<'_>) {
+        if !self.rooms.gateways.is_empty() {
+            self.check_gateways(cx);
+        }
         if self.rooms.is_due(cx.now) {
             let mut updates = RoomUpdates::new();
             self.check_room_nodes(&mut updates, cx);
@@ -416,6 +422,21 @@ impl TermState {
             && self.rooms.has_members_of(live)
             && cx.nodes.live().len() == live.len()
             && live.iter().all(|node| cx.nodes.is_live(node))
+    }
+
+    /// Tells the rooms the stored lease of a gateway.
+    pub(crate) fn set_room_lease(&mut self, gateway: GatewayId, lease: Option<Lease>, cx: Context<'_>) {
+        self.rooms.gateways.set_lease(gateway, lease);
+        self.check_gateways(cx);
+    }
+
+    fn check_gateways(&mut self, cx: Context<'_>) {
+        // Older nodes record `synced` only in partition 0.
+        if cx.nodes.protocol_version() >= PROTOCOL_WITH_FENCED_ROOMS
+            && !injected_bugs::is_active(InjectedBug::GatewaysNotAwaited)
+        {
+            self.rooms.gateways.observe(cx.nodes.live());
+        }
     }
 
     fn check_room_nodes(&mut self, updates: &mut RoomUpdates, cx: Context<'_>) {

@@ -1,11 +1,22 @@
 //! Applies changes of users to orphans: listed members whose node has stopped, died, become unreachable or abandoned them.
 
 use super::{Claim, HomeMember, HomeRoom, member_id, next_since};
-use crate::wire::{
-    room::{Orphan, RoomMember},
-    user_state::UserSnapshot,
+use crate::{
+    home::rooms::gateways::RoomGateways,
+    wire::{
+        announcement::HeldSession,
+        room::{Orphan, RoomMember},
+        user_state::UserSnapshot,
+    },
 };
 use rollcall_presence::{NodeInstance, SessionId, UnixMs};
+
+impl HomeMember {
+    fn has_resuming_gateway(&self, gateways: &RoomGateways) -> bool {
+        let gateway = self.session.as_ref().map_or(self.gateway, |session| session.id.gateway());
+        gateway.is_some_and(|gateway| gateways.is_resuming(gateway))
+    }
+}
 
 impl HomeRoom {
     /// The members, hidden or not, of all nodes that are not in `reachable`.
@@ -46,15 +57,16 @@ impl HomeRoom {
             Some(at) => Some(self.hidden.swap_remove(at)),
             None => self.remove(&orphan.member),
         };
-        let (Some(held), Some(session)) = (held.filter(|held| !held.is_abandoned()), session) else { return };
+        let (Some(held), Some(session)) = (held, session) else { return };
         if user.is_invisible {
             self.hidden.push(held);
             return;
         }
         let since = next_since(held.shown.since, now);
         let member = member_id(&session.id, &self.room, since);
-        let shown = RoomMember { member, since, device: session.device.clone(), ..held.shown };
+        let shown = RoomMember { member: member.clone(), since, device: session.device.clone(), ..held.shown };
         self.insert(shown, held.session, held.order, held.announcement);
+        self.members.entry(member).and_modify(|new| (new.claim, new.gateway) = (held.claim, held.gateway));
     }
 
     /// Restarts the grace period of an orphan that belongs to a stream of `user`, whose gateway may take longer to join again. Returns whether
@@ -63,36 +75,68 @@ impl HomeRoom {
         let Some(held) = self.members.get_mut(&orphan.member).filter(|held| held.shown.node == orphan.node) else {
             return false;
         };
-        let is_stream = user
-            .sessions
-            .iter()
-            .any(|session| session.id.gateway().is_some() && held.belongs_to(&session.id, &self.room));
-        if is_stream {
+        let own = user.sessions.iter().find(|session| held.belongs_to(&session.id, &self.room));
+        held.gateway = own.and_then(|session| session.id.gateway());
+        if held.gateway.is_some() {
             held.claim = Claim::Abandoned(now);
         }
-        is_stream
+        held.gateway.is_some()
     }
 
-    /// Keeps the members that have moved to a node whose announcement lacks them: their clients will repeat the join. Returns whether
-    /// there are any.
-    pub(in crate::home::rooms) fn keep_moved(&mut self, node: &NodeInstance, announcement: u64, now: u64) -> bool {
-        for held in
-            self.members.values_mut().filter(|held| held.shown.node == *node && held.announcement < announcement)
+    /// Keeps the members of a lost node whose gateway is resuming. Returns whether any member is abandoned.
+    pub(in crate::home::rooms) fn keep_resuming(
+        &mut self,
+        node: &NodeInstance,
+        gateways: &RoomGateways,
+        now: u64,
+    ) -> bool {
+        self.abandon_all(now, |held| held.shown.node == *node && held.has_resuming_gateway(gateways))
+    }
+
+    /// Keeps the members that a node's announcement lacks, if their clients may repeat the join: they have just moved there, or their
+    /// gateway has resumed. Returns whether any member is abandoned.
+    pub(in crate::home::rooms) fn keep_moved(
+        &mut self,
+        node: &NodeInstance,
+        announcement: u64,
+        gateways: &RoomGateways,
+        now: u64,
+    ) -> bool {
+        self.abandon_all(now, |held| {
+            let may_rejoin =
+                held.claim == Claim::Moved || held.session.as_ref().is_some_and(|it| gateways.may_rejoin(it));
+            held.shown.node == *node && held.announcement < announcement && may_rejoin
+        })
+    }
+
+    /// Keeps the listed member of a connection whose node has dropped it. Returns whether its session is listed.
+    pub(in crate::home::rooms) fn abandon(&mut self, session: &HeldSession, now: u64) -> bool {
+        self.abandon_all(now, |held| {
+            held.session.as_ref().is_some_and(|it| it.id == session.id && it.attachment <= session.attachment)
+        });
+        self.by_session.contains_key(&session.id)
+    }
+
+    fn abandon_all(&mut self, now: u64, which: impl Fn(&HomeMember) -> bool) -> bool {
+        for held in self.members.values_mut().chain(&mut self.hidden).filter(|held| !held.is_abandoned() && which(held))
         {
-            if held.claim == Claim::Moved {
-                held.claim = Claim::Abandoned(now);
-            }
-            if held.is_abandoned() {
-                held.announcement = announcement;
-            }
+            held.claim = Claim::Abandoned(now);
         }
-        self.members.values().any(HomeMember::is_abandoned)
+        self.has_abandoned()
     }
 
-    /// Removes those of them whose grace period is over. Returns whether any are left.
-    pub(in crate::home::rooms) fn expire_abandoned(&mut self, is_over: impl Fn(u64, &NodeInstance) -> bool) -> bool {
-        self.remove_all(|held| matches!(held.claim, Claim::Abandoned(since) if is_over(since, &held.shown.node)));
-        self.members.values().any(HomeMember::is_abandoned)
+    fn has_abandoned(&self) -> bool {
+        self.members.values().chain(&self.hidden).any(HomeMember::is_abandoned)
+    }
+
+    /// Removes the abandoned members whose grace period is over, unless their gateway is resuming. Returns whether any are left.
+    pub(in crate::home::rooms) fn expire_abandoned(
+        &mut self,
+        gateways: &RoomGateways,
+        is_over: impl Fn(u64, &NodeInstance) -> bool,
+    ) -> bool {
+        self.remove_all(|held| matches!(held.claim, Claim::Abandoned(since) if !held.has_resuming_gateway(gateways) && is_over(since, &held.shown.node)));
+        self.has_abandoned()
     }
 
     /// Drops the hidden orphan of a session that a node holds again.
