@@ -5,7 +5,7 @@
 use super::{Controller, message::MembershipRequest};
 use crate::{limits::PRESSURE_INTERVAL_MS, pressure::Pressure, ticks::aligned_interval};
 use futures::future::join_all;
-use rollcall_presence::{Member, NodeName, OLDEST_PEER_PROTOCOL, PartitionId, Placement};
+use rollcall_presence::{Member, NodeName, PartitionId, Placement};
 use std::{sync::Arc, time::Duration};
 
 impl Controller {
@@ -16,9 +16,7 @@ impl Controller {
             (&replicas.context().capacity, aligned_interval(interval), Pressure::Normal);
         loop {
             let placement = self.current_placement();
-            // Nodes of the previous release would hand leaderships back, and cannot read a rejection.
-            let is_supported = placement.protocol_version > OLDEST_PEER_PROTOCOL || placement.members.len() == 1;
-            let own = if is_supported { capacity.own(before) } else { Pressure::Normal };
+            let own = capacity.own(before);
             capacity.record(self.me(), own);
             replicas.context().resident.set_ceiling(capacity.memory().resident_ceiling());
             for (partition, assignment) in replicas.partitions().iter().zip(&placement.partitions) {
