@@ -68,7 +68,7 @@ pub(crate) enum Command {
     Recover(RecoverOptions),
     /// Reclaim the free space in the database of a stopped node
     Compact(CompactOptions),
-    /// Convert the database of a stopped node for the previous release, to roll back an upgrade
+    /// Check that the previous release can open the database of a stopped node
     Downgrade(DowngradeOptions),
     /// Back up all users of a running cluster to a file or a pipe
     Backup(BackupOptions),

@@ -1,4 +1,4 @@
-//! Rewrites the stores of a stopped node: to compact them, or for the previous release.
+//! Compacts the stores of a stopped node, or checks that it can go back to the previous release.
 
 use crate::{
     group_ids::PLACEMENT,
@@ -6,14 +6,15 @@ use crate::{
     state::{apply_placement::placement, shared_state::SharedState},
     store::{
         data_dir::{self, OpenedDir},
-        layout::{Engines, Layout},
+        layout::Engines,
+metadata::StoredIdentity,
         reserve,
         rewrite::{Rewrite, RewriteError},
         space::database_bytes,
         start_error::StartError,
     },
 };
-use rollcall_presence::OLDEST_PEER_PROTOCOL;
+use rollcall_presence::{OLDEST_PEER_PROTOCOL, PROTOCOL_VERSION};
 use std::{
     path::{Path, PathBuf},
     sync::Arc,
@@ -47,46 +48,16 @@ pub enum CompactError {
 }
 
 /// Checks every row in the directory of a stopped node, and replaces its database with a compacted copy. It does so even if the copy is not
-/// smaller, because the copy contains no deleted data. Blocks.
+/// smaller, because the copy contains no deleted data. The copy has the current storage format. Blocks.
 ///
 /// # Errors
 /// [`CompactError`].
 pub fn compact(data_dir: &Path) -> Result<Compacted, CompactError> {
-    rewrite(data_dir, |opened| Ok(opened.layout))
-}
-
-/// Like [`compact`], but writes the format of the previous release. The next start of this release migrates it again.
-///
-/// # Errors
-/// [`CompactError`], also if the upgrade is finalized.
-pub fn downgrade(data_dir: &Path) -> Result<Compacted, CompactError> {
-    rewrite(data_dir, |opened| {
-        let header = opened.states.get(&PLACEMENT).cloned().unwrap_or_default();
-        let state = SharedState::new(PLACEMENT, Arc::clone(&opened.disks.state), header, 0);
-        match state.with_rows(placement).map_err(|error| CompactError::Failed(error.to_string()))?.protocol_version {
-            ..=OLDEST_PEER_PROTOCOL => Ok(Layout::SingleStore),
-            version => Err(CompactError::Failed(format!(
-                "the cluster runs protocol version {version}, which the previous release does not support, so nothing was changed. \
-                 To go back, restore a backup from before the upgrade into a new cluster"
-            ))),
-        }
-    })
-}
-
-fn rewrite(
-    data_dir: &Path,
-    target: impl FnOnce(&OpenedDir) -> Result<Layout, CompactError>,
-) -> Result<Compacted, CompactError> {
-    if matches!(data_dir.join("watermark").try_exists(), Ok(false)) {
-        return Err(CompactError::NoData(data_dir.to_owned()));
-    }
     let before_bytes = database_bytes(data_dir);
-    let opened = data_dir::open(data_dir, Engines::new(RECOVER_CACHE_BYTES), None)?;
-    let (target, live) = (target(&opened).inspect_err(|_| opened.disks.close())?, opened.live.unwrap_or_default());
-    let (opened, result) = Rewrite::new(RECOVER_CACHE_BYTES).run(data_dir, opened, target, live)?;
-    opened.disks.close();
-    // Opening may have released the reserve. If this fails, the next start restores it.
-    let _ = reserve::maintain(&data_dir.join("store"));
+    let opened = open(data_dir)?;
+    let live = opened.live.unwrap_or_default();
+    let (opened, result) = Rewrite::new(RECOVER_CACHE_BYTES).run(data_dir, opened, live)?;
+    close(data_dir, &opened);
     match result {
         Ok(()) => Ok(Compacted { before_bytes, after_bytes: database_bytes(data_dir) }),
         Err(RewriteError::Linked) => Err(CompactError::Linked(data_dir.join("store/db"))),
@@ -98,4 +69,38 @@ fn rewrite(
             Err(CompactError::Failed(format!("rewriting the database failed, and no data was lost: {error}")))
         }
     }
+}
+
+/// Checks that the previous release can open the directory of a stopped node. Both have the same storage format. Blocks.
+///
+/// # Errors
+/// [`CompactError`], also if the upgrade is finalized.
+pub fn downgrade(data_dir: &Path) -> Result<(), CompactError> {
+    let opened = open(data_dir)?;
+    let header = opened.states.get(&PLACEMENT).cloned().unwrap_or_default();
+    let stored = SharedState::new(PLACEMENT, Arc::clone(&opened.disks.state), header, 0).with_rows(placement);
+    close(data_dir, &opened);
+    let stored = stored.map_err(|error| CompactError::Failed(error.to_string()))?;
+    // After a crash, either may lack the finalization.
+    let is_marked = opened.identity.is_some_and(|identity| identity.format == StoredIdentity::FINALIZED);
+    if is_marked || stored.protocol_version > OLDEST_PEER_PROTOCOL {
+        return Err(CompactError::Failed(format!(
+            "the cluster runs protocol version {PROTOCOL_VERSION}, which the previous release does not support, so nothing was changed. \
+             To go back, restore a backup from before the upgrade into a new cluster"
+        )));
+    }
+    Ok(())
+}
+
+fn open(data_dir: &Path) -> Result<OpenedDir, CompactError> {
+    if matches!(data_dir.join("watermark").try_exists(), Ok(false)) {
+        return Err(CompactError::NoData(data_dir.to_owned()));
+    }
+    Ok(data_dir::open(data_dir, Engines::new(RECOVER_CACHE_BYTES), None)?)
+}
+
+fn close(data_dir: &Path, opened: &OpenedDir) {
+    opened.disks.close();
+    // Opening may have released the reserve. If this fails, the next start restores it.
+    let _ = reserve::maintain(&data_dir.join("store"));
 }

@@ -1,7 +1,7 @@
-//! A directory of the previous release is migrated at the start, whatever interrupts that, and can be converted back.
+//! A directory of release 0.1.0 is migrated at the start, whatever interrupts that.
 
 use crate::{
-    bench::{TestNode, add_contacts, copy, put_status, user},
+    bench::{TestNode, copy},
     compaction::{USERS, eager},
     volume::volume_or_skip,
 };
@@ -15,24 +15,17 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// A stopped node whose directory has the format of the previous release, and what can be read in it. The directory is that release's
-/// fixture, after a migration, more writes and a downgrade.
-pub(crate) async fn of_previous_release() -> (TestNode, Vec<String>) {
-    let bench = TestNode::new(8);
-    let options = Options { auto_finalize: false, ..bench.options() };
-    copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/compat/a34e145a/data"), &options.data_dir);
-    let cluster = bench.try_start(options.clone()).await.unwrap();
-    bench.wait_for_all_homes(&cluster).await;
-    for n in 0..USERS {
-        for intent in [put_status(n), add_contacts(40)] {
-            bench.propose(&cluster, &user(n), intent).await.unwrap();
-        }
+/// A stopped node with a directory of release 0.1.0, and what can be read in it after an uninterrupted migration.
+pub(crate) async fn unmigrated() -> (TestNode, Vec<String>) {
+    let (bench, reference) = (TestNode::new(8), TestNode::new(8));
+    for node in [&bench, &reference] {
+        copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/compat/a34e145a/data"), &node.options().data_dir);
     }
-    let everything = bench.dump(&cluster, USERS);
+    let cluster = reference.start().await;
+    let everything = reference.dump(&cluster, USERS);
     cluster.stop().await;
-    assert!(!has_states_in_sled(&options.data_dir));
-    compact::downgrade(&options.data_dir).unwrap();
-    assert!(has_states_in_sled(&options.data_dir) && state_dirs(&options.data_dir).is_empty());
+    assert!(everything.iter().any(|line| line.starts_with("user12: Some")));
+    assert!(!has_states_in_sled(&reference.options().data_dir));
     (bench, everything)
 }
 
@@ -56,7 +49,7 @@ async fn assert_migrates(bench: &TestNode, data_dir: &Path, everything: &[String
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_migration_that_is_killed_at_any_step_continues_with_its_copy() {
-    let (bench, everything) = of_previous_release().await;
+    let (bench, everything) = unmigrated().await;
     let killed = bench.dir.path().join("killed");
     let (from, to) = (bench.options().data_dir, killed.clone());
     let environment = eager(move |step| copy(&from, &to.join(format!("{step:?}"))));
@@ -74,7 +67,7 @@ async fn a_migration_that_is_killed_at_any_step_continues_with_its_copy() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_space_for_the_copy_nothing_changes() {
     let Some(volume) = volume_or_skip() else { return };
-    let (bench, everything) = of_previous_release().await;
+    let (bench, everything) = unmigrated().await;
     let (data_dir, filler) = (volume.point.join("data"), volume.point.join("filler"));
     copy(&bench.options().data_dir, &data_dir);
     let bytes = FileSystemSpace::of(&data_dir).unwrap().available_bytes - (20 << 20);
@@ -92,5 +85,5 @@ async fn a_cluster_at_the_newest_protocol_version_is_not_downgraded() {
     let bench = TestNode::new(1);
     bench.start().await.stop().await;
     let error = compact::downgrade(&bench.options().data_dir).unwrap_err().to_string();
-    assert!(error.contains("restore a backup") && !has_states_in_sled(&bench.options().data_dir), "{error}");
+    assert!(error.contains("restore a backup"), "{error}");
 }

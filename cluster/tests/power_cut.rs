@@ -251,7 +251,7 @@ async fn a_power_cut_at_any_step_of_a_compaction_leaves_one_whole_store() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_power_cut_at_any_step_of_a_migration_leaves_one_whole_store() {
     let Some(volume) = volume_or_skip() else { return };
-    let (bench, everything) = crate::migration::of_previous_release().await;
+    let (bench, everything) = crate::migration::unmigrated().await;
     let options = Options { data_dir: volume.point.join("data"), ..bench.options() };
     cut_power_at_each_step(&volume, &bench, &bench.options().data_dir, &options, &everything).await;
 }

@@ -282,17 +282,17 @@ impl Server {
         copy_directory(data, &self.data);
     }
 
-    /// Converts the data of a stopped node for the previous release.
+    /// Runs `rollcall downgrade` on the data of a stopped node.
     ///
-    /// # Panics
-    /// If that fails.
-    pub fn downgrade(&self) {
+    /// # Errors
+    /// What the command printed, if it fails.
+    pub fn downgrade(&self) -> Result<(), String> {
         let output = command(None, &self.directory, &[])
             .args(["downgrade", "--data-dir"])
             .arg(&self.data)
             .output()
             .expect("the program starts");
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).into_owned()) }
     }
 
     /// Kills the node without warning.

@@ -5,7 +5,6 @@
 
 use super::{
     data_dir::OpenedDir,
-    layout::Layout,
     rewrite::{Rewrite, RewriteError, mb},
     space::{Extent, Measurement, database_bytes},
     start_error::StartError,
@@ -88,7 +87,7 @@ impl Compaction {
             return Ok(opened);
         }
         tracing::info!("compacting the database {sizes}; the node starts serving afterward");
-        let (opened, result) = self.rewrite.run(path, opened, Layout::Split, live)?;
+        let (opened, result) = self.rewrite.run(path, opened, live)?;
         let (after, took) = (mb(database_bytes(path)), since.elapsed().as_millis());
         match result {
             Ok(()) => tracing::info!("compaction finished in {took} ms; the database size is {after} MB"),

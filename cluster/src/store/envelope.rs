@@ -9,7 +9,7 @@ use thiserror::Error;
 
 /// The first bytes of each envelope.
 pub(super) const MAGIC: [u8; 2] = *b"RC";
-/// The version that this release writes, except for the rows of a state, which have a version for each kind of row.
+/// The version that this release writes, except for the identity and the rows of a state, which have their own.
 const VERSION: u8 = 1;
 /// Magic 2 bytes, kind 1, version 1, length 4, crc32c 4.
 pub(crate) const HEADER_BYTES: usize = 12;
@@ -149,7 +149,8 @@ pub(crate) fn open_row(sealed: &[u8], supported: u8) -> Result<(u8, &[u8]), Enve
     open_version(ContentKind::StateRow, supported, sealed)
 }
 
-fn open_version(kind: ContentKind, supported: u8, sealed: &[u8]) -> Result<(u8, &[u8]), EnvelopeError> {
+/// Opens an envelope whose kind has formats up to `supported`. Returns its format version and its payload.
+pub(super) fn open_version(kind: ContentKind, supported: u8, sealed: &[u8]) -> Result<(u8, &[u8]), EnvelopeError> {
     if sealed_len(sealed)? != sealed.len() {
         return Err(EnvelopeError::Malformed);
     }

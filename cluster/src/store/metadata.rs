@@ -51,6 +51,15 @@ pub(crate) struct StoredIdentity {
     pub partitions: u16,
     /// Whether the node still has to create the cluster, as the first voter of each group, or to finish doing so.
     pub bootstraps: bool,
+    /// The format version, which is stored in the envelope. It must stay the last field.
+    pub format: u8,
+}
+
+impl StoredIdentity {
+    /// The format while the node can go back to 0.2.0.
+    pub(crate) const REVERSIBLE: u8 = 1;
+    /// The format from protocol version 7. It has the same content, and makes 0.2.0 reject the directory as newer.
+    pub(crate) const FINALIZED: u8 = 2;
 }
 
 /// Marks a replica as being on probation.
@@ -141,6 +150,20 @@ pub(crate) trait MetadataRow: Encode + Decode<()> {
 
 impl MetadataRow for StoredIdentity {
     const KIND: ContentKind = ContentKind::Identity;
+
+    fn sealed(&self) -> Vec<u8> {
+        let mut sealed = Vec::new();
+        envelope::append_version(&mut sealed, Self::KIND, self.format, |payload| {
+            codec::append(payload, self);
+            payload.pop(); // `format`
+        });
+        sealed
+    }
+
+    fn opened(sealed: &[u8]) -> Result<Self, MetadataError> {
+        let (format, payload) = envelope::open_version(Self::KIND, Self::FINALIZED, sealed)?;
+        Ok(codec::decode(&[payload, &[format]].concat())?)
+    }
 }
 impl MetadataRow for ProbationRow {
     const KIND: ContentKind = ContentKind::Probation;
@@ -192,6 +215,17 @@ mod tests {
         let mut other = Digest::default();
         other.add(b"a1", b"");
         assert_ne!(other, one);
+    }
+
+    #[test]
+    fn an_identity_keeps_its_first_format_until_the_finalization() {
+        let first = envelope::seal(ContentKind::Identity, &[1, b'c', 1, b'n', 7, 2, 8, 0]);
+        let identity = StoredIdentity::opened(&first).unwrap();
+        assert_eq!((identity.format, identity.sealed()), (StoredIdentity::REVERSIBLE, first));
+        let finalized = StoredIdentity { format: StoredIdentity::FINALIZED, ..identity };
+        let sealed = finalized.sealed();
+        assert!(matches!(envelope::open(ContentKind::Identity, &sealed), Err(EnvelopeError::Newer { .. })));
+        assert_eq!(StoredIdentity::opened(&sealed), Ok(finalized));
     }
 
     #[test]

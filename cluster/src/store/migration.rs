@@ -12,7 +12,7 @@ use std::{io, path::Path, time::Instant};
 /// Migrates the directory `path`, unless it has the current layout. Blocks.
 ///
 /// # Errors
-/// [`StartError`], which says what to do. If the copy fails, the previous release can still use the directory.
+/// [`StartError`], which says what to do. If the copy fails, the release that wrote the directory can still use it.
 pub(crate) fn migrate(path: &Path, opened: OpenedDir, rewrite: &Rewrite) -> Result<OpenedDir, StartError> {
     if opened.layout == Layout::Split {
         return Ok(opened);
@@ -31,7 +31,7 @@ pub(crate) fn migrate(path: &Path, opened: OpenedDir, rewrite: &Rewrite) -> Resu
         None if free / 2 > before.saturating_add(rewrite.spare_bytes) => at_most,
         None => data_dir::check_copy(&opened.disks, 0).map_err(corrupt)?,
     };
-    let (opened, result) = rewrite.run(path, opened, Layout::Split, live)?;
+    let (opened, result) = rewrite.run(path, opened, live)?;
     let Err(error) = result else {
         let (after, took) = (mb(database_bytes(path)), since.elapsed().as_millis());
         tracing::info!("migration finished in {took} ms; the database size is {after} MB");
@@ -44,7 +44,7 @@ pub(crate) fn migrate(path: &Path, opened: OpenedDir, rewrite: &Rewrite) -> Resu
     };
     let advice = if is_full { "Free up space, then start the node again" } else { "Start the node again to retry" };
     let unchanged = if opened.layout == Layout::SingleStore {
-        ". No data was changed, and the previous release can still use it"
+        ". No data was changed, and the release that wrote it can still use it"
     } else {
         ""
     };

@@ -1,4 +1,4 @@
-//! Copies the live rows of a directory into new stores, with either [layout](super::layout). That compacts, migrates or downgrades it.
+//! Copies the live rows of a directory into new stores, with the current [layout](super::layout). That compacts or migrates it.
 //!
 //! The copies are made inside the store's directory, so they are on the same file system. Only after they were read back intact do they
 //! [replace](super::replacement) the old stores. A kill or a power cut at any point leaves the old stores or the new ones.
@@ -9,7 +9,7 @@ use super::{
     disk::{Disk, Disks, Row},
     fjall_disk::FjallDisk,
     key,
-    layout::{self, COPY_DIR, Engines, Layout},
+    layout::{self, COPY_DIR, Engines},
     metadata::{BatchRow, MetadataRow, StateHeader, metadata_digest},
     packed_disk,
     page_cache::sync_and_evict,
@@ -95,11 +95,10 @@ impl Rewrite {
         &self,
         path: &Path,
         opened: OpenedDir,
-        target: Layout,
         live: RowTotals,
     ) -> Result<(OpenedDir, Result<(), RewriteError>), StartError> {
         let store = path.join("store");
-        let live = match self.copy(path, &opened, target, live) {
+        let live = match self.copy(path, &opened, live) {
             Ok(copied) => copied,
             Err(reason) => {
                 layout::remove_unused(&store, opened.layout, None);
@@ -122,7 +121,6 @@ impl Rewrite {
         &self,
         path: &Path,
         opened: &OpenedDir,
-        target: Layout,
         live: RowTotals,
     ) -> Result<RowTotals, RewriteError> {
         let store = path.join("store");
@@ -136,10 +134,8 @@ impl Rewrite {
         let mut copier =
             Copier { limits: self, store: &store, opened, live, copied, checked_bytes: 0, since, reported: since };
         copier.check_limits()?;
-        if target == Layout::Split {
-            copier.copy_states(&state_dir).map_err(from_io)?;
-        }
-        copier.copy_log_store(&log_dir, target).map_err(from_io)?;
+copier.copy_states(&state_dir).map_err(from_io)?;
+copier.copy_log_store(&log_dir).map_err(from_io)?;
         copy_permissions(&store, &log_dir)?;
         sync_and_evict(&log_dir)?;
         self.done(CompactionStep::Copied);
@@ -149,10 +145,7 @@ impl Rewrite {
             return Err(RewriteError::NotSmaller);
         }
         let log = packed_disk::open(&log_dir)?;
-        let state = match target {
-            Layout::SingleStore => Arc::clone(&log),
-            Layout::Split => Arc::new(FjallDisk::open(&state_dir, self.cache_bytes)?),
-        };
+        let state = Arc::new(FjallDisk::open(&state_dir, self.cache_bytes)?);
         let copies = Disks { log, state };
         let checked = data_dir::check_copy(&copies, opened.position.last_batch.number);
         copies.close();
@@ -242,26 +235,18 @@ impl Copier<'_> {
     }
 
     /// Writes sled's file.
-    fn copy_log_store(&mut self, dir: &Path, target: Layout) -> io::Result<()> {
+    fn copy_log_store(&mut self, dir: &Path) -> io::Result<()> {
         let (opened, last_batch) = (self.opened, self.opened.position.last_batch);
         let mut metadata = opened.position.metadata.clone();
         metadata.extend(self.headers());
-        match target {
-            Layout::SingleStore => metadata.remove(key::CHECKPOINT),
-            Layout::Split => metadata.insert(key::CHECKPOINT.to_vec(), layout::copy_position(last_batch).sealed()),
-        };
+metadata.insert(key::CHECKPOINT.to_vec(), layout::copy_position(last_batch).sealed());
         metadata
             .insert(key::LAST_BATCH.to_vec(), BatchRow { digest: metadata_digest(&metadata), ..last_batch }.sealed());
         let logs = opened.position.logs.keys().map(|id| key::log_range(*id));
         let rows = as_rows(metadata).chain(logs.flat_map(|(from, to)| opened.disks.log.scan(&from, &to)));
         data_dir::create_private_dir(dir)?;
-        match target {
-            Layout::SingleStore => {
-                bulk_load::create(dir, rows.chain(state_rows(opened, Vec::new())).map(|row| self.count(row)))
-            }
-            Layout::Split => bulk_load::create(dir, packed_disk::stored_rows(rows.map(|row| self.count(row)))),
-        }
-    }
+bulk_load::create(dir, packed_disk::stored_rows(rows.map(|row| self.count(row))))
+}
 
     /// Counts a row. At intervals, checks the limits and reports the progress.
     fn count(&mut self, row: Row) -> Row {

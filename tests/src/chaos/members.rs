@@ -245,9 +245,6 @@ impl ClusterMembers {
         for at in self.all() {
             let fault = self.recorder.fault_begins(RESTART, &[self.cluster.name(at)]);
             tokio::task::block_in_place(|| self.cluster.terminate(at));
-            if self.programs.now().is_some() {
-                tokio::task::block_in_place(|| self.cluster.node(at).downgrade());
-            }
             self.cluster.relaunch(at, |launch| self.programs.launch(launch));
             let whole = self.whole("a rolling restart").await;
             self.recorder.fault_ends(fault);
