@@ -21,7 +21,7 @@ pub(crate) const SCRUB_ATTEMPTS: u32 = 6;
 pub(crate) const COMPACTION_MIN_BYTES: u64 = 64 * 1_024 * 1_024;
 /// Smallest database for which compaction is recommended, bytes. Smaller ones are not worth an operator's time.
 pub(crate) const COMPACTION_ADVICE_MIN_BYTES: u64 = 1_024 * 1_024 * 1_024;
-/// Size of a compacted database in percent of its keys and values. The rest of a segment stays empty if the next leaf does not fit.
+/// Size of a compacted database in percent of its keys and values. Logs take more, but are a small part of a large one.
 pub(crate) const COMPACTED_PERCENT: u64 = 103;
 /// Additional size of each row in a compacted database, bytes: two lengths, and a share of its leaf's header.
 pub(crate) const COMPACTED_ROW_BYTES: u64 = 4;

@@ -5,7 +5,6 @@
 
 mod batch_clock;
 pub(crate) mod batch_writer;
-mod bulk_load;
 mod checkpoint_row;
 mod checkpointer;
 pub(crate) mod checks;

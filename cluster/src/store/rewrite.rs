@@ -4,7 +4,6 @@
 //! [replace](super::replacement) the old stores. A kill or a power cut at any point leaves the old stores or the new ones.
 
 use super::{
-    bulk_load,
     data_dir::{self, OpenedDir},
     disk::{Disk, Disks, Row},
     fjall_disk::FjallDisk,
@@ -19,7 +18,7 @@ use super::{
     start_error::StartError,
 };
 use crate::limits::{
-    COMPACTION_CHECK_BYTES, COMPACTION_ESTIMATE_AFTER_MS, COMPACTION_SPARE_BYTES, REWRITE_PROGRESS_MS,
+    COMPACTION_CHECK_BYTES, COMPACTION_ESTIMATE_AFTER_MS, COMPACTION_SPARE_BYTES, LOG_CACHE_BYTES, REWRITE_PROGRESS_MS,
     REWRITE_RUN_BYTES,
 };
 use std::{
@@ -154,7 +153,7 @@ copier.copy_log_store(&log_dir).map_err(from_io)?;
         if !SledDisk::blobs(&log_dir)?.is_empty() {
             return Err(RewriteError::VerificationFailed("it has pages in blob files".into()));
         }
-        // sled merges small pages when it reads them, so the check may have written to the copy.
+        // sled splits and merges pages when it reads them, so the check may have written to the copy.
         File::open(log_dir.join("db"))?.sync_all()?;
         self.done(CompactionStep::Checked);
         Ok(live)
@@ -245,7 +244,7 @@ metadata.insert(key::CHECKPOINT.to_vec(), layout::copy_position(last_batch).seal
         let logs = opened.position.logs.keys().map(|id| key::log_range(*id));
         let rows = as_rows(metadata).chain(logs.flat_map(|(from, to)| opened.disks.log.scan(&from, &to)));
         data_dir::create_private_dir(dir)?;
-bulk_load::create(dir, packed_disk::stored_rows(rows.map(|row| self.count(row))))
+SledDisk::create(dir, LOG_CACHE_BYTES, packed_disk::stored_rows(rows.map(|row| self.count(row))))
 }
 
     /// Counts a row. At intervals, checks the limits and reports the progress.

@@ -2,7 +2,7 @@
 //! panics.
 
 use super::{
-    disk::{Batch, Bytes, Disk, Scan, catch_panic, closed, guarded_scan},
+    disk::{Batch, Bytes, Disk, Row, Scan, catch_panic, closed, guarded_scan},
     read_sync::{ReadSync, written},
 };
 use std::{
@@ -77,6 +77,21 @@ impl SledDisk {
             let read_sync = ReadSync::new(&db, &path.join("db"))?;
             Ok(Self { open: parking_lot::RwLock::new(Some(Arc::new(OpenStore { db, file, read_sync }))) })
         })
+    }
+
+    /// Creates a database with these sorted rows in the empty directory `path`, and closes it. Its files are not synced.
+    pub(super) fn create(path: &Path, cache_bytes: u64, rows: impl Iterator<Item = Row>) -> io::Result<()> {
+        let disk = Self::open(path, cache_bytes)?;
+        let filled = disk.with(|open| {
+            // sled would apply a batch in random order, and rewrite more pages.
+            for row in rows {
+                let (key, value) = row?;
+                open.db.insert(key, value).map_err(io_error)?;
+            }
+            open.db.flush().map(drop).map_err(io_error)
+        });
+        disk.close();
+        filled
     }
 
     /// The files that sled never syncs. There must be none.
