@@ -1,12 +1,13 @@
 //! Starts a node: from its data directory to running groups.
 //!
-//! The order is: store, identity, links, joining or bootstrapping a cluster, groups, controller. Apart from the first join, a start never
+//! The order is: version check, store, identity, links, joining or bootstrapping a cluster, groups, controller. Apart from the first join, a start never
 //! waits for a step of another node.
 
 mod fatal;
 mod identity;
 mod join;
 mod links;
+mod protocol;
 mod store;
 
 pub use fatal::exit_process;
@@ -75,11 +76,7 @@ pub(crate) async fn start(
     let config = replica_set::config(&options)?;
     let on_fatal = fatal_handler(&options, &mut environment);
     let mut store = open_store(&options, &mut environment, &on_fatal).await?;
-    let connected = connect(&options, &mut store, lane, &mut environment, &on_fatal).await;
-    if connected.is_err() {
-        close_store(&store.writer, &store.disks).await;
-    }
-    let (links, this_node) = connected?;
+    let (links, this_node) = connect(&options, &mut store, lane, &mut environment, &on_fatal).await?;
     let lowering = store_vote_promise(&store, &config, &options).await?;
     let Store { writer, disks, failed_read, lock, found, identity, is_first_start, scrubber, capacity } = store;
     let (health_sender, healthy) = watch::channel(true);
@@ -133,13 +130,15 @@ pub(crate) async fn start(
     if identity.bootstraps {
         record_bootstrap(&control, &writer, &identity, &options).await?;
     }
+    let recording = protocol::record_versions(control.placement(), Arc::clone(&writer), identity.clone(), options);
+    tasks.extend((!writer.is_paced()).then(|| tokio::spawn(recording)));
     let StoredIdentity { cluster_id, node, raft_id, generation, .. } = identity;
     let identity = NodeIdentity { cluster_id, node, raft_id, generation, is_first_start };
     let (link, peer_addr) = (links.link, links.addr);
     Ok(Started { identity, replica_set, control, link, peer_addr, writer, disks, healthy, advice, tasks, lock })
 }
 
-/// Starts the links, and makes sure that this node belongs to a cluster.
+/// Starts the links, and makes sure that this node belongs to a cluster. Closes the store if that fails.
 async fn connect(
     options: &Options,
     store: &mut Store,
@@ -147,13 +146,20 @@ async fn connect(
     environment: &mut Environment,
     on_fatal: &OnFatal,
 ) -> Result<(StartedLinks, JoiningNode), StartError> {
-    let links = start_links(options, &store.identity, lane, environment, on_fatal).await?;
+    let connecting = async {
+let links = start_links(options, &store.identity, lane, environment, on_fatal).await?;
     let this_node = newcomer(options, &store.identity, links.addr);
     if let Err(error) = ensure_membership(options, store, &links, &this_node).await {
         links.link.stop().await;
         return Err(error);
     }
     Ok((links, this_node))
+    };
+    let connected = connecting.await;
+    if connected.is_err() {
+        close_store(&store.writer, &store.disks).await;
+    }
+    connected
 }
 
 /// Stores this start's vote promise. Returns the task that lowers a longer one of an earlier start after it has expired.

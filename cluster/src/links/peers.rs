@@ -58,12 +58,18 @@ impl Peers {
     /// # Errors
     /// [`PeersError`].
     pub async fn bind(options: PeersOptions) -> Result<Self, PeersError> {
-        let tls = options.tls.as_ref().map(Tls::new).transpose()?.map(Arc::new);
-        let transport = Transport { keep_alive: options.keep_alive, tls };
+        let transport = transport(&options)?;
         let listen = |source| PeersError::Listen { address: options.listen, source };
         let listener = TcpListener::bind(options.listen).await.map_err(listen)?;
         let address = listener.local_addr().map_err(listen)?;
         Ok(Self { listener, address, transport, options })
+    }
+
+    /// Creates links that accept no connections, for join requests.
+    pub(crate) fn outgoing(options: PeersOptions, me: Peer, handler: Arc<dyn PeerHandler>) -> Result<impl PeerLink, PeersError> {
+        let (keys, transport) = (ClusterKeys::new(&options.keys), transport(&options)?);
+        let context = LinkContext::new(me, options.listen, keys, transport, options.dial, handler);
+        Ok(ServedLinks { context, serving: Mutex::new(None) })
     }
 
     /// The address on which this node listens for peers.
@@ -94,6 +100,11 @@ impl Peers {
         });
         Arc::new(ServedLinks { context, serving: Mutex::new(Some(Serving { closing, task })) })
     }
+}
+
+fn transport(options: &PeersOptions) -> Result<Transport, PeersError> {
+    let tls = options.tls.as_ref().map(Tls::new).transpose()?.map(Arc::new);
+    Ok(Transport { keep_alive: options.keep_alive, tls })
 }
 
 /// The links of a node that serves its peers.

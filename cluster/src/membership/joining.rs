@@ -7,7 +7,7 @@
 use super::{
     bootstrap::{find_waiting_nodes, should_bootstrap, waiting_reason},
     message::{JoinAccepted, JoinRejection, MembershipRequest, MembershipResponse, WaitingNode},
-    protocol_probe::{UPGRADE_PATH, probe},
+    protocol_probe::{Compatibility, UPGRADE_PATH, compatibility},
 };
 use crate::{
     limits::{JOIN_BACKOFF_MS, JOIN_LOG_INTERVAL_MS},
@@ -19,6 +19,8 @@ use parking_lot::Mutex;
 use rollcall_presence::{JoiningNode, OLDEST_PEER_PROTOCOL, PlacementRejection};
 use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+
+const NO_LEADER: &str = "that node cannot reach its placement leader";
 
 /// The request of a node that wants to join.
 pub(crate) struct JoinParams<'a> {
@@ -104,11 +106,18 @@ async fn join_with_retry(
     let mut pause_ms = JOIN_BACKOFF_MS.0;
     loop {
         for address in params.addresses {
-            // A cluster of an old release would admit a node that announces the previous version.
-            if params.newcomer.protocol_version == OLDEST_PEER_PROTOCOL
-                && probe(link, address, None).await.is_some_and(|protocol| protocol < OLDEST_PEER_PROTOCOL)
-            {
-                return Err(StartError::Incompatible { address: address.clone(), reason: UPGRADE_PATH.into() });
+            // An outdated cluster would admit a node that announces the previous version.
+            if params.newcomer.protocol_version == OLDEST_PEER_PROTOCOL {
+                match compatibility(link, address, None, params.partitions).await {
+                    Some(Compatibility::Outdated) => {
+                        return Err(StartError::Incompatible { address: address.clone(), reason: UPGRADE_PATH.into() });
+                    }
+                    Some(Compatibility::Undecided) => {
+                        results.record(address, NO_LEADER.into());
+                        continue;
+                    }
+                    Some(Compatibility::Compatible) | None => {}
+                }
             }
             let reason = match timeout_at(deadline, link.join(address, request.clone())).await {
                 Err(_) => "timed out".to_owned(),
@@ -119,7 +128,7 @@ async fn join_with_retry(
                     Some(MembershipResponse::Rejected(rejection)) => {
                         return Err(start_error(params, address, rejection));
                     }
-                    Some(_) => "that node cannot reach its placement leader".to_owned(),
+                    Some(_) => NO_LEADER.to_owned(),
                     None => "malformed response; check that both nodes run compatible versions".to_owned(),
                 },
             };

@@ -74,7 +74,7 @@ pub(crate) enum MembershipRequest {
     },
     /// Checks whether a node is waiting to join a cluster. Only such a node responds.
     Waiting,
-    /// Requests the identity of a running process. Sent only on the join lane, where nodes before protocol version 5 ignore it.
+    /// Requests the identity of a running process. Sent only on the join lane.
     Identify,
     /// Requests a survivor's report for a repair.
     Survey,
@@ -94,9 +94,9 @@ pub(crate) enum MembershipRequest {
     },
     /// Something that the placement leader should commit to the event log.
     Report(EventReport),
-    /// Requests the newest protocol version of a running process. Sent only on the join lane, where earlier releases ignore it.
+    /// Requests the newest protocol version of a running process. Sent only on the join lane, where 0.1.0 ignores it.
     NewestProtocol,
-    /// The pressure on the sender. Since protocol version 6.
+    /// The pressure on the sender.
     Pressure(Pressure),
 }
 

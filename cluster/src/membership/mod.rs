@@ -24,7 +24,7 @@ pub(crate) mod placement_group;
 pub(crate) mod placement_leader;
 pub(crate) mod placement_watch;
 mod pressure_reports;
-mod protocol_probe;
+pub(crate) mod protocol_probe;
 pub(crate) mod quorum_contact;
 pub(crate) mod reachability;
 pub(crate) mod reconciler;

@@ -1,11 +1,11 @@
 //! Raises the cluster's protocol version where announcements do not: for `rollcall finalize`, and for data of old releases.
 //!
-//! Earlier releases cannot decode the command that does this, so it is proposed only while no member runs one of them.
+//! That ends the chance of a rollback, so it is proposed only while no member runs an earlier release.
 
 use super::{
     AdminError, Controller,
     message::{JoinRejection, MembershipResponse},
-    protocol_probe::{UPGRADE_PATH, probe},
+    protocol_probe::{Compatibility, UPGRADE_PATH, compatibility, probe},
 };
 use crate::limits::{LEADER_REQUEST_TIMEOUT_MS, PLAN_EVERY_MS};
 use futures::future::join_all;
@@ -54,19 +54,14 @@ impl Controller {
     }
 
     /// Brings a cluster that an old release has stored to the oldest supported version. That takes only a quorum. Terminates the
-    /// process if a member still runs such a release.
+    /// process if a member still runs an earlier release in such a cluster.
     pub(super) async fn advance_old_cluster(self: Arc<Self>) {
         let _ = self.placement().wait_for(|placement| placement.is_bootstrapped()).await;
-        let mut has_warned = false;
         while self.current_placement().protocol_version < OLDEST_PEER_PROTOCOL {
             match self.running_protocols().await.into_iter().min_by_key(|(_, protocol)| *protocol) {
-                Some((name, ..OLDEST_PEER_PROTOCOL)) => {
-                    return (self.context.on_fatal)(&format!("{name} runs an old release: {UPGRADE_PATH}"));
+                Some((name, ..PROTOCOL_VERSION)) if self.is_outdated(&name).await => {
+                    return (self.context.on_fatal)(&format!("{name} runs an earlier release: {UPGRADE_PATH}"));
                 }
-                Some((name, OLDEST_PEER_PROTOCOL)) if !std::mem::replace(&mut has_warned, true) => tracing::warn!(
-                    "this node has not seen the cluster reach protocol version 5, and {name} runs the previous release. If `rollcall \
-                     status` keeps showing an older protocol version, upgrade the remaining nodes now"
-                ),
                 Some((_, PROTOCOL_VERSION..)) if self.leads_placement() => {
                     let response = self.raise_protocol(OLDEST_PEER_PROTOCOL).await;
                     tracing::info!(?response, "advancing the cluster to protocol version {OLDEST_PEER_PROTOCOL}");
@@ -75,6 +70,13 @@ impl Controller {
             }
             sleep(Duration::from_millis(2 * PLAN_EVERY_MS)).await;
         }
+    }
+
+    /// Asks the member, because this node's placement may only be behind.
+    async fn is_outdated(&self, name: &NodeName) -> bool {
+        let (context, members) = (&self.context, self.context.extra_peers.members(&self.current_placement()));
+        let Some(member) = members.iter().find(|member| member.name == *name) else { return false };
+        compatibility(&*context.link, &member.peer, Some(&context.cluster_id), context.partitions).await == Some(Compatibility::Outdated)
     }
 
     async fn raise_protocol(&self, version: u16) -> MembershipResponse {
@@ -116,7 +118,7 @@ pub(super) fn admitted_protocol(node: &JoiningNode, in_effect: u16) -> Result<u1
             format!("this node is too old for the cluster: upgrade it to Rollcall {}", env!("CARGO_PKG_VERSION"));
         return Err(MembershipResponse::Rejected(JoinRejection::Placement(PlacementRejection::BadAddress(advice))));
     }
-    if in_effect < OLDEST_PEER_PROTOCOL && node.protocol_version > in_effect + 1 {
+    if in_effect < OLDEST_PEER_PROTOCOL && (in_effect + 2..=PROTOCOL_VERSION).contains(&node.protocol_version) {
         return Err(MembershipResponse::Busy); // until the cluster has advanced
     }
     // A node that waits for `rollcall finalize` announces the previous version, also to a cluster that has left it.
@@ -144,33 +146,33 @@ mod tests {
 
     #[test]
     fn a_held_node_can_repeat_its_announcement_after_the_finalization() {
-        let held = node(1, "0.2.0+p6", 5);
-        let mut placement = cluster_of([held.clone(), node(2, "0.2.0+p6", 6)]);
-        assert_eq!((placement.protocol_version, admitted_protocol(&held, 5)), (5, Ok(5)));
-        let raise = PlacementCommand::RaiseProtocol { version: 6 };
-        assert_eq!(codec::encode(&raise), [18, 6]);
+        let held = node(1, "0.3.0+p7", 6);
+        let mut placement = cluster_of([held.clone(), node(2, "0.3.0+p7", 7)]);
+        assert_eq!((placement.protocol_version, admitted_protocol(&held, 6)), (6, Ok(6)));
+        let raise = PlacementCommand::RaiseProtocol { version: 7 };
+        assert_eq!(codec::encode(&raise), [18, 7]);
         assert_eq!(
             [(); 2].map(|()| apply_placement(&mut placement, &raise).unwrap()),
             [Applied::Changed, Applied::Unchanged]
         );
-        let again = JoiningNode { protocol_version: admitted_protocol(&held, 6).unwrap(), ..held };
+        let again = JoiningNode { protocol_version: admitted_protocol(&held, 7).unwrap(), ..held };
         assert_eq!(apply_placement(&mut placement, &PlacementCommand::Admit(again)), Ok(Applied::Unchanged));
     }
 
     #[test]
     fn an_older_binary_is_never_admitted_with_a_newer_version() {
-        assert_eq!(admitted_protocol(&node(1, "0.1.0", 5), 6), Ok(5));
-        let rejection = admitted_protocol(&node(1, "0.1.0", 4), 4).unwrap_err();
+        assert_eq!(admitted_protocol(&node(1, "0.2.0+p6", 6), 7), Ok(6));
+        let rejection = admitted_protocol(&node(1, "0.1.0", 5), 5).unwrap_err();
         assert!(format!("{rejection:?}").contains("upgrade it to Rollcall"), "{rejection:?}");
     }
 
     #[test]
     fn a_member_that_was_rolled_back_blocks_the_finalization_before_it_has_announced_that() {
-        let placement = cluster_of([node(1, "0.2.0+p6", 5), node(2, "0.2.0+p6", 5)]);
+        let placement = cluster_of([node(1, "0.3.0+p7", 6), node(2, "0.3.0+p7", 6)]);
         let blockers = |running: [u16; 2]| {
             finalize_blockers(&placement, &placement.members.keys().cloned().zip(running).collect())
         };
-        assert!(blockers([6, 6]).is_empty());
-        assert_eq!(blockers([6, 5]), ["n2 runs an older release, so upgrade it"]);
+        assert!(blockers([7, 7]).is_empty());
+        assert_eq!(blockers([7, 6]), ["n2 runs an older release, so upgrade it"]);
     }
 }

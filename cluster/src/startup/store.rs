@@ -1,6 +1,6 @@
 //! Opens the store at startup: checks, migrates and compacts the data directory, starts the writer, and resumes interrupted cleanup.
 
-use super::identity::{disk_failed, next_identity, write_identity};
+use super::{identity::{disk_failed, next_identity, write_identity}, protocol::reject_outdated_cluster};
 use crate::{
     capacity::Capacity,
     limits::{COMPACTION_ADVICE_MIN_BYTES, COMPACTION_MIN_BYTES, SCRUB_POLL_MS, STARTUP_CHECK_BYTES},
@@ -50,6 +50,10 @@ pub(super) async fn open_store(
     environment: &mut Environment,
     on_fatal: &OnFatal,
 ) -> Result<Store, StartError> {
+    // No earlier release runs on a simulated network or disk.
+    if environment.link.is_none() && environment.disk.is_none() && environment.state_disk.is_none() {
+        reject_outdated_cluster(options).await?;
+    }
     let (opened, measured) = open(options, environment).await?;
     let OpenedDir {
         lock,

@@ -5,6 +5,7 @@
 //! | `db`, `conf`, `snap.*`, `journal.*` | sled and its WAL |
 //! | `state/` | fjall |
 //! | `compacting/`, `state-copy-ID/` | the copies that a [rewrite](super::rewrite) makes of them |
+//! | `protocol-6` | empty; exists once the cluster has reached that version |
 
 use super::{checkpoint_row::CheckpointRow, disk::OpenDisk, fjall_disk::FjallDisk, metadata::BatchRow, wal_disk};
 use std::{
@@ -18,6 +19,8 @@ use std::{
 pub(super) const STATE_DIR: &str = "state";
 /// The directory of the copy of sled's database.
 pub(super) const COPY_DIR: &str = "compacting";
+/// The directory of a [preview](super::preview). With this prefix, 0.2.0 also removes what a crash leaves of it.
+pub(super) const PREVIEW_DIR: &str = "state-copy-preview";
 const STATE_COPY_PREFIX: &str = "state-copy-";
 
 /// Where the states are stored.

@@ -19,12 +19,16 @@ pub(crate) fn sync_and_evict(path: &Path) -> io::Result<()> {
         let file = File::open(&path)?;
         // The kernel only drops clean pages.
         file.sync_all().map_err(|error| sync_error(&error))?;
-        // fjall uses a table file only after its sync has succeeded, and never changes it.
-        if !path.parent().is_some_and(|dir| dir.ends_with("tables")) {
+        if !is_table(&path) {
             evict(&file)?;
         }
     }
     Ok(())
+}
+
+/// Whether this is a table file. fjall uses one only after its sync has succeeded, and never changes it.
+pub(super) fn is_table(path: &Path) -> bool {
+    path.parent().is_some_and(|dir| dir.ends_with("tables"))
 }
 
 /// The file at `path`, or all files below it; none if `path` does not exist. `path` itself may be a symbolic link, because the database may
