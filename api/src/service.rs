@@ -227,7 +227,7 @@ pub trait PresenceService: Send + Sync + 'static {
     /// Joins or renews the groups that a token names, and drops those that have expired. Most calls write nothing.
     ///
     /// # Errors
-    /// `LimitExceeded`; `Unavailable` if a group has to be joined without a quorum, or before protocol version 6.
+    /// `LimitExceeded`; `Unavailable` if a group has to be joined without a quorum.
     async fn use_groups(&self, user: &UserId, claim: ActiveGroups) -> Result<(), ServiceError>;
 
     /// Returns the change feed after a position. The first item has no changes, only the position. If the stream is read slowly, it

@@ -1,6 +1,6 @@
 //! The identity of a binary, and the label under which the placement stores it.
 //!
-//! A member's version is the only free-form field that the previous release stores. The commit and the supported protocol version
+//! A member's version is the only free-form field that every release stores. The commit and the supported protocol version
 //! therefore travel in it, as Semantic Versioning build metadata: `0.2.0+p6.1a2b3c4d`.
 
 use alloc::{format, string::String};

@@ -260,7 +260,7 @@ mod tests {
         let removal = Intent::ChangeGroups { add: Vec::new(), remove: groups[..1].to_vec(), max: 1_000 };
         let stored = |of: &Replica| of.state.read(|view| view.user_groups(&alice)).unwrap();
         replica.run(5, &alice, removal.clone());
-        assert!(!stored(&replica).has_times(), "the previous release can read the row");
+        assert!(!stored(&replica).has_times(), "the row keeps its first format");
         let claim = ActiveGroups { groups, issued_at_s: stored(&replica).mark.unwrap().at_s + 1, keep_s: 60 };
         replica.run(6, &alice, Intent::UseGroups { claim, max: 1_000 });
         replica.run(6, &alice, removal);

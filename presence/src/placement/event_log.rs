@@ -36,7 +36,7 @@ pub enum TimedAction {
 /// Something to record that no placement command shows. Repeating a report adds no event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum EventReport {
-    /// The protocol version rose with an entry that had no time. Only the previous release proposes this.
+    /// The protocol version rose with an entry that had no time. Only logs of 0.1.0 contain this.
     ProtocolRaised,
     /// A client has confirmed that it stored a complete backup.
     BackupConfirmed,

@@ -91,7 +91,7 @@ fn a_conversion_resumes_after_restarts_and_leaves_no_old_row() {
         replica.run(4, &user, add(0..9));
         replica.run(4, &user, put_status("old"));
     }
-    assert!(replica.rows().iter().all(|(_, value)| value[3] == 1), "the previous release reads only format 1");
+    assert!(replica.rows().iter().all(|(_, value)| value[3] == 1), "old log entries write only format 1");
     let (ledger, mut steps) = (replica.state.header().ledger, 0);
     while replica.state.read(|view| view.needs_conversion()) {
         replica.run(5, &id("nobody"), Intent::ConvertRows { rows: 30 });
