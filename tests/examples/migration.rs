@@ -1,4 +1,4 @@
-//! Upgrades a cluster of the previous release node by node, and interrupts each migration: with `kill -9`, a power cut and a full disk.
+//! Upgrades a stopped cluster of release 0.1.0, and interrupts each migration: with `kill -9`, a power cut and a full disk.
 //!
 //! `cargo run --release -p rollcall-tests -F tools --example migration -- target/release/rollcall PREVIOUS_BINARY [USERS]`
 //!
@@ -94,9 +94,9 @@ async fn main() {
     let before = users(&cluster).await;
     assert_eq!(before.len(), count);
 
+    (0..3).for_each(|at| cluster.kill9(at));
     for (at, fault) in ["a full disk", "kill -9", "a power cut"].into_iter().enumerate() {
         println!("{}: {fault} during the migration", cluster.name(at));
-        cluster.kill9(at);
         start(&mut cluster, at, None);
         printed(&cluster, at, "migrating the database").await;
         partly_copied(&volumes.data(at)).await;
@@ -106,9 +106,10 @@ async fn main() {
                 printed(&cluster, at, "No data was changed").await;
                 cluster.kill9(at);
                 volumes.free(at).expect("free space");
-                start(&mut cluster, at, Some(previous.clone()));
+                (0..3).for_each(|at| start(&mut cluster, at, Some(previous.clone())));
                 cluster.await_formed(WAIT_MAX).await;
-                println!("{}: the previous release runs on it again", cluster.name(at));
+                println!("{}: 0.1.0 runs on it again", cluster.name(at));
+(0..3).for_each(|at| cluster.kill9(at));
             }
             2 => volumes.cut_power(at).expect("a power cut"),
             _ => {}
@@ -120,8 +121,8 @@ async fn main() {
             printed(&cluster, at, "resuming an interrupted copy").await;
         }
         printed(&cluster, at, "migration finished").await;
-        cluster.await_formed(WAIT_MAX).await;
     }
+    cluster.await_formed(WAIT_MAX).await;
     assert!(users(&cluster).await == before, "users have changed");
     println!("all {count} users are unchanged");
 }

@@ -2,6 +2,7 @@
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
+mod players;
 mod previous_release;
 mod stopped_cluster;
 
@@ -15,7 +16,9 @@ use std::{
 };
 
 /// The released builds, oldest first. Each has a directory of files that it made.
-const BUILDS: [&str; 3] = ["2d9438d", "5433897", "a34e145a"];
+const BUILDS: [&str; 4] = ["2d9438d", "5433897", "a34e145a", PREVIOUS_BUILD];
+/// Release 0.2.0.
+const PREVIOUS_BUILD: &str = "a6b35156";
 /// Those before protocol version 5.
 const OLD_BUILDS: [&str; 2] = [BUILDS[0], BUILDS[1]];
 
@@ -131,7 +134,7 @@ async fn open_data_directory(build: &str) {
         let is_upgrade = |event: &&Value| event["kind"] == "upgrade" && event["node"].is_null();
         Some(body["events"].as_array()?.iter().filter(is_upgrade).count()).filter(|count| *count > 0)
     });
-    assert_eq!(upgrades.await, if OLD_BUILDS.contains(&build) { 2 } else { 1 });
+    assert_eq!(upgrades.await, if build == PREVIOUS_BUILD { 1 } else { 2 });
 }
 
 #[tokio::test]

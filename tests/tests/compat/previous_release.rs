@@ -1,16 +1,18 @@
 //! Clusters that mix this build with the binary of an earlier release. `tests/compat/README.md` says how to run these tests.
 
-use super::{await_protocol, finalize};
+use super::{await_protocol, finalize, players::Players};
 use rollcall_tests::{FORMING_MAX, Launch, Load, LoadPlan, ProcessCluster, Roll, eventually};
 use serde_json::json;
-use std::{env, time::Duration};
+use std::{collections::BTreeMap, env, fs, path::{Path, PathBuf}, time::Duration};
 
 #[derive(Clone, Copy)]
 enum Binary {
-    /// A release before protocol version 5.
+    /// Release 0.1.0, with protocol version 5.
     Old,
-    /// The release with protocol version 5.
+    /// Release 0.2.0, with protocol version 6.
     Previous,
+    /// That release, with `cluster.auto_finalize = false`.
+    PreviousHeld,
     /// This build, with `cluster.auto_finalize = false`.
     Held,
     /// This build.
@@ -24,10 +26,10 @@ impl Binary {
         let mut launch = launch.unset("cluster.auto_finalize");
         launch.program = match self {
             Self::Old => Some(named_by("OLD_PROGRAM")),
-            Self::Previous => Some(named_by("PREVIOUS_PROGRAM")),
+            Self::Previous | Self::PreviousHeld => Some(named_by("PREVIOUS_PROGRAM")),
             Self::Held | Self::Current => None,
         };
-        if matches!(self, Self::Held) { launch.set("cluster.auto_finalize", false) } else { launch }
+        if matches!(self, Self::Held | Self::PreviousHeld) { launch.set("cluster.auto_finalize", false) } else { launch }
     }
 }
 
@@ -39,93 +41,149 @@ async fn cluster_of(binary: Binary) -> ProcessCluster {
     cluster
 }
 
-async fn load_on(cluster: &ProcessCluster) -> Load {
-    Load::begin(Roll::of(cluster), LoadPlan { users: 30, pace: Duration::from_millis(50), ..LoadPlan::default() }).await
-}
-
-/// Restarts a node with `binary`. Groups change meanwhile, because protocol version 6 stores more about them.
-async fn replace(cluster: &mut ProcessCluster, at: usize, binary: Binary, load: &Load) {
-    cluster.terminate(at);
+fn restart_with(cluster: &mut ProcessCluster, at: usize, binary: Binary) {
     cluster.relaunch(at, |launch| binary.launch(launch));
-    if matches!(binary, Binary::Previous) {
-        let printed = cluster.try_restart(at).expect_err("the data is migrated").printed;
-        assert!(printed.contains("written by a newer version"), "{printed}");
-        cluster.node(at).downgrade();
-    }
     cluster.restart(at);
-    cluster.await_formed(FORMING_MAX).await;
-    for change in ["add", "remove"] {
-        let changed = cluster.service(at).post("/v1/groups/acme/members", json!({change: load.users()})).await;
-        assert!(changed.status < 300, "{changed:?}");
+}
+
+/// A cluster with users who write over their own connections, and a gateway.
+struct Loaded {
+    load: Load,
+    players: Players,
+    cluster: ProcessCluster,
+}
+
+impl Loaded {
+    async fn start() -> Self {
+        let cluster = cluster_of(Binary::Previous).await;
+        let players = Players::connect(&cluster).await;
+        let plan = LoadPlan { users: 30, pace: Duration::from_millis(50), ..LoadPlan::default() };
+        Self { load: Load::begin(Roll::of(&cluster), plan).await, players, cluster }
     }
-    load.more(300).await;
-    let warnings = cluster.admin(at).get("/v1/cluster/status").await.must(200)["warnings"].to_string();
-    assert!(!warnings.contains("_differ"), "{warnings}");
+
+    async fn replace(&mut self, at: usize, binary: Binary) {
+        let Self { cluster, load, players } = self;
+        cluster.terminate(at);
+        // The command is optional, so only one node runs it.
+        if matches!(binary, Binary::Previous) && at == 1 {
+            assert_eq!(cluster.node(at).downgrade(), Ok(()));
+        }
+        restart_with(cluster, at, binary);
+        cluster.await_formed(FORMING_MAX).await;
+        players.check(&cluster.service(at)).await;
+        load.more(300).await;
+        let warnings = cluster.admin(at).get("/v1/cluster/status").await.must(200)["warnings"].to_string();
+        assert!(!warnings.contains("_differ"), "{warnings}");
+    }
+
+    async fn check(mut self) -> ProcessCluster {
+        self.load.more(300).await;
+        self.players.check(&self.cluster.service(0)).await;
+        let result = self.load.settle().await;
+        eprintln!("{}", result.summary());
+        result.must_be_faultless();
+        assert_eq!(result.not_resumed, 0);
+        self.cluster
+    }
 }
 
-async fn check(load: Load) {
-    load.more(300).await;
-    let result = load.settle().await;
-    eprintln!("{}", result.summary());
-    result.must_be_faultless();
-}
-
-#[tokio::test]
-#[ignore = "needs the binary of a34e145a in PREVIOUS_PROGRAM"]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the binary of 0.2.0 in PREVIOUS_PROGRAM"]
 async fn an_upgrade_is_finalized_when_the_last_node_restarts() {
-    let mut cluster = cluster_of(Binary::Previous).await;
-    let load = load_on(&cluster).await;
+    let mut loaded = Loaded::start().await;
     for at in 0..3 {
-        replace(&mut cluster, at, Binary::Current, &load).await;
+        loaded.replace(at, Binary::Current).await;
     }
-    await_protocol(&cluster, 6, false).await;
-    check(load).await;
+    await_protocol(&loaded.cluster, 7, false).await;
+    loaded.check().await;
 }
 
-#[tokio::test]
-#[ignore = "needs the binary of a34e145a in PREVIOUS_PROGRAM"]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the binary of 0.2.0 in PREVIOUS_PROGRAM"]
 async fn a_held_upgrade_can_be_rolled_back_until_it_is_finalized() {
-    let mut cluster = cluster_of(Binary::Previous).await;
-    let load = load_on(&cluster).await;
-    replace(&mut cluster, 0, Binary::Held, &load).await;
-    let detail = finalize(&cluster.admin(0)).await.problem(409, "conflict");
+    let mut loaded = Loaded::start().await;
+    loaded.replace(0, Binary::Held).await;
+    let detail = finalize(&loaded.cluster.admin(0)).await.problem(409, "conflict");
     assert!(detail.contains("n2 runs an older") && detail.contains("n3 runs an older"), "{detail}");
-    for (binary, nodes) in [(Binary::Held, 1..3), (Binary::Previous, 0..3), (Binary::Held, 0..3)] {
+    for (binary, nodes) in [(Binary::Held, 1..3), (Binary::PreviousHeld, 0..1), (Binary::Previous, 1..3), (Binary::Held, 0..3)] {
         for at in nodes {
-            replace(&mut cluster, at, binary, &load).await;
+            loaded.replace(at, binary).await;
         }
     }
-    await_protocol(&cluster, 5, true).await;
-    assert_eq!(finalize(&cluster.admin(1)).await.must(200), json!({"protocol": 6}));
-    await_protocol(&cluster, 6, false).await;
-    check(load).await;
+    await_protocol(&loaded.cluster, 6, true).await;
+    assert_eq!(finalize(&loaded.cluster.admin(1)).await.must(200), json!({"protocol": 7}));
+    await_protocol(&loaded.cluster, 7, false).await;
+    // The gateway resumes under the new version too. It has left the node that restarted last.
+    for at in 0..2 {
+        loaded.replace(at, Binary::Held).await;
+    }
+    let mut cluster = loaded.check().await;
     cluster.kill9(2);
+    assert!(cluster.node(2).downgrade().unwrap_err().contains("restore a backup"));
     cluster.relaunch(2, |launch| Binary::Previous.launch(launch));
     let printed = cluster.try_restart(2).expect_err("the previous release cannot read the data").printed;
     assert!(printed.contains("written by a newer version"), "{printed}");
-    cluster.relaunch(2, |launch| Binary::Held.launch(launch));
-    cluster.restart(2);
-    await_protocol(&cluster, 6, false).await;
+    restart_with(&mut cluster, 2, Binary::Held);
+    await_protocol(&cluster, 7, false).await;
+}
+
+fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let paths = fs::read_dir(dir).expect("a directory").map(|entry| entry.expect("an entry").path());
+    paths.flat_map(|path| if path.is_dir() { contents(&path) } else { [(path.clone(), fs::read(path).expect("a file"))].into() }).collect()
+}
+
+/// Checks that this build neither joins a cluster of `running` nor replaces one of its nodes, and changes no byte.
+async fn assert_kept_out(cluster: &mut ProcessCluster, running: Binary) {
+    // The first node has no `cluster.join`.
+    for (at, binary) in [(0, Binary::Held), (2, Binary::Current)] {
+        let failure = cluster.try_join(|launch| binary.launch(launch)).expect_err("it cannot join");
+        assert!(failure.printed.contains("No data was changed"), "{}", failure.printed);
+        cluster.kill9(at);
+        let before = contents(&cluster.node(at).data);
+        cluster.relaunch(at, |launch| binary.launch(launch));
+        let printed = cluster.try_restart(at).expect_err("it cannot run at protocol version 5").printed;
+        assert!(printed.contains("`rollcall finalize`") && printed.contains("stop all nodes"), "{printed}");
+        assert!(contents(&cluster.node(at).data) == before, "the directory has changed");
+        restart_with(cluster, at, running);
+        cluster.await_formed(FORMING_MAX).await;
+    }
 }
 
 #[tokio::test]
-#[ignore = "needs the binary of 5433897 in OLD_PROGRAM"]
+#[ignore = "needs the binaries of a34e145a in OLD_PROGRAM, and of 0.2.0 in PREVIOUS_PROGRAM"]
+async fn the_previous_release_mixes_only_once_it_is_finalized() {
+    let mut cluster = cluster_of(Binary::Old).await;
+    (0..3).for_each(|at| cluster.relaunch(at, |launch| Binary::PreviousHeld.launch(launch)));
+    cluster.restart_all();
+    await_protocol(&cluster, 5, true).await;
+    assert_kept_out(&mut cluster, Binary::PreviousHeld).await;
+
+    // A node that starts before the others finds them later.
+    (0..3).for_each(|at| cluster.kill9(at));
+    cluster.relaunch(0, |launch| Binary::Current.launch(launch));
+    cluster.awake(0);
+    until_printed(&cluster, 0, "opened the store").await;
+    (1..3).for_each(|at| cluster.awake(at));
+    until_printed(&cluster, 0, "runs an earlier release").await;
+    restart_with(&mut cluster, 0, Binary::PreviousHeld);
+    await_protocol(&cluster, 5, true).await;
+
+    assert_eq!(finalize(&cluster.admin(0)).await.must(200), json!({"protocol": 6}));
+    restart_with(&mut cluster, 0, Binary::Current);
+    cluster.try_join(|launch| Binary::Held.launch(launch)).expect("it joins");
+    cluster.await_formed(FORMING_MAX).await;
+}
+
+async fn until_printed(cluster: &ProcessCluster, at: usize, text: &str) {
+    eventually(text, async || cluster.node(at).output().to_string().contains(text).then_some(())).await;
+}
+
+#[tokio::test]
+#[ignore = "needs the binary of a34e145a in OLD_PROGRAM"]
 async fn an_old_release_does_not_mix_and_both_sides_say_what_to_do() {
     let mut cluster = cluster_of(Binary::Old).await;
     cluster.client(0, "alice", "user").set_status(json!({"status": "dnd", "text": "kept"})).await;
-    for binary in [Binary::Current, Binary::Held] {
-        let failure = cluster.try_join(|launch| binary.launch(launch)).expect_err("it cannot join");
-        assert!(failure.printed.contains("stop all nodes"), "{}", failure.printed);
-    }
-    cluster.terminate(2);
-    cluster.relaunch(2, |launch| Binary::Current.launch(launch));
-    let failure = cluster.try_restart(2).expect_err("it cannot run beside old nodes");
-    assert!(failure.printed.contains("stop all nodes"), "{}", failure.printed);
-    // The failed attempt has not cost the node its data.
-    cluster.node(2).downgrade();
-    cluster.relaunch(2, |launch| Binary::Old.launch(launch));
-    cluster.restart(2);
-    cluster.await_formed(FORMING_MAX).await;
+    assert_kept_out(&mut cluster, Binary::Old).await;
 
     // The operator stops all nodes, but forgets to upgrade one.
     (0..3).for_each(|at| cluster.kill9(at));
@@ -135,11 +193,9 @@ async fn an_old_release_does_not_mix_and_both_sides_say_what_to_do() {
     }
     cluster.get_ready();
     cluster.awake(2);
-    let is_advised = async || cluster.node(2).output().to_string().contains("upgrade it to Rollcall").then_some(());
-    eventually("the old node says what to do", is_advised).await;
-    cluster.relaunch(2, |launch| Binary::Current.launch(launch));
-    cluster.restart(2);
-    await_protocol(&cluster, 6, false).await;
+    until_printed(&cluster, 2, "upgrade it to Rollcall").await;
+    restart_with(&mut cluster, 2, Binary::Current);
+    await_protocol(&cluster, 7, false).await;
     assert_eq!(
         cluster.client(2, "alice", "user").get("/v1/users/me/status").await.must(200)["setting"]["text"],
         "kept"

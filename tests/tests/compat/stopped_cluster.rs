@@ -1,6 +1,6 @@
 //! Three nodes that an old release has stored start on this build, and advance as far as `cluster.auto_finalize` allows.
 
-use super::{OLD_BUILDS, await_protocol, finalize, is_all_there, kept, output_of};
+use super::{BUILDS, PREVIOUS_BUILD, read, await_protocol, finalize, is_all_there, kept, output_of};
 use rollcall_tests::{ProcessCluster, eventually};
 use serde_json::json;
 
@@ -13,51 +13,76 @@ async fn stored_by(build: &str) -> ProcessCluster {
 
 #[tokio::test]
 async fn it_reaches_the_newest_protocol_version_in_one_start() {
-    for build in OLD_BUILDS {
+    for build in BUILDS {
         let mut cluster = stored_by(build).await;
         cluster.restart_all();
-        await_protocol(&cluster, 6, false).await;
+        await_protocol(&cluster, 7, false).await;
         is_all_there(cluster.node(1), build).await;
     }
 }
 
 #[tokio::test]
-async fn one_node_holds_it_at_version_5_until_it_is_finalized() {
-    let mut cluster = stored_by(OLD_BUILDS[0]).await;
+async fn one_node_holds_it_at_version_6_until_it_is_finalized() {
+    let mut cluster = stored_by(BUILDS[0]).await;
     cluster.relaunch(1, |launch| launch.set("cluster.auto_finalize", false));
     (0..2).for_each(|at| cluster.awake(at));
     cluster.get_ready();
-    eventually("a quorum is enough for the features of version 5", async || {
-        let added = cluster.service(0).post("/v1/groups/acme/members", json!({"add": ["auth0|new"]})).await;
-        (added.status < 300).then_some(())
+    eventually("a quorum is enough for version 6", async || {
+        let status = cluster.admin(0).get("/v1/cluster/status").await.json();
+(status["protocol"] == 6).then_some(())
     })
     .await;
     cluster.restart(2);
-    await_protocol(&cluster, 5, true).await;
+    await_protocol(&cluster, 6, true).await;
 
     cluster.kill9(2);
     assert!(finalize(&cluster.admin(0)).await.problem(409, "conflict").contains("n3 is down"));
+    assert_eq!(cluster.node(2).downgrade(), Ok(()));
     cluster.restart(2);
-    await_protocol(&cluster, 5, true).await;
+    await_protocol(&cluster, 6, true).await;
     let version = output_of(&["--version"]);
     for node in cluster.admin(0).get("/v1/cluster/status").await.must(200)["nodes"].as_array().expect("nodes") {
-        assert_eq!((&node["version"], &node["protocol"]), (&json!(env!("CARGO_PKG_VERSION")), &json!(6)));
+        assert_eq!((&node["version"], &node["protocol"]), (&json!(env!("CARGO_PKG_VERSION")), &json!(7)));
         assert!(version.contains(&format!("commit {},", node["build"].as_str().unwrap_or("unknown"))), "{node}");
     }
 
     finalize(&cluster.service(0)).await.problem(403, "forbidden");
     let (url, key) =
         (format!("http://{}", cluster.node(2).address), cluster.keys.join("auth.key").display().to_string());
-    assert!(output_of(&["finalize", "--url", &url, "--auth-key", &key]).contains("protocol version 6"));
-    assert_eq!(finalize(&cluster.admin(0)).await.must(200), json!({"protocol": 6}));
-    await_protocol(&cluster, 6, false).await;
+    assert!(output_of(&["finalize", "--url", &url, "--auth-key", &key]).contains("protocol version 7"));
+    assert_eq!(finalize(&cluster.admin(0)).await.must(200), json!({"protocol": 7}));
+    await_protocol(&cluster, 7, false).await;
     cluster.restart_all();
-    await_protocol(&cluster, 6, false).await;
-    is_all_there(cluster.node(0), OLD_BUILDS[0]).await;
+    await_protocol(&cluster, 7, false).await;
+    is_all_there(cluster.node(0), BUILDS[0]).await;
+    cluster.terminate(2);
+    assert!(cluster.node(2).downgrade().unwrap_err().contains("restore a backup"));
+}
+
+#[tokio::test]
+async fn a_gateway_resumes_the_sessions_that_the_previous_release_stored() {
+    let stored = read(PREVIOUS_BUILD, "gateway.json");
+    let mut cluster = stored_by(PREVIOUS_BUILD).await;
+    (0..3).for_each(|at| cluster.relaunch(at, |launch| launch.set("presence.grace_ms", "2m")));
+    cluster.restart_all();
+    await_protocol(&cluster, 7, false).await;
+    let service = cluster.service(0);
+    let mut gateway = service.gateway(&format!("resume={}", stored["resume"].as_str().unwrap())).await;
+    // The first user has left meanwhile.
+    let streams = &stored["streams"].as_array().unwrap()[1..];
+    let opened = gateway.ask(json!({"type": "open", "streams": streams})).await;
+    assert_eq!((&opened["new"], &opened["failed"]), (&json!([]), &json!([])));
+    gateway.must(json!({"type": "synced"})).await;
+    assert_eq!(service.sees("player0").await["status"], "offline");
+    for user in streams.iter().map(|stream| stream["user"].as_str().unwrap()) {
+        let sessions = service.get(&format!("/v1/users/{user}/sessions")).await.must(200);
+        assert_eq!(sessions["sessions"][0]["session"], stored["sessions"][user]);
+        assert_eq!(service.sees(user).await, stored["presences"][user]);
+    }
 }
 
 #[tokio::test]
 async fn a_new_cluster_is_never_held() {
     let cluster = ProcessCluster::plan(3).set("cluster.auto_finalize", false).start().await;
-    await_protocol(&cluster, 6, false).await;
+    await_protocol(&cluster, 7, false).await;
 }
