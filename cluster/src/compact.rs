@@ -7,7 +7,7 @@ use crate::{
     store::{
         data_dir::{self, OpenedDir},
         layout::Engines,
-metadata::StoredIdentity,
+        metadata::StoredIdentity,
         reserve,
         rewrite::{Rewrite, RewriteError},
         space::database_bytes,

@@ -94,7 +94,7 @@ impl GroupNode {
             generation,
             partitions,
             bootstraps: false,
-format: 1,
+            format: 1,
         };
         let (done, wait) = completion();
         writer.queue().log(LogWork::PutMetadata(key::IDENTITY.to_vec(), identity.sealed(), done));

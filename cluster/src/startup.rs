@@ -147,13 +147,13 @@ async fn connect(
     on_fatal: &OnFatal,
 ) -> Result<(StartedLinks, JoiningNode), StartError> {
     let connecting = async {
-let links = start_links(options, &store.identity, lane, environment, on_fatal).await?;
-    let this_node = newcomer(options, &store.identity, links.addr);
-    if let Err(error) = ensure_membership(options, store, &links, &this_node).await {
-        links.link.stop().await;
-        return Err(error);
-    }
-    Ok((links, this_node))
+        let links = start_links(options, &store.identity, lane, environment, on_fatal).await?;
+        let this_node = newcomer(options, &store.identity, links.addr);
+        if let Err(error) = ensure_membership(options, store, &links, &this_node).await {
+            links.link.stop().await;
+            return Err(error);
+        }
+        Ok((links, this_node))
     };
     let connected = connecting.await;
     if connected.is_err() {

@@ -109,7 +109,7 @@ async fn main() {
                 (0..3).for_each(|at| start(&mut cluster, at, Some(previous.clone())));
                 cluster.await_formed(WAIT_MAX).await;
                 println!("{}: 0.1.0 runs on it again", cluster.name(at));
-(0..3).for_each(|at| cluster.kill9(at));
+                (0..3).for_each(|at| cluster.kill9(at));
             }
             2 => volumes.cut_power(at).expect("a power cut"),
             _ => {}

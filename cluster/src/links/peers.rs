@@ -66,7 +66,11 @@ impl Peers {
     }
 
     /// Creates links that accept no connections, for join requests.
-    pub(crate) fn outgoing(options: PeersOptions, me: Peer, handler: Arc<dyn PeerHandler>) -> Result<impl PeerLink, PeersError> {
+    pub(crate) fn outgoing(
+        options: PeersOptions,
+        me: Peer,
+        handler: Arc<dyn PeerHandler>,
+    ) -> Result<impl PeerLink, PeersError> {
         let (keys, transport) = (ClusterKeys::new(&options.keys), transport(&options)?);
         let context = LinkContext::new(me, options.listen, keys, transport, options.dial, handler);
         Ok(ServedLinks { context, serving: Mutex::new(None) })

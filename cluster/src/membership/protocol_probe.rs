@@ -3,7 +3,10 @@
 //! The placement only knows what a member announced last, and the member may have restarted with another binary since.
 
 use super::message::{JoinRejection, MembershipRequest, MembershipResponse};
-use crate::{limits::{LEADER_REQUEST_TIMEOUT_MS, STARTUP_PROBE_MS}, links::interface::PeerLink};
+use crate::{
+    limits::{LEADER_REQUEST_TIMEOUT_MS, STARTUP_PROBE_MS},
+    links::interface::PeerLink,
+};
 use rollcall_presence::{JoiningNode, NodeName, OLDEST_PEER_PROTOCOL, PlacementRejection};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -25,7 +28,12 @@ pub(crate) enum Compatibility {
 }
 
 /// Checks the process at `address`. `None` as for [`probe`].
-pub(crate) async fn compatibility(link: &dyn PeerLink, address: &str, cluster_id: Option<&str>, partitions: u16) -> Option<Compatibility> {
+pub(crate) async fn compatibility(
+    link: &dyn PeerLink,
+    address: &str,
+    cluster_id: Option<&str>,
+    partitions: u16,
+) -> Option<Compatibility> {
     match probe(link, address, cluster_id).await? {
         ..OLDEST_PEER_PROTOCOL => return Some(Compatibility::Outdated),
         OLDEST_PEER_PROTOCOL => {}

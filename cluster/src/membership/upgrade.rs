@@ -76,7 +76,8 @@ impl Controller {
     async fn is_outdated(&self, name: &NodeName) -> bool {
         let (context, members) = (&self.context, self.context.extra_peers.members(&self.current_placement()));
         let Some(member) = members.iter().find(|member| member.name == *name) else { return false };
-        compatibility(&*context.link, &member.peer, Some(&context.cluster_id), context.partitions).await == Some(Compatibility::Outdated)
+        compatibility(&*context.link, &member.peer, Some(&context.cluster_id), context.partitions).await
+            == Some(Compatibility::Outdated)
     }
 
     async fn raise_protocol(&self, version: u16) -> MembershipResponse {

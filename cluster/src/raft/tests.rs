@@ -66,7 +66,7 @@ impl TestReplica {
                 generation: 1,
                 partitions: 1,
                 bootstraps: true,
-format: 1,
+                format: 1,
             };
             let sealed = crate::store::metadata::MetadataRow::sealed(&identity);
             let (done, wait) = crate::store::work::completion();

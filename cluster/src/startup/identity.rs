@@ -44,7 +44,7 @@ pub(super) fn next_identity(found: Option<StoredIdentity>, options: &Options, no
             generation: (now_ms / 1_000).max(1),
             partitions: options.partitions,
             bootstraps: false,
-format: StoredIdentity::REVERSIBLE,
+            format: StoredIdentity::REVERSIBLE,
         },
     };
     if identity.cluster_id.is_empty() && options.join.is_empty() {

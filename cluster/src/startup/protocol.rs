@@ -3,15 +3,24 @@
 use super::identity::write_identity;
 use crate::{
     group_ids::PLACEMENT,
-    links::{Peers, PeersOptions, interface::{NoPresence, Peer}},
+    links::{
+        Peers, PeersOptions,
+        interface::{NoPresence, Peer},
+    },
     membership::protocol_probe::{Compatibility, UPGRADE_PATH, compatibility},
     options::Options,
     peer_handler::NodeHandler,
     state::{apply_placement::placement, shared_state::SharedState},
     store::{
-        checks::ExpectedNode, data_dir, disk::Disk, key, layout::Engines,
+        checks::ExpectedNode,
+        data_dir,
+        disk::Disk,
+        key,
+        layout::Engines,
         metadata::{MetadataRow, StateHeader, StoredIdentity},
-        preview, start_error::StartError, writer::Writer,
+        preview,
+        start_error::StartError,
+        writer::Writer,
     },
 };
 use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
@@ -38,7 +47,10 @@ pub(super) async fn reject_outdated_cluster(options: &Options) -> Result<(), Sta
     }
     let others = stored.members.iter().filter(|(name, _)| **name != options.node).map(|(_, member)| &member.peer);
     let addresses: BTreeSet<&String> = others.chain(&options.join).collect();
-    let peers = PeersOptions { tls: options.peer_tls.clone(), ..PeersOptions::new(options.peer_listen, options.cluster_keys.clone()) };
+    let peers = PeersOptions {
+        tls: options.peer_tls.clone(),
+        ..PeersOptions::new(options.peer_listen, options.cluster_keys.clone())
+    };
     let me = Peer { name: options.node.clone(), raft_id: 0, generation: 0 };
     let link = Peers::outgoing(peers, me, NodeHandler::new(Arc::new(NoPresence)));
     let link = link.map_err(|error| StartError::Links(error.to_string()))?;
@@ -86,13 +98,20 @@ fn read_placement(states: &Arc<dyn Disk>) -> io::Result<Placement> {
 }
 
 /// Records in the data directory when the cluster reaches the oldest supported version, and then the newest.
-pub(super) async fn record_versions(mut placement: watch::Receiver<Arc<Placement>>, writer: Arc<Writer>, identity: StoredIdentity, options: Options) {
+pub(super) async fn record_versions(
+    mut placement: watch::Receiver<Arc<Placement>>,
+    writer: Arc<Writer>,
+    identity: StoredIdentity,
+    options: Options,
+) {
     if placement.wait_for(|placement| placement.protocol_version >= OLDEST_PEER_PROTOCOL).await.is_ok() {
         let marker = marker(&options);
         let _ = spawn_blocking(|| File::create_new(marker)).await;
     }
     let format = StoredIdentity::FINALIZED;
-    if identity.format < format && placement.wait_for(|placement| placement.protocol_version >= PROTOCOL_VERSION).await.is_ok() {
+    if identity.format < format
+        && placement.wait_for(|placement| placement.protocol_version >= PROTOCOL_VERSION).await.is_ok()
+    {
         // The writer reports a failed disk itself.
         let _ = write_identity(&writer, &StoredIdentity { bootstraps: false, format, ..identity }, &options).await;
     }

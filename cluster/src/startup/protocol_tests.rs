@@ -24,10 +24,15 @@ struct EarlierRelease {
 impl EarlierRelease {
     fn respond(&self, request: &[u8]) -> Option<MembershipResponse> {
         Some(match (MembershipRequest::opened(request)?, self.in_effect) {
-            (MembershipRequest::CheckCluster { cluster_id }, _) => {
-                MembershipResponse::Accepted(JoinAccepted { cluster_id, partitions: 4, replication: 3, members: Vec::new() })
+            (MembershipRequest::CheckCluster { cluster_id }, _) => MembershipResponse::Accepted(JoinAccepted {
+                cluster_id,
+                partitions: 4,
+                replication: 3,
+                members: Vec::new(),
+            }),
+            (MembershipRequest::NewestProtocol, _) if self.newest > 5 => {
+                MembershipResponse::NewestProtocol(self.newest)
             }
-            (MembershipRequest::NewestProtocol, _) if self.newest > 5 => MembershipResponse::NewestProtocol(self.newest),
             (MembershipRequest::Join { newcomer, .. }, Some(ours)) => {
                 let rejection = PlacementRejection::IncompatibleProtocol { ours, offered: newcomer.protocol_version };
                 MembershipResponse::Rejected(JoinRejection::Placement(rejection))
@@ -38,17 +43,37 @@ impl EarlierRelease {
 }
 
 impl PeerHandler for EarlierRelease {
-    fn admits(&self, _: &Peer) -> bool { false }
-    fn raft<'a>(&'a self, _: &'a Peer, _: PartitionId, _: RaftRequest) -> BoxFuture<'a, Option<RaftResponse>> { ready(None).boxed() }
-    fn snapshot<'a>(&'a self, _: &'a Peer, _: PartitionId, _: LeaderVote, _: GroupSnapshot) -> BoxFuture<'a, Option<GroupSnapshotResponse>> { ready(None).boxed() }
-    fn control<'a>(&'a self, _: &'a Peer, _: Vec<u8>) -> BoxFuture<'a, Option<Vec<u8>>> { ready(None).boxed() }
-    fn join(&self, request: Vec<u8>) -> BoxFuture<'_, Option<Vec<u8>>> { ready(self.respond(&request).map(|response| response.sealed())).boxed() }
-    fn presence(&self) -> &Arc<dyn PresenceLane> { &self.lane }
+    fn admits(&self, _: &Peer) -> bool {
+        false
+    }
+    fn raft<'a>(&'a self, _: &'a Peer, _: PartitionId, _: RaftRequest) -> BoxFuture<'a, Option<RaftResponse>> {
+        ready(None).boxed()
+    }
+    fn snapshot<'a>(
+        &'a self,
+        _: &'a Peer,
+        _: PartitionId,
+        _: LeaderVote,
+        _: GroupSnapshot,
+    ) -> BoxFuture<'a, Option<GroupSnapshotResponse>> {
+        ready(None).boxed()
+    }
+    fn control<'a>(&'a self, _: &'a Peer, _: Vec<u8>) -> BoxFuture<'a, Option<Vec<u8>>> {
+        ready(None).boxed()
+    }
+    fn join(&self, request: Vec<u8>) -> BoxFuture<'_, Option<Vec<u8>>> {
+        ready(self.respond(&request).map(|response| response.sealed())).boxed()
+    }
+    fn presence(&self) -> &Arc<dyn PresenceLane> {
+        &self.lane
+    }
 }
 
 fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
-    paths.flat_map(|path| if path.is_dir() { contents(&path) } else { [(path.clone(), fs::read(path).unwrap())].into() }).collect()
+    paths
+        .flat_map(|path| if path.is_dir() { contents(&path) } else { [(path.clone(), fs::read(path).unwrap())].into() })
+        .collect()
 }
 
 /// Copies a fixture of `tests/compat` to `dir`, and returns the options of its node.
@@ -71,8 +96,11 @@ async fn a_node_changes_no_byte_until_the_running_cluster_has_left_protocol_5() 
         options.join = vec![peers.local_addr().to_string()];
         let peer = Peer { name: NodeName::new("n2").unwrap(), raft_id: 2, generation: 1 };
         let on_fatal: OnFatal = Arc::new(|reason| panic!("{reason}"));
-        let link = peers.serve(peer, Arc::new(EarlierRelease { newest, in_effect, lane: Arc::new(NoPresence) }), &on_fatal);
-        let started = Cluster::start_with(options.clone(), Arc::new(NoObserver), Arc::new(NoPresence), Environment::default()).await;
+        let link =
+            peers.serve(peer, Arc::new(EarlierRelease { newest, in_effect, lane: Arc::new(NoPresence) }), &on_fatal);
+        let started =
+            Cluster::start_with(options.clone(), Arc::new(NoObserver), Arc::new(NoPresence), Environment::default())
+                .await;
         if in_effect == Some(6) {
             started.unwrap().stop().await;
         } else {

@@ -1,6 +1,9 @@
 //! Opens the store at startup: checks, migrates and compacts the data directory, starts the writer, and resumes interrupted cleanup.
 
-use super::{identity::{disk_failed, next_identity, write_identity}, protocol::reject_outdated_cluster};
+use super::{
+    identity::{disk_failed, next_identity, write_identity},
+    protocol::reject_outdated_cluster,
+};
 use crate::{
     capacity::Capacity,
     limits::{COMPACTION_ADVICE_MIN_BYTES, COMPACTION_MIN_BYTES, SCRUB_POLL_MS, STARTUP_CHECK_BYTES},

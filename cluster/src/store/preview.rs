@@ -11,7 +11,11 @@ use super::{
     wal_disk,
 };
 use crate::limits::{COMPACTION_SPARE_BYTES, LOG_CACHE_BYTES};
-use std::{fs, io, path::{Path, PathBuf}, sync::Arc};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 /// Calls `read` with a copy of the store that holds the states. Its rows are not checked. Blocks.
 ///

@@ -116,12 +116,7 @@ impl Rewrite {
     }
 
     /// Makes the copies, and checks them. Returns the rows that they have.
-    fn copy(
-        &self,
-        path: &Path,
-        opened: &OpenedDir,
-        live: RowTotals,
-    ) -> Result<RowTotals, RewriteError> {
+    fn copy(&self, path: &Path, opened: &OpenedDir, live: RowTotals) -> Result<RowTotals, RewriteError> {
         let store = path.join("store");
         if store.join("db").is_symlink() {
             return Err(RewriteError::Linked);
@@ -133,8 +128,8 @@ impl Rewrite {
         let mut copier =
             Copier { limits: self, store: &store, opened, live, copied, checked_bytes: 0, since, reported: since };
         copier.check_limits()?;
-copier.copy_states(&state_dir).map_err(from_io)?;
-copier.copy_log_store(&log_dir).map_err(from_io)?;
+        copier.copy_states(&state_dir).map_err(from_io)?;
+        copier.copy_log_store(&log_dir).map_err(from_io)?;
         copy_permissions(&store, &log_dir)?;
         sync_and_evict(&log_dir)?;
         self.done(CompactionStep::Copied);
@@ -238,14 +233,14 @@ impl Copier<'_> {
         let (opened, last_batch) = (self.opened, self.opened.position.last_batch);
         let mut metadata = opened.position.metadata.clone();
         metadata.extend(self.headers());
-metadata.insert(key::CHECKPOINT.to_vec(), layout::copy_position(last_batch).sealed());
+        metadata.insert(key::CHECKPOINT.to_vec(), layout::copy_position(last_batch).sealed());
         metadata
             .insert(key::LAST_BATCH.to_vec(), BatchRow { digest: metadata_digest(&metadata), ..last_batch }.sealed());
         let logs = opened.position.logs.keys().map(|id| key::log_range(*id));
         let rows = as_rows(metadata).chain(logs.flat_map(|(from, to)| opened.disks.log.scan(&from, &to)));
         data_dir::create_private_dir(dir)?;
-SledDisk::create(dir, LOG_CACHE_BYTES, packed_disk::stored_rows(rows.map(|row| self.count(row))))
-}
+        SledDisk::create(dir, LOG_CACHE_BYTES, packed_disk::stored_rows(rows.map(|row| self.count(row))))
+    }
 
     /// Counts a row. At intervals, checks the limits and reports the progress.
     fn count(&mut self, row: Row) -> Row {

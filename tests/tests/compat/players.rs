@@ -33,7 +33,8 @@ impl Players {
         let options = GatewayOptions::new(server(0), service.token.clone()).or_at([server(1), server(2)]);
         let gateway = Gateway::connect(options).await.expect("a connection");
         for n in 0..ROOMS * PER_ROOM {
-            let stream = gateway.open(StreamOptions::from(&*format!("player{n}")).rooms(&["match-*"])).await.expect("a stream");
+            let stream =
+                gateway.open(StreamOptions::from(&*format!("player{n}")).rooms(&["match-*"])).await.expect("a stream");
             stream.join(&format!("match-{}", n % ROOMS), Some(Map::new())).await.expect("a room");
             streams.push((stream, only_session(&service, n).await));
         }
@@ -45,7 +46,9 @@ impl Players {
         for (n, (_, session)) in self.streams.iter().enumerate() {
             assert_eq!(only_session(service, n).await, *session, "player{n}");
             let path = format!("/v1/users/player{n}/presence");
-            let presence = eventually("a home", async || Some(read(service, &path).await).filter(|read| read["stale"] != true)).await;
+            let presence =
+                eventually("a home", async || Some(read(service, &path).await).filter(|read| read["stale"] != true))
+                    .await;
             assert_eq!(presence["meta"]["round"].as_u64().unwrap_or(0), self.round as u64, "{presence}");
         }
         self.round += 1;
@@ -53,7 +56,8 @@ impl Players {
         let updates = join_all(self.streams.iter().map(|(stream, _)| stream.update(update.clone())));
         timeout(DEADLINE, updates).await.expect("responses").into_iter().for_each(|done| done.expect("an update"));
         for room in 0..ROOMS {
-            let is_full = async || (read(service, &format!("/v1/rooms/match-{room}")).await["total"] == PER_ROOM).then_some(());
+            let is_full =
+                async || (read(service, &format!("/v1/rooms/match-{room}")).await["total"] == PER_ROOM).then_some(());
             eventually("all players are in their room", is_full).await;
         }
     }

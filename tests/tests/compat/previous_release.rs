@@ -3,7 +3,12 @@
 use super::{await_protocol, finalize, players::Players};
 use rollcall_tests::{FORMING_MAX, Launch, Load, LoadPlan, ProcessCluster, Roll, eventually};
 use serde_json::json;
-use std::{collections::BTreeMap, env, fs, path::{Path, PathBuf}, time::Duration};
+use std::{
+    collections::BTreeMap,
+    env, fs,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 #[derive(Clone, Copy)]
 enum Binary {
@@ -29,7 +34,11 @@ impl Binary {
             Self::Previous | Self::PreviousHeld => Some(named_by("PREVIOUS_PROGRAM")),
             Self::Held | Self::Current => None,
         };
-        if matches!(self, Self::Held | Self::PreviousHeld) { launch.set("cluster.auto_finalize", false) } else { launch }
+        if matches!(self, Self::Held | Self::PreviousHeld) {
+            launch.set("cluster.auto_finalize", false)
+        } else {
+            launch
+        }
     }
 }
 
@@ -105,7 +114,9 @@ async fn a_held_upgrade_can_be_rolled_back_until_it_is_finalized() {
     loaded.replace(0, Binary::Held).await;
     let detail = finalize(&loaded.cluster.admin(0)).await.problem(409, "conflict");
     assert!(detail.contains("n2 runs an older") && detail.contains("n3 runs an older"), "{detail}");
-    for (binary, nodes) in [(Binary::Held, 1..3), (Binary::PreviousHeld, 0..1), (Binary::Previous, 1..3), (Binary::Held, 0..3)] {
+    for (binary, nodes) in
+        [(Binary::Held, 1..3), (Binary::PreviousHeld, 0..1), (Binary::Previous, 1..3), (Binary::Held, 0..3)]
+    {
         for at in nodes {
             loaded.replace(at, binary).await;
         }
@@ -129,7 +140,11 @@ async fn a_held_upgrade_can_be_rolled_back_until_it_is_finalized() {
 
 fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let paths = fs::read_dir(dir).expect("a directory").map(|entry| entry.expect("an entry").path());
-    paths.flat_map(|path| if path.is_dir() { contents(&path) } else { [(path.clone(), fs::read(path).expect("a file"))].into() }).collect()
+    paths
+        .flat_map(|path| {
+            if path.is_dir() { contents(&path) } else { [(path.clone(), fs::read(path).expect("a file"))].into() }
+        })
+        .collect()
 }
 
 /// Checks that this build neither joins a cluster of `running` nor replaces one of its nodes, and changes no byte.

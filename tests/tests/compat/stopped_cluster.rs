@@ -1,6 +1,6 @@
 //! Three nodes that an old release has stored start on this build, and advance as far as `cluster.auto_finalize` allows.
 
-use super::{BUILDS, PREVIOUS_BUILD, read, await_protocol, finalize, is_all_there, kept, output_of};
+use super::{BUILDS, PREVIOUS_BUILD, await_protocol, finalize, is_all_there, kept, output_of, read};
 use rollcall_tests::{ProcessCluster, eventually};
 use serde_json::json;
 
@@ -29,7 +29,7 @@ async fn one_node_holds_it_at_version_6_until_it_is_finalized() {
     cluster.get_ready();
     eventually("a quorum is enough for version 6", async || {
         let status = cluster.admin(0).get("/v1/cluster/status").await.json();
-(status["protocol"] == 6).then_some(())
+        (status["protocol"] == 6).then_some(())
     })
     .await;
     cluster.restart(2);

@@ -1,4 +1,4 @@
-//! `rollcall compact` and `rollcall downgrade`, which rewrite the database of a stopped node.
+//! `rollcall compact` and `rollcall downgrade`, which work on the database of a stopped node.
 
 use crate::process::data_dir;
 use clap::Args;
@@ -23,12 +23,11 @@ pub struct CompactOptions {
     pub data_dir: PathBuf,
 }
 
-/// Which node's database is converted for the previous release.
+/// Which node's database is checked for the previous release.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "This works only until the upgrade is finalized. Stop the node first, and run the command as the user that the node runs \
-     as. It needs free disk space for a copy of the live data, and is safe to interrupt. If this release starts again, it migrates the \
-     data again.\n\nExamples:\n  sudo -u rollcall rollcall downgrade --data-dir /var/lib/rollcall"
+    after_help = "Release 0.2.0 has the same storage format, so nothing is converted. The command fails once the upgrade is finalized. \
+     Stop the node first, and run the command as the user that the node runs as.\n\nExamples:\n  sudo -u rollcall rollcall downgrade --data-dir /var/lib/rollcall"
 )]
 pub struct DowngradeOptions {
     /// Data directory of the stopped node
@@ -50,7 +49,7 @@ pub enum CompactCommandError {
     /// The database was not rewritten.
     #[error(transparent)]
     Compact(#[from] CompactError),
-    /// Standard output cannot be written. The database was rewritten.
+    /// Standard output cannot be written. The command has done its work.
     #[error("standard output: {0}")]
     Output(io::Error),
 }
@@ -70,7 +69,7 @@ pub fn run(options: &CompactOptions) -> Result<(), CompactCommandError> {
         .map_err(CompactCommandError::Output)
 }
 
-/// Converts the database to the format of the previous release.
+/// Checks that the previous release can open the database.
 ///
 /// # Errors
 /// [`CompactCommandError`].
@@ -78,7 +77,7 @@ pub fn downgrade(options: &DowngradeOptions) -> Result<(), CompactCommandError> 
     data_dir::set_private_umask();
     check_owner(&options.data_dir, rustix::process::geteuid().as_raw())?;
     compact::downgrade(&options.data_dir)?;
-    writeln!(anstream::stdout(), "converted the database; the previous release can now start from it")
+    writeln!(anstream::stdout(), "the previous release can start from this database; it needs no conversion")
         .map_err(CompactCommandError::Output)
 }
 
