@@ -320,10 +320,10 @@ fn the_pages_name_only_what_is_there() {
     assert!(named > 20, "the pages name directories and files");
 }
 
-/// The README, the contributing guide, and all Markdown files below `docs/`.
+/// The READMEs of the server and the Rust client, the contributing guide, and all Markdown files below `docs/`.
 fn pages() -> Vec<PathBuf> {
     let manual = files(&root().join("docs")).into_iter().filter(|path| path.extension().is_some_and(|e| e == "md"));
-    manual.chain(["README.md", "CONTRIBUTING.md"].map(|name| root().join(name))).collect()
+    manual.chain(["README.md", "CONTRIBUTING.md", "clients/rust/README.md"].map(|name| root().join(name))).collect()
 }
 
 /// The parts of a page outside fenced code blocks.

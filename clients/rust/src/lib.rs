@@ -75,3 +75,8 @@ pub use token::{TokenError, TokenSource};
 
 /// The future that the asynchronous calls of this crate return.
 pub type Answer<'a, T, E = ClientError> = futures::future::BoxFuture<'a, Result<T, E>>;
+
+/// Compiles the examples of the README.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;
