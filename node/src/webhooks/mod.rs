@@ -12,12 +12,12 @@ mod error;
 mod http;
 mod monitor;
 mod partitions;
+mod presence_sender;
 mod receiver;
 mod registration;
 mod rejections;
 mod reset;
 mod room_sender;
-mod sender;
 mod signature;
 mod stream;
 
@@ -25,6 +25,7 @@ use crate::{edge::node::Node, home::partition::HomePartition};
 pub use error::WebhookError;
 use futures::future::join_all;
 use partitions::TICK;
+use presence_sender::PresenceSender;
 pub use receiver::InProcessReceiver;
 use receiver::Receiver;
 use registration::Registration;
@@ -33,7 +34,6 @@ use rollcall_api::stats::WebhookStats;
 use rollcall_cluster::{Role, spawn_supervised};
 use rollcall_config::{Webhook, WebhookEvents};
 use room_sender::RoomSender;
-use sender::PartitionSender;
 use signature::Secrets;
 use std::{collections::BTreeMap, sync::Arc};
 use stream::Stream;
@@ -72,7 +72,7 @@ async fn send(node: Arc<Node>, home: Arc<HomePartition>, stream: Arc<Stream>) {
         };
         let sending = async {
             match stream.events {
-                WebhookEvents::Presence => PartitionSender::run(&node, &home, &stream).await,
+                WebhookEvents::Presence => PresenceSender::run(&node, &home, &stream).await,
                 WebhookEvents::Rooms => RoomSender::run(&node, &home, &stream).await,
             };
             tokio::time::sleep(TICK).await;

@@ -66,7 +66,7 @@ struct Batch {
 }
 
 /// What is posted of one partition's users to one receiver.
-pub(super) struct PartitionSender {
+pub(super) struct PresenceSender {
     node: Arc<Node>,
     home: Arc<HomePartition>,
     stream: Arc<Stream>,
@@ -79,7 +79,7 @@ pub(super) struct PartitionSender {
     delivery: Delivery<UserId>,
 }
 
-impl PartitionSender {
+impl PresenceSender {
     /// Continues from what is stored, and posts until the store cannot be read. Returns at once unless the webhook is registered and the
     /// lease is confirmed.
     pub(super) async fn run(node: &Arc<Node>, home: &Arc<HomePartition>, stream: &Arc<Stream>) -> Option<()> {
