@@ -6,11 +6,11 @@
 
 use crate::{base::limits::ALIVE_WRITE_MS, routing::homes::Homes};
 use futures::future::join_all;
+use rollcall_cluster::atomic_file;
 use rollcall_presence::UnixMs;
 use std::{
     collections::BTreeMap,
-    fs::{self, File},
-    io::{self, Write},
+    fs, io,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -63,12 +63,7 @@ pub async fn run(path: PathBuf, homes: Arc<Homes>) {
 
 /// Replaces the file in one step.
 fn write(path: &Path, stored: &AliveUntil) -> io::Result<()> {
-    let temp_path = path.with_extension("new");
-    let mut file = File::create(&temp_path)?;
-    file.write_all(&serde_json::to_vec(stored)?)?;
-    file.sync_all()?;
-    fs::rename(&temp_path, path)?;
-    path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all())
+    atomic_file::replace(path, &serde_json::to_vec(stored)?)
 }
 
 #[cfg(test)]

@@ -7,20 +7,14 @@ use crate::{
     routing::homes::Homes,
     wire::peer::{PeerMessage, SessionSeen, decode_message, encode_message},
 };
+use rollcall_cluster::atomic_file;
 use rollcall_presence::PartitionId;
-use std::{
-    fs::{self, OpenOptions},
-    io::{self, Write},
-    os::unix::fs::OpenOptionsExt,
-    path::{Path, PathBuf},
-};
+use std::{fs, io, path::Path};
 
 /// The name of the file in the data directory.
 pub const FILE: &str = "last-heard";
 /// The size of the length before each message, in little-endian order.
 const LENGTH_BYTES: usize = 4;
-/// Only the owner may know which users had sessions.
-const OWNER_ONLY: u32 = 0o600;
 
 /// When sessions were last seen, for each partition.
 pub type SavedLastSeen = Vec<(PartitionId, Vec<SessionSeen>)>;
@@ -37,21 +31,14 @@ pub async fn write(path: &Path, homes: &Homes) -> io::Result<()> {
     if messages.is_empty() {
         return Ok(());
     }
-    let temp_path = temp_path(path);
-    let file = OpenOptions::new().write(true).create(true).truncate(true).mode(OWNER_ONLY).open(&temp_path)?;
-    let mut file = io::BufWriter::new(file);
+    let mut content = Vec::new();
     for (partition, last_seen) in messages {
         let message = encode_message(&PeerMessage::LastSeen { partition, last_seen });
         let length = u32::try_from(message.len()).map_err(io::Error::other)?;
-        file.write_all(&length.to_le_bytes())?;
-        file.write_all(&message)?;
+        content.extend(length.to_le_bytes());
+        content.extend(message);
     }
-    file.into_inner()?.sync_all()?;
-    fs::rename(temp_path, path)
-}
-
-fn temp_path(path: &Path) -> PathBuf {
-    path.with_extension("new")
+    atomic_file::replace(path, &content)
 }
 
 /// Reads the file, as far as it can be read.
@@ -62,7 +49,7 @@ pub fn read(path: &Path) -> SavedLastSeen {
 
 /// Removes the file, and one that was not completely written. A node that serves has newer knowledge.
 pub fn remove(path: &Path) {
-    for path in [path, &temp_path(path)] {
+    for path in [path, &atomic_file::temp_path(path)] {
         match fs::remove_file(path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 tracing::warn!(path = %path.display(), %error, "cannot remove the last-heard file");

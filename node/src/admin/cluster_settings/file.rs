@@ -1,12 +1,9 @@
 //! Stores the last report of each other member, so that a member that is down still counts after this node restarts.
 
 use crate::wire::settings::SettingsReport;
+use rollcall_cluster::atomic_file;
 use rollcall_presence::codec;
-use std::{
-    fs::{self, File},
-    io::{self, Write},
-    path::Path,
-};
+use std::{fs, io, path::Path};
 
 /// The name of the file in the data directory.
 const FILE: &str = "member-settings";
@@ -28,11 +25,5 @@ pub(super) fn read(data_dir: &Path) -> Vec<SettingsReport> {
 
 /// Replaces the file atomically and durably.
 pub(super) fn write(data_dir: &Path, reports: &[SettingsReport]) -> io::Result<()> {
-    let path = data_dir.join(FILE);
-    let temp_path = path.with_extension("new");
-    let mut file = File::create(&temp_path)?;
-    file.write_all(&codec::encode(&(FORMAT, reports)))?;
-    file.sync_all()?;
-    fs::rename(&temp_path, path)?;
-    File::open(data_dir)?.sync_all()
+    atomic_file::replace(&data_dir.join(FILE), &codec::encode(&(FORMAT, reports)))
 }

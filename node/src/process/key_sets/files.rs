@@ -1,11 +1,12 @@
 //! Stores the last good key set of each provider in the data directory, as the provider sent it.
 
 use rollcall_api::keys::{Jwks, RemoteKeySet};
+use rollcall_cluster::atomic_file;
 use rollcall_presence::codec;
 use sha2::{Digest, Sha256};
 use std::{
     fs::{self, File},
-    io::{self, Write},
+    io,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -38,13 +39,9 @@ pub(super) fn write(path: &Path, document: &[u8]) -> io::Result<()> {
         return Ok(());
     }
     path.parent().map_or(Ok(()), fs::create_dir_all)?;
-    let temp_path = path.with_extension("new");
-    let mut file = File::create(&temp_path)?;
-    file.write_all(document)?;
-    file.sync_all()?;
-    fs::rename(&temp_path, path)?;
+    atomic_file::replace(path, document)?;
     // The directory itself may be new.
-    path.ancestors().skip(1).take(2).try_for_each(|directory| File::open(directory)?.sync_all())
+    path.ancestors().nth(2).map_or(Ok(()), |directory| File::open(directory)?.sync_all())
 }
 
 /// Removes the files of providers that are no longer configured. If one is configured again later, its old keys must not return.

@@ -1,16 +1,13 @@
 //! The key files of a node. They are created on the first start, and only their owner can read them.
 
+use rollcall_cluster::atomic_file;
 use std::{
-    fs::{File, OpenOptions},
-    io::{self, Read, Write},
-    os::unix::fs::OpenOptionsExt,
+    io,
     path::{Path, PathBuf},
 };
 
 /// Random bytes of a generated key. The file has two hexadecimal characters for each.
 const KEY_BYTES: usize = 32;
-/// Only the owner can read and write.
-const OWNER_ONLY: u32 = 0o600;
 
 /// Why a key cannot be used. A file that was not completely written never gets the key's name.
 #[derive(Debug, thiserror::Error)]
@@ -49,31 +46,16 @@ pub fn read(path: &Path) -> Result<Vec<u8>, KeyFileError> {
     std::fs::read(path).map_err(|source| KeyFileError { path: path.to_owned(), source })
 }
 
-/// The directory of `path`. A bare name has an empty parent.
-fn parent_dir(path: &Path) -> &Path {
-    path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
-}
-
 fn create(path: &Path) -> io::Result<Vec<u8>> {
     let mut key = [0u8; KEY_BYTES];
     getrandom::fill(&mut key).map_err(io::Error::other)?;
     let mut content: Vec<u8> = key.iter().flat_map(|byte| format!("{byte:02x}").into_bytes()).collect();
     content.push(b'\n');
-    let temp_path = path.with_extension("new");
-    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(OWNER_ONLY).open(&temp_path)?;
-    file.write_all(&content)?;
-    file.sync_all()?;
-    // A hard link does not replace an existing file, so a key that another process has created in the meantime stays.
-    let linked = std::fs::hard_link(&temp_path, path);
-    std::fs::remove_file(&temp_path)?;
-    match linked {
-        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
-        _ => {}
+    match atomic_file::create_new(path, &content) {
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
+        // A key that another process has created in the meantime stays.
+        _ => std::fs::read(path),
     }
-    File::open(parent_dir(path))?.sync_all()?;
-    let mut stored = Vec::new();
-    File::open(path)?.read_to_end(&mut stored)?;
-    Ok(stored)
 }
 
 #[cfg(test)]
