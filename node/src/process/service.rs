@@ -343,7 +343,7 @@ impl PresenceService for NodeService {
 
     async fn stats(&self) -> NodeStats {
         NodeStats {
-            webhooks: self.webhooks.stats(&self.node),
+            webhooks: self.webhooks.stats(&self.node.homes, self.node.clock.unix_ms()),
             certificate_expiry_s: self.certificates.expiry_s(),
             ..self.view.stats(&self.node).await
         }

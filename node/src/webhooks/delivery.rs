@@ -4,11 +4,12 @@
 use super::{
     attempt::{DeliveryAttempt, Item, ItemOutcome, Plan, Response},
     backoff::Backoff,
+    context::Context,
     receiver::{Backlog, RequestLog, random},
     rejections::Rejections,
     stream::Stream,
 };
-use crate::{edge::node::Node, home::partition::HomePartition};
+use crate::home::partition::HomePartition;
 use rollcall_presence::{UnixMs, webhook::REJECTED_USERS_MAX};
 use std::{collections::BTreeMap, fmt::Display, sync::Arc};
 
@@ -38,7 +39,7 @@ struct Stall {
 
 /// The deliveries of one stream and partition.
 pub(super) struct Delivery<K> {
-    pub(super) node: Arc<Node>,
+    pub(super) context: Arc<Context>,
     pub(super) home: Arc<HomePartition>,
     pub(super) stream: Arc<Stream>,
     /// Since when the receiver has lacked a change, not counting rejected keys.
@@ -56,13 +57,13 @@ pub(super) struct Delivery<K> {
 impl<K: Key> Delivery<K> {
     /// Continues with the stored lag. `None` if the store cannot be read.
     pub(super) fn new(
-        node: &Arc<Node>,
+        context: &Arc<Context>,
         home: &Arc<HomePartition>,
         stream: &Arc<Stream>,
         rejections: Rejections<K>,
     ) -> Option<Self> {
         Some(Self {
-            node: node.clone(),
+            context: context.clone(),
             home: home.clone(),
             stream: stream.clone(),
             behind_since: home.webhooks.webhook_state(&stream.name).ok()?.behind_since,
@@ -86,14 +87,14 @@ impl<K: Key> Delivery<K> {
 
     /// Prepares for the listing that follows a reset. Nothing from before the reset is repeated.
     pub(super) async fn start_over(&mut self) {
-        self.log.renew_ids(&*self.node.clock).await;
+        self.log.renew_ids(&*self.context.clock).await;
         self.forget_attempts();
         self.canary = None;
     }
 
     /// Starts the lag unless it is running.
     pub(super) fn fall_behind(&mut self) {
-        self.behind_since.get_or_insert(self.node.clock.unix_ms());
+        self.behind_since.get_or_insert(self.context.clock.unix_ms());
         self.publish_backlog();
     }
 
@@ -106,7 +107,7 @@ impl<K: Key> Delivery<K> {
     /// The plan for the next attempt, or `None` if it is not due. `revision` rises with every change of the items.
     pub(super) fn plan(&self, revision: u64) -> Option<Plan> {
         let receiver = &self.stream.receiver;
-        let moment = receiver.moment(&*self.node.clock);
+        let moment = receiver.moment(&*self.context.clock);
         let (failures, capacity) =
             (self.backoff.failures(), REJECTED_USERS_MAX.saturating_sub(self.rejections.iter().len()));
         let plan = Plan { failures, capacity, is_up: self.backoff.is_receiver_up(moment), ..Plan::default() };
@@ -135,7 +136,7 @@ impl<K: Key> Delivery<K> {
         }
         self.fall_behind();
         let (outcomes, stall) = self.run_attempt(items, plan).await;
-        let (moment, random) = (self.stream.receiver.moment(&*self.node.clock), random());
+        let (moment, random) = (self.stream.receiver.moment(&*self.context.clock), random());
         let (since, mut rejected, mut undelivered) = (self.behind_since.unwrap_or_default(), Vec::new(), Vec::new());
         for (item, outcome) in outcomes {
             match outcome {
@@ -169,7 +170,7 @@ impl<K: Key> Delivery<K> {
     /// Posts the current items of the rejected keys that are due. Returns the keys and versions that were accepted.
     pub(super) async fn retry_rejected(&mut self) -> Vec<(K, u64)> {
         let receiver = self.stream.receiver.clone();
-        let moment = receiver.moment(&*self.node.clock);
+        let moment = receiver.moment(&*self.context.clock);
         let due = self.rejections.due(moment.now, REJECTED_PER_ATTEMPT);
         if due.is_empty() || moment.held_until > moment.now {
             return Vec::new();
@@ -193,7 +194,7 @@ impl<K: Key> Delivery<K> {
         let plan = Plan { is_retry: true, may_probe, failures, ..Plan::default() };
         let (outcomes, stall) = self.run_attempt(items, plan).await;
         receiver.status.lock().seems_down |= stall.is_some();
-        let (now, random) = (self.node.clock.monotonic_ms(), random());
+        let (now, random) = (self.context.clock.monotonic_ms(), random());
         let (mut accepted, mut rejected) = (Vec::new(), Vec::new());
         for (item, outcome) in outcomes {
             if outcome == ItemOutcome::Accepted {
@@ -201,7 +202,7 @@ impl<K: Key> Delivery<K> {
                 accepted.push((item.key.clone(), item.version));
                 self.canary = Some(item);
             } else {
-                self.rejections.fail(item.key.clone(), item.version, self.node.clock.unix_ms(), now, random);
+                self.rejections.fail(item.key.clone(), item.version, self.context.clock.unix_ms(), now, random);
                 rejected.push(item.key);
             }
         }
@@ -233,7 +234,7 @@ impl<K: Key> Delivery<K> {
         let mut attempt = DeliveryAttempt::new(items, canary, plan);
         while let Some(items) = attempt.next_request() {
             let data = format!("{{\"{}\":[{items}]}}", K::FIELD);
-            attempt.record(self.stream.receiver.post(&*self.node.clock, &mut self.log, K::EVENT, &data).await);
+            attempt.record(self.stream.receiver.post(&*self.context.clock, &mut self.log, K::EVENT, &data).await);
         }
         attempt.finish()
     }

@@ -7,6 +7,7 @@
 
 mod attempt;
 mod backoff;
+mod context;
 mod delivery;
 mod error;
 mod http;
@@ -21,7 +22,8 @@ mod room_sender;
 mod signature;
 mod stream;
 
-use crate::{edge::node::Node, home::partition::HomePartition};
+use crate::{home::partition::HomePartition, routing::homes::Homes};
+pub(crate) use context::Context;
 pub use error::WebhookError;
 use futures::future::join_all;
 use partitions::TICK;
@@ -33,6 +35,7 @@ use reset::ResetSender;
 use rollcall_api::stats::WebhookStats;
 use rollcall_cluster::{Role, spawn_supervised};
 use rollcall_config::{Webhook, WebhookEvents};
+use rollcall_presence::UnixMs;
 use room_sender::RoomSender;
 use signature::Secrets;
 use std::{collections::BTreeMap, sync::Arc};
@@ -63,7 +66,7 @@ pub(crate) fn check(webhooks: &[Webhook]) -> Result<(), WebhookError> {
 }
 
 /// Posts the events of a partition whenever this node is its home.
-async fn send(node: Arc<Node>, home: Arc<HomePartition>, stream: Arc<Stream>) {
+async fn send(context: Arc<Context>, home: Arc<HomePartition>, stream: Arc<Stream>) {
     let mut role = home.role_changes();
     loop {
         let Ok(led) = role.wait_for(|role| matches!(role, Role::Leader { .. })).await.map(|role| (*role).clone())
@@ -72,8 +75,8 @@ async fn send(node: Arc<Node>, home: Arc<HomePartition>, stream: Arc<Stream>) {
         };
         let sending = async {
             match stream.events {
-                WebhookEvents::Presence => PresenceSender::run(&node, &home, &stream).await,
-                WebhookEvents::Rooms => RoomSender::run(&node, &home, &stream).await,
+                WebhookEvents::Presence => PresenceSender::run(&context, &home, &stream).await,
+                WebhookEvents::Rooms => RoomSender::run(&context, &home, &stream).await,
             };
             tokio::time::sleep(TICK).await;
         };
@@ -107,26 +110,26 @@ impl Webhooks {
     }
 
     /// Registers the webhooks and starts to post. The tasks run until they are aborted.
-    pub(crate) async fn start(&self, node: &Arc<Node>) -> Vec<JoinHandle<()>> {
+    pub(crate) async fn start(&self, context: &Arc<Context>) -> Vec<JoinHandle<()>> {
         let mut tasks = Vec::new();
-        let registrations = self.streams.iter().map(|stream| Registration::start(node, stream));
+        let registrations = self.streams.iter().map(|stream| Registration::start(context, stream));
         for (stream, registration) in self.streams.iter().zip(join_all(registrations).await) {
-            let resets = ResetSender::new(node, stream, registration.is_new_cluster);
+            let resets = ResetSender::new(context, stream, registration.is_new_cluster);
             tasks.push(spawn_supervised("resetting a webhook", move || resets.clone().run()));
             tasks.push(spawn_supervised("registering a webhook", move || registration.clone().run()));
-            for home in node.homes.partitions() {
-                let (node, home, stream) = (node.clone(), home.clone(), stream.clone());
-                let run = move || send(node.clone(), home.clone(), stream.clone());
+            for home in context.homes.partitions() {
+                let (context, home, stream) = (context.clone(), home.clone(), stream.clone());
+                let run = move || send(context.clone(), home.clone(), stream.clone());
                 tasks.push(spawn_supervised("posting to a webhook", run));
             }
         }
-        let (node, streams) = (node.clone(), self.streams.clone());
-        tasks.push(spawn_supervised("monitoring webhooks", move || monitor::run(node.clone(), streams.clone())));
+        let (context, streams) = (context.clone(), self.streams.clone());
+        tasks.push(spawn_supervised("monitoring webhooks", move || monitor::run(context.clone(), streams.clone())));
         tasks
     }
 
     /// The metrics of each webhook by its name, including those that only other nodes have.
-    pub(crate) fn stats(&self, node: &Node) -> BTreeMap<String, WebhookStats> {
-        monitor::metrics(node, &self.streams)
+    pub(crate) fn stats(&self, homes: &Homes, now: UnixMs) -> BTreeMap<String, WebhookStats> {
+        monitor::metrics(homes, now, &self.streams)
     }
 }

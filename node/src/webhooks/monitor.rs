@@ -3,10 +3,11 @@
 //! It covers the partitions that this node leads, and also the webhooks that only other nodes have.
 
 use super::{
+    context::Context,
     partitions::TICK,
     stream::{Stream, parse_stream_name},
 };
-use crate::{edge::node::Node, home::partition::HomePartition};
+use crate::{home::partition::HomePartition, routing::homes::Homes};
 use futures::future::join_all;
 use rollcall_api::{stats::WebhookStats, warnings::WarningCode};
 use rollcall_cluster::{Role, aligned_sleep};
@@ -32,9 +33,9 @@ struct Lag<'a> {
 }
 
 /// The lag of every stream in every partition that this node leads.
-fn lags<'a>(node: &'a Node, streams: &[Arc<Stream>]) -> Vec<Lag<'a>> {
+fn lags<'a>(homes: &'a Homes, now: UnixMs, streams: &[Arc<Stream>]) -> Vec<Lag<'a>> {
     let mut lags = Vec::new();
-    for home in node.homes.partitions().iter().filter(|home| matches!(home.role(), Role::Leader { .. })) {
+    for home in homes.partitions().iter().filter(|home| matches!(home.role(), Role::Leader { .. })) {
         let configured = streams.iter().map(|stream| stream.name.clone());
         for name in configured.chain(home.webhooks.registered_webhooks()).collect::<BTreeSet<_>>() {
             let Ok(state) = home.webhooks.webhook_state(&name) else { continue };
@@ -43,7 +44,7 @@ fn lags<'a>(node: &'a Node, streams: &[Arc<Stream>]) -> Vec<Lag<'a>> {
                 Some(stream) => stream.backlogs.lock().get(&home.id()).map_or(stored, |own| own.behind_since),
                 None => {
                     let is_behind = has_unsent(home, &name) || state.listings.pending().is_some();
-                    stored.or(is_behind.then(|| node.clock.unix_ms()))
+                    stored.or(is_behind.then_some(now))
                 }
             };
             lags.push(Lag { home, stream: name, since, stored });
@@ -68,28 +69,29 @@ fn has_unsent(home: &HomePartition, stream: &str) -> bool {
 }
 
 /// The metrics of each webhook, by its name.
-pub(super) fn metrics(node: &Node, streams: &[Arc<Stream>]) -> BTreeMap<String, WebhookStats> {
+pub(super) fn metrics(homes: &Homes, now: UnixMs, streams: &[Arc<Stream>]) -> BTreeMap<String, WebhookStats> {
     let mut metrics = BTreeMap::new();
     for receiver in streams.iter().map(|stream| &stream.receiver) {
         let status = receiver.status.lock();
         let counts = WebhookStats { sent: status.accepted, failed: status.failed, behind_s: None };
         metrics.insert(receiver.settings.name.clone(), counts);
     }
-    for Lag { stream, since, .. } in lags(node, streams) {
+    for Lag { stream, since, .. } in lags(homes, now, streams) {
         let behind_s = &mut metrics.entry(parse_stream_name(&stream).0.to_owned()).or_default().behind_s;
-        *behind_s = (*behind_s).max(since.map(|since| node.clock.unix_ms().saturating_sub(since) / 1_000));
+        *behind_s = (*behind_s).max(since.map(|since| now.saturating_sub(since) / 1_000));
     }
     metrics
 }
 
 /// Keeps the stored lags and the warnings up to date.
-pub(super) async fn run(node: Arc<Node>, streams: Vec<Arc<Stream>>) {
+pub(super) async fn run(context: Arc<Context>, streams: Vec<Arc<Stream>>) {
     loop {
         aligned_sleep(TICK).await;
         for of_webhook in streams.chunk_by(|one, other| Arc::ptr_eq(&one.receiver, &other.receiver)) {
-            update_warnings(&node, of_webhook);
+            update_warnings(&context, of_webhook);
         }
-        let (now, lags) = (node.clock.unix_ms(), lags(&node, &streams));
+        let now = context.clock.unix_ms();
+        let lags = lags(&context.homes, now, &streams);
         let mut updates = Vec::new();
         for lag in &lags {
             let is_sent_here = streams.iter().any(|stream| stream.name == lag.stream);
@@ -104,14 +106,14 @@ pub(super) async fn run(node: Arc<Node>, streams: Vec<Arc<Stream>>) {
 }
 
 /// Updates the warnings about the webhook that has these streams.
-fn update_warnings(node: &Node, streams: &[Arc<Stream>]) {
+fn update_warnings(context: &Context, streams: &[Arc<Stream>]) {
     let Some(receiver) = streams.first().map(|stream| &stream.receiver) else { return };
     let name = &receiver.settings.name;
     let backlogs: Vec<_> = streams.iter().flat_map(|it| Vec::from_iter(it.backlogs.lock().values().copied())).collect();
     let is_gone = {
         let status = receiver.status.lock();
         // With nothing left to send, this node would never learn that the receiver is back.
-        let is_waiting = status.held_until > node.clock.monotonic_ms()
+        let is_waiting = status.held_until > context.clock.monotonic_ms()
             || backlogs.iter().any(|backlog| backlog.behind_since.is_some());
         status.is_gone && is_waiting
     };
@@ -119,17 +121,17 @@ fn update_warnings(node: &Node, streams: &[Arc<Stream>]) {
         let detail = format!(
             "webhook {name}: the receiver responded with 410 Gone and is retried hourly; correct the url or remove the webhook"
         );
-        node.warnings.raise(WarningCode::WebhookGone, name, detail);
+        context.warnings.raise(WarningCode::WebhookGone, name, detail);
     } else {
-        node.warnings.clear(WarningCode::WebhookGone, name);
+        context.warnings.clear(WarningCode::WebhookGone, name);
     }
     let problem = match backlogs.iter().map(|backlog| backlog.rejected_users).max().unwrap_or_default() {
-        0 => return node.warnings.clear(WarningCode::WebhookRejectsUsers, name),
+        0 => return context.warnings.clear(WarningCode::WebhookRejectsUsers, name),
         REJECTED_USERS_MAX.. => {
             format!("{REJECTED_USERS_MAX} users of one partition (one more stops deliveries for that partition)")
         }
         _ => "the changes of some users".to_owned(),
     };
     let detail = format!("webhook {name}: the receiver rejects {problem}: find them in the log, and fix the receiver");
-    node.warnings.raise(WarningCode::WebhookRejectsUsers, name, detail);
+    context.warnings.raise(WarningCode::WebhookRejectsUsers, name, detail);
 }

@@ -1,9 +1,7 @@
 //! How the tasks of a webhook reach the state that partitions store for it.
 
-use crate::{
-    edge::node::Node,
-    wire::change_feed::{ChangesReply, ChangesRequest},
-};
+use super::context::Context;
+use crate::wire::change_feed::{ChangesReply, ChangesRequest};
 use rollcall_presence::{PartitionId, webhook::WebhookUpdate};
 use std::time::Duration;
 
@@ -15,8 +13,16 @@ pub(super) const TICK: Duration = Duration::from_secs(1);
 pub(super) const UPDATE_CONCURRENCY: usize = 64;
 
 /// Stores an update in a partition, wherever its home is. Returns the number of its pending reset or 0, and `None` on failure.
-pub(super) async fn update(node: &Node, partition: PartitionId, webhook: &str, update: WebhookUpdate) -> Option<u64> {
-    match node.homes.request_changes(partition, ChangesRequest::UpdateWebhook { webhook: webhook.into(), update }).await
+pub(super) async fn update(
+    context: &Context,
+    partition: PartitionId,
+    webhook: &str,
+    update: WebhookUpdate,
+) -> Option<u64> {
+    match context
+        .homes
+        .request_changes(partition, ChangesRequest::UpdateWebhook { webhook: webhook.into(), update })
+        .await
     {
         Ok(ChangesReply::At(reset)) => Some(reset),
         _ => None,

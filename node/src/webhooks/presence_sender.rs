@@ -5,6 +5,7 @@
 
 use super::{
     attempt::Item,
+    context::Context,
     delivery::{Delivery, Key, READ_AHEAD_ITEMS},
     partitions::TICK,
     rejections::Rejections,
@@ -12,7 +13,6 @@ use super::{
     stream::{Stream, stream_name},
 };
 use crate::{
-    edge::node::Node,
     home::partition::HomePartition,
     routing::changes::{ChangesFollower, PartitionEvent},
 };
@@ -67,7 +67,7 @@ struct Batch {
 
 /// What is posted of one partition's users to one receiver.
 pub(super) struct PresenceSender {
-    node: Arc<Node>,
+    context: Arc<Context>,
     home: Arc<HomePartition>,
     stream: Arc<Stream>,
     resets: watch::Receiver<()>,
@@ -82,14 +82,14 @@ pub(super) struct PresenceSender {
 impl PresenceSender {
     /// Continues from what is stored, and posts until the store cannot be read. Returns at once unless the webhook is registered and the
     /// lease is confirmed.
-    pub(super) async fn run(node: &Arc<Node>, home: &Arc<HomePartition>, stream: &Arc<Stream>) -> Option<()> {
+    pub(super) async fn run(context: &Arc<Context>, home: &Arc<HomePartition>, stream: &Arc<Stream>) -> Option<()> {
         home.confirm_lease().await.ok()?;
         let name = &stream.name;
         let progress = home.webhooks.webhook_progress(name).ok()??;
         let rejected = home.group().read(|view| view.rejected_users(name)).ok()?.ok()?;
         let rejections = Rejections::load(rejected.into_iter().map(|RejectedUser { user, since }| (user, since)));
         let mut sender = Self {
-            node: node.clone(),
+            context: context.clone(),
             home: home.clone(),
             stream: stream.clone(),
             resets: home.webhooks.webhook_resets(),
@@ -97,7 +97,7 @@ impl PresenceSender {
             saved: (progress, Instant::now()),
             follower: ChangesFollower::after(home.id(), progress),
             listing: None,
-            delivery: Delivery::new(node, home, stream, rejections)?,
+            delivery: Delivery::new(context, home, stream, rejections)?,
         };
         loop {
             sender.step().await?;
@@ -116,7 +116,7 @@ impl PresenceSender {
         if let Some(request) = state.reports.pending() {
             self.delivery.fall_behind();
             let revision = self.home.change_feed.revision().ok()?;
-            if reset::report(&self.node, &self.home, self.name(), request, revision).await {
+            if reset::report(&self.context, &self.home, self.name(), request, revision).await {
                 self.continue_after(revision);
             }
         } else if state.is_paused {
@@ -126,7 +126,7 @@ impl PresenceSender {
             if let Some(request) = state.listings.pending()
                 && self.listing.as_ref().is_none_or(|listing| listing.request != request)
             {
-                self.delivery.log.renew_ids(&*self.node.clock).await;
+                self.delivery.log.renew_ids(&*self.context.clock).await;
                 self.continue_after(self.progress);
                 self.listing = Some(Listing { request, follower: ChangesFollower::from_start(self.home.id()) });
             }
@@ -196,7 +196,7 @@ impl PresenceSender {
         let mut follower = self.listing.as_ref().map_or(&self.follower, |listing| &listing.follower).clone();
         let mut presences = BTreeMap::new();
         loop {
-            let (page, up_to) = match follower.poll(&self.node.homes).await {
+            let (page, up_to) = match follower.poll(&self.context.homes).await {
                 Some(PartitionEvent::Changed { presences, up_to }) => (presences, up_to),
                 Some(PartitionEvent::Unknown) => return None,
                 None => continue,

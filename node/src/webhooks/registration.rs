@@ -2,12 +2,12 @@
 //! lag for as long as some node has the webhook.
 
 use super::{
+    context::Context,
     partitions::{FIRST, UPDATE_CONCURRENCY, update},
     stream::Stream,
 };
 use crate::{
     base::limits::HOME_WAIT_MS,
-    edge::node::Node,
     wire::change_feed::{ChangesReply, ChangesRequest},
 };
 use futures::{StreamExt as _, future::join_all, stream};
@@ -24,7 +24,7 @@ const START_TIMEOUT: Duration = Duration::from_millis(HOME_WAIT_MS);
 /// The registration of one webhook by this node.
 #[derive(Clone)]
 pub(super) struct Registration {
-    node: Arc<Node>,
+    context: Arc<Context>,
     webhook: String,
     /// Whether the cluster had never stored a user when this node started.
     pub(super) is_new_cluster: bool,
@@ -34,12 +34,12 @@ pub(super) struct Registration {
 
 impl Registration {
     /// Makes the first attempt.
-    pub(super) async fn start(node: &Arc<Node>, stream: &Stream) -> Self {
+    pub(super) async fn start(context: &Arc<Context>, stream: &Stream) -> Self {
         // A room webhook starts with a reset in every cluster. Its senders request that.
         let is_new_cluster =
-            stream.events == WebhookEvents::Presence && timeout(START_TIMEOUT, is_unused(node)).await == Ok(true);
+            stream.events == WebhookEvents::Presence && timeout(START_TIMEOUT, is_unused(context)).await == Ok(true);
         let mut registration =
-            Self { node: node.clone(), webhook: stream.name.clone(), is_new_cluster, is_complete: false };
+            Self { context: context.clone(), webhook: stream.name.clone(), is_new_cluster, is_complete: false };
         // `run` repeats what is unfinished.
         let _ = timeout(START_TIMEOUT, registration.register()).await;
         registration
@@ -53,30 +53,30 @@ impl Registration {
     }
 
     async fn register(&mut self) {
-        let (node, webhook) = (&*self.node, self.webhook.as_str());
+        let (context, webhook) = (&*self.context, self.webhook.as_str());
         let mut is_new_cluster = self.is_new_cluster && !self.is_complete;
         if is_new_cluster {
             // The other partitions may pause only for a reset that is certain to come.
-            let Some(reset) = update(node, FIRST, webhook, WebhookUpdate::Register { is_new_cluster }).await else {
+            let Some(reset) = update(context, FIRST, webhook, WebhookUpdate::Register { is_new_cluster }).await else {
                 return;
             };
             is_new_cluster = reset > 0;
         }
-        let partitions: Vec<PartitionId> = node.homes.partitions().iter().map(|home| home.id()).collect();
+        let partitions: Vec<PartitionId> = context.homes.partitions().iter().map(|home| home.id()).collect();
         let updates =
-            stream::iter(partitions).map(|id| update(node, id, webhook, WebhookUpdate::Register { is_new_cluster }));
+            stream::iter(partitions).map(|id| update(context, id, webhook, WebhookUpdate::Register { is_new_cluster }));
         let responses: Vec<Option<u64>> = updates.buffer_unordered(UPDATE_CONCURRENCY).collect().await;
         self.is_complete |= responses.iter().all(Option::is_some);
     }
 }
 
 /// Whether no partition has ever stored a user.
-async fn is_unused(node: &Node) -> bool {
-    let partitions = node.homes.partitions();
+async fn is_unused(context: &Context) -> bool {
+    let partitions = context.homes.partitions();
     if partitions.iter().any(|home| home.change_feed.revision().is_ok_and(|revision| revision > 0)) {
         return false;
     }
     let revisions =
-        join_all(partitions.iter().map(|home| node.homes.request_changes(home.id(), ChangesRequest::Now))).await;
+        join_all(partitions.iter().map(|home| context.homes.request_changes(home.id(), ChangesRequest::Now))).await;
     revisions.iter().all(|revision| matches!(revision, Ok(ChangesReply::At(0))))
 }

@@ -6,13 +6,13 @@
 use super::{
     attempt::Response,
     backoff::Backoff,
+    context::Context,
     partitions::{FIRST, TICK, UPDATE_CONCURRENCY, update},
     receiver::{RequestLog, random},
     stream::Stream,
 };
 use crate::{
     base::limits::SYNC_RETRY_MS,
-    edge::node::Node,
     home::partition::HomePartition,
     wire::change_feed::{ChangesReply, ChangesRequest},
 };
@@ -33,8 +33,8 @@ const WARN_AFTER_REJECTIONS: u32 = 2;
 
 /// Has the first partition schedule the reset that `home` has requested, which replaces all changes up to `revision`. Returns whether that
 /// worked.
-pub(super) async fn report(node: &Node, home: &HomePartition, stream: &str, request: u64, revision: u64) -> bool {
-    let is_reported = update(node, FIRST, stream, WebhookUpdate::ScheduleReset).await.is_some()
+pub(super) async fn report(context: &Context, home: &HomePartition, stream: &str, request: u64, revision: u64) -> bool {
+    let is_reported = update(context, FIRST, stream, WebhookUpdate::ScheduleReset).await.is_some()
         && home.webhooks.update_webhook(stream, WebhookUpdate::FinishReport { request, revision }).await;
     // A restore requires a reset for every user. One report covers many.
     tokio::time::sleep(Duration::from_millis(SYNC_RETRY_MS)).await;
@@ -44,7 +44,7 @@ pub(super) async fn report(node: &Node, home: &HomePartition, stream: &str, requ
 /// The resets of one stream.
 #[derive(Clone)]
 pub(super) struct ResetSender {
-    node: Arc<Node>,
+    context: Arc<Context>,
     stream: Arc<Stream>,
     /// The number of the reset that was last seen pending, and for how many ticks it has kept rising.
     seen: u64,
@@ -62,9 +62,9 @@ pub(super) struct ResetSender {
 
 impl ResetSender {
     /// The first reset of a new cluster is sent without delay.
-    pub(super) fn new(node: &Arc<Node>, stream: &Arc<Stream>, is_new_cluster: bool) -> Self {
+    pub(super) fn new(context: &Arc<Context>, stream: &Arc<Stream>, is_new_cluster: bool) -> Self {
         Self {
-            node: node.clone(),
+            context: context.clone(),
             stream: stream.clone(),
             seen: u64::from(is_new_cluster),
             debounced_ticks: 0,
@@ -105,7 +105,7 @@ impl ResetSender {
 
     async fn state_of(&self, partition: PartitionId) -> Option<(WebhookState, NamedRooms)> {
         let request = ChangesRequest::WebhookState { webhook: self.stream.name.clone() };
-        match self.node.homes.request_changes(partition, request).await {
+        match self.context.homes.request_changes(partition, request).await {
             Ok(ChangesReply::WebhookState(stored)) => Some(*stored),
             _ => None,
         }
@@ -113,8 +113,8 @@ impl ResetSender {
 
     /// The number of the pending reset, if this node is the one to send it.
     async fn claim(&mut self) -> Option<u64> {
-        let (webhook, node) = (self.stream.name.clone(), self.node.homes.peers().this().node.clone());
-        match self.node.homes.request_changes(FIRST, ChangesRequest::ClaimReset { webhook, node }).await {
+        let (webhook, node) = (self.stream.name.clone(), self.context.homes.peers().this().node.clone());
+        match self.context.homes.request_changes(FIRST, ChangesRequest::ClaimReset { webhook, node }).await {
             Ok(ChangesReply::At(reset)) if reset > 0 => Some(reset),
             Ok(_) => {
                 // Another node may have taken the reset over.
@@ -130,7 +130,7 @@ impl ResetSender {
         if std::mem::replace(&mut self.seen, reset) == reset {
             return true;
         }
-        self.log.renew_ids(&*self.node.clock).await;
+        self.log.renew_ids(&*self.context.clock).await;
         self.debounced_ticks += 1;
         self.debounced_ticks > DEBOUNCE_MAX_TICKS
     }
@@ -151,7 +151,7 @@ impl ResetSender {
         if self.stream.events == WebhookEvents::Presence || self.own == Some(reset) {
             return Some(reset);
         }
-        self.seen = update(&self.node, FIRST, &self.stream.name, WebhookUpdate::ScheduleReset).await?;
+        self.seen = update(&self.context, FIRST, &self.stream.name, WebhookUpdate::ScheduleReset).await?;
         self.own = Some(self.seen);
         self.own
     }
@@ -167,17 +167,17 @@ impl ResetSender {
             && self.post("room.synced").await
         {
             // If this fails, the event is repeated.
-            update(&self.node, FIRST, &self.stream.name, WebhookUpdate::FinishSync(sync)).await;
+            update(&self.context, FIRST, &self.stream.name, WebhookUpdate::FinishSync(sync)).await;
         }
     }
 
     fn partitions(&self) -> Vec<PartitionId> {
-        self.node.homes.partitions().iter().map(|home| home.id()).collect()
+        self.context.homes.partitions().iter().map(|home| home.id()).collect()
     }
 
     /// Posts an event without data if an attempt is due. Returns whether it was accepted.
     async fn post(&mut self, event: &str) -> bool {
-        let (clock, receiver) = (&*self.node.clock, &self.stream.receiver);
+        let (clock, receiver) = (&*self.context.clock, &self.stream.receiver);
         if !self.backoff.is_due(receiver.moment(clock)) {
             return false;
         }
@@ -203,27 +203,27 @@ impl ResetSender {
             let detail = format!(
                 "webhook {name}: the receiver rejects {event} ({error}), so it cannot be brought up to date; make it respond with 2xx"
             );
-            self.node.warnings.raise(WarningCode::WebhookRejectsReset, &self.stream.name, detail);
+            self.context.warnings.raise(WarningCode::WebhookRejectsReset, &self.stream.name, detail);
         }
     }
 
     fn clear_warning(&mut self) {
         self.rejections = 0;
-        self.node.warnings.clear(WarningCode::WebhookRejectsReset, &self.stream.name);
+        self.context.warnings.clear(WarningCode::WebhookRejectsReset, &self.stream.name);
     }
 
     async fn schedule_listings(&mut self) {
         let Some(reset) = self.accepted else { return };
-        let (node, webhook) = (&*self.node, self.stream.name.as_str());
+        let (context, webhook) = (&*self.context, self.stream.name.as_str());
         let updates = stream::iter(std::mem::take(&mut self.unlisted)).map(|id| async move {
-            update(node, id, webhook, WebhookUpdate::ScheduleListing).await.is_none().then_some(id)
+            update(context, id, webhook, WebhookUpdate::ScheduleListing).await.is_none().then_some(id)
         });
         let failed: Vec<Option<PartitionId>> = updates.buffer_unordered(UPDATE_CONCURRENCY).collect().await;
         self.unlisted = failed.into_iter().flatten().collect();
         let has_no_sync = self.stream.events == WebhookEvents::Presence;
         if self.unlisted.is_empty()
-            && (has_no_sync || update(node, FIRST, webhook, WebhookUpdate::ScheduleSync).await.is_some())
-            && update(node, FIRST, webhook, WebhookUpdate::FinishReset(reset)).await.is_some()
+            && (has_no_sync || update(context, FIRST, webhook, WebhookUpdate::ScheduleSync).await.is_some())
+            && update(context, FIRST, webhook, WebhookUpdate::FinishReset(reset)).await.is_some()
         {
             self.accepted = None;
         }

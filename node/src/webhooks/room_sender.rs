@@ -5,13 +5,14 @@
 
 use super::{
     attempt::Item,
+    context::Context,
     delivery::{Delivery, Key, READ_AHEAD_ITEMS},
     partitions::TICK,
     rejections::Rejections,
     reset,
     stream::Stream,
 };
-use crate::{edge::node::Node, home::partition::HomePartition};
+use crate::home::partition::HomePartition;
 use rollcall_api::rooms::room_change_json;
 use rollcall_presence::{
     limits::RESTORED_VERSION_GAP,
@@ -75,13 +76,13 @@ pub(super) struct RoomSender {
 
 impl RoomSender {
     /// Posts until the store cannot be read. Returns at once unless the lease is confirmed.
-    pub(super) async fn run(node: &Arc<Node>, home: &Arc<HomePartition>, stream: &Arc<Stream>) -> Option<()> {
+    pub(super) async fn run(context: &Arc<Context>, home: &Arc<HomePartition>, stream: &Arc<Stream>) -> Option<()> {
         home.confirm_lease().await.ok()?;
         let mut sender = Self {
             home: home.clone(),
             stream: stream.clone(),
             rooms: stream.receiver.settings.rooms.iter().collect(),
-            delivery: Delivery::new(node, home, stream, Rejections::load([]))?,
+            delivery: Delivery::new(context, home, stream, Rejections::load([]))?,
             resets: home.webhooks.webhook_resets(),
             changes: home.webhooks.occupancy_changes(),
             cursor: None,
@@ -114,7 +115,7 @@ impl RoomSender {
             (self.home.change_feed.revision().ok()?, self.home.webhooks.webhook_progress(self.name()).ok()??);
         if let Some(request) = state.reports.pending() {
             self.delivery.fall_behind();
-            reset::report(&self.delivery.node, &self.home, self.name(), request, revision).await;
+            reset::report(&self.delivery.context, &self.home, self.name(), request, revision).await;
         } else if revision.saturating_sub(progress) >= RESTORED_VERSION_GAP {
             self.home.webhooks.update_webhook(self.name(), WebhookUpdate::RequireReset).await.then_some(())?;
         } else if revision.saturating_sub(progress) >= PROGRESS_STEP {

@@ -25,7 +25,7 @@ use crate::{
         upgrade,
     },
     time::clock::{Clock, ClusterClock, MonotonicClock},
-    webhooks::Webhooks,
+    webhooks::{self, Webhooks},
 };
 use parking_lot::Mutex;
 use rollcall_api::{ClientRequests, Keys, TokenClock, service::GoodbyeReason};
@@ -133,7 +133,9 @@ impl NodeCore {
     /// Adds the server's requests, webhooks and disk to the statistics of the node.
     pub(super) fn set_stats_sources(&self, requests: ClientRequests, webhooks: Arc<Webhooks>) {
         let node = Arc::downgrade(self.node());
-        let webhooks = Box::new(move || node.upgrade().map(|node| webhooks.stats(&node)).unwrap_or_default());
+        let webhooks = Box::new(move || {
+            node.upgrade().map(|node| webhooks.stats(&node.homes, node.clock.unix_ms())).unwrap_or_default()
+        });
         self.assembled.reporter.sources.get_or_init(|| StatsSources {
             data_dir: self.data_dir.clone(),
             requests,
@@ -160,7 +162,10 @@ impl NodeCore {
 
     /// Registers the webhooks and starts to post. Call it before clients are admitted, so that no change precedes the registration.
     pub async fn start_webhooks(&self, webhooks: &Webhooks) {
-        self.adopt(webhooks.start(self.node()).await);
+        let node = self.node();
+        let context =
+            webhooks::Context { clock: node.clock.clone(), homes: node.homes.clone(), warnings: node.warnings.clone() };
+        self.adopt(webhooks.start(&Arc::new(context)).await);
     }
 
     /// Starts to serve clients.
