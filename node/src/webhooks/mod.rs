@@ -19,21 +19,21 @@ mod registration;
 mod rejections;
 mod reset;
 mod room_sender;
+mod sender;
 mod signature;
 mod stream;
 
-use crate::{home::partition::HomePartition, routing::homes::Homes};
+use crate::routing::homes::Homes;
 pub(crate) use context::Context;
 pub use error::WebhookError;
-use futures::future::join_all;
-use partitions::TICK;
+use futures::{FutureExt as _, future::join_all};
 use presence_sender::PresenceSender;
 pub use receiver::InProcessReceiver;
 use receiver::Receiver;
 use registration::Registration;
 use reset::ResetSender;
 use rollcall_api::stats::WebhookStats;
-use rollcall_cluster::{Role, spawn_supervised};
+use rollcall_cluster::spawn_supervised;
 use rollcall_config::{Webhook, WebhookEvents};
 use rollcall_presence::UnixMs;
 use room_sender::RoomSender;
@@ -63,30 +63,6 @@ pub(crate) fn check(webhooks: &[Webhook]) -> Result<(), WebhookError> {
         secrets.map_err(|source| WebhookError::Secret { name: webhook.name.clone(), source })?;
     }
     Ok(())
-}
-
-/// Posts the events of a partition whenever this node is its home.
-async fn send(context: Arc<Context>, home: Arc<HomePartition>, stream: Arc<Stream>) {
-    let mut role = home.role_changes();
-    loop {
-        let Ok(led) = role.wait_for(|role| matches!(role, Role::Leader { .. })).await.map(|role| (*role).clone())
-        else {
-            return;
-        };
-        let sending = async {
-            match stream.events {
-                WebhookEvents::Presence => PresenceSender::run(&context, &home, &stream).await,
-                WebhookEvents::Rooms => RoomSender::run(&context, &home, &stream).await,
-            };
-            tokio::time::sleep(TICK).await;
-        };
-        tokio::select! {
-            () = sending => {}
-            _ = role.wait_for(|role| *role != led) => {}
-        }
-        // The next home posts what is left.
-        stream.backlogs.lock().remove(&home.id());
-    }
 }
 
 impl Webhooks {
@@ -119,7 +95,13 @@ impl Webhooks {
             tasks.push(spawn_supervised("registering a webhook", move || registration.clone().run()));
             for home in context.homes.partitions() {
                 let (context, home, stream) = (context.clone(), home.clone(), stream.clone());
-                let run = move || send(context.clone(), home.clone(), stream.clone());
+                let run = move || {
+                    let (context, home, stream) = (context.clone(), home.clone(), stream.clone());
+                    match stream.events {
+                        WebhookEvents::Presence => sender::run::<PresenceSender>(context, home, stream).boxed(),
+                        WebhookEvents::Rooms => sender::run::<RoomSender>(context, home, stream).boxed(),
+                    }
+                };
                 tasks.push(spawn_supervised("posting to a webhook", run));
             }
         }

@@ -4,12 +4,12 @@
 //! rejected users, and both are stored by one command.
 
 use super::{
-    attempt::Item,
+    attempt::{Item, Plan},
     context::Context,
     delivery::{Delivery, Key, READ_AHEAD_ITEMS},
     partitions::TICK,
     rejections::Rejections,
-    reset,
+    sender::Sender,
     stream::{Stream, stream_name},
 };
 use crate::{
@@ -25,7 +25,7 @@ use rollcall_presence::{
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{
     sync::watch,
-    time::{Instant, sleep, timeout},
+    time::{Instant, sleep},
 };
 
 /// How often the group stores how far the receiver is. After a failover, the changes since then are posted again.
@@ -70,7 +70,6 @@ pub(super) struct PresenceSender {
     context: Arc<Context>,
     home: Arc<HomePartition>,
     stream: Arc<Stream>,
-    resets: watch::Receiver<()>,
     /// The revision up to which everything is delivered or rejected.
     progress: u64,
     saved: (u64, Instant),
@@ -79,97 +78,75 @@ pub(super) struct PresenceSender {
     delivery: Delivery<UserId>,
 }
 
-impl PresenceSender {
-    /// Continues from what is stored, and posts until the store cannot be read. Returns at once unless the webhook is registered and the
-    /// lease is confirmed.
-    pub(super) async fn run(context: &Arc<Context>, home: &Arc<HomePartition>, stream: &Arc<Stream>) -> Option<()> {
-        home.confirm_lease().await.ok()?;
+impl Sender for PresenceSender {
+    type Key = UserId;
+
+    fn load(context: &Arc<Context>, home: &Arc<HomePartition>, stream: &Arc<Stream>) -> Option<Self> {
         let name = &stream.name;
         let progress = home.webhooks.webhook_progress(name).ok()??;
         let rejected = home.group().read(|view| view.rejected_users(name)).ok()?.ok()?;
         let rejections = Rejections::load(rejected.into_iter().map(|RejectedUser { user, since }| (user, since)));
-        let mut sender = Self {
+        Some(Self {
             context: context.clone(),
             home: home.clone(),
             stream: stream.clone(),
-            resets: home.webhooks.webhook_resets(),
             progress,
             saved: (progress, Instant::now()),
             follower: ChangesFollower::after(home.id(), progress),
             listing: None,
             delivery: Delivery::new(context, home, stream, rejections)?,
-        };
-        loop {
-            sender.step().await?;
-            sender.delivery.publish_backlog();
-        }
+        })
     }
 
-    fn name(&self) -> &str {
-        &self.stream.name
+    fn delivery(&mut self) -> &mut Delivery<UserId> {
+        &mut self.delivery
     }
 
-    /// Does the next piece of work, or waits a little. `None` if the store cannot be read.
-    async fn step(&mut self) -> Option<()> {
-        self.resets.mark_unchanged();
-        let state = self.home.webhooks.webhook_state(self.name()).ok()?;
-        if let Some(request) = state.reports.pending() {
-            self.delivery.fall_behind();
-            let revision = self.home.change_feed.revision().ok()?;
-            if reset::report(&self.context, &self.home, self.name(), request, revision).await {
-                self.continue_after(revision);
-            }
-        } else if state.is_paused {
-            self.delivery.fall_behind();
-            self.wait().await;
-        } else {
-            if let Some(request) = state.listings.pending()
-                && self.listing.as_ref().is_none_or(|listing| listing.request != request)
-            {
-                self.delivery.log.renew_ids(&*self.context.clock).await;
-                self.continue_after(self.progress);
-                self.listing = Some(Listing { request, follower: ChangesFollower::from_start(self.home.id()) });
-            }
-            self.delivery.retry_rejected().await;
-            self.save().await;
-            self.send_next().await?;
-            self.save().await;
-        }
-        Some(())
-    }
-
-    async fn wait(&mut self) {
-        let _ = timeout(TICK, self.resets.changed()).await;
-    }
-
-    fn continue_after(&mut self, revision: u64) {
+    fn skip_to(&mut self, revision: u64) {
         self.progress = revision;
         self.follower = ChangesFollower::after(self.home.id(), revision);
         self.delivery.forget_attempts();
     }
 
-    /// Reads and posts the next batch, if an attempt is due.
-    async fn send_next(&mut self) -> Option<()> {
+    async fn send(&mut self, listing: Option<u64>, resets: &watch::Receiver<()>) -> Option<bool> {
+        if let Some(request) = listing
+            && self.listing.as_ref().is_none_or(|listing| listing.request != request)
+        {
+            self.delivery.log.renew_ids(&*self.context.clock).await;
+            self.skip_to(self.progress);
+            self.listing = Some(Listing { request, follower: ChangesFollower::from_start(self.home.id()) });
+        }
+        self.delivery.retry_rejected().await;
+        self.save().await;
         let revision = self.home.change_feed.revision().ok()?;
-        let Some(plan) = self.delivery.plan(revision) else {
-            self.wait().await;
-            return Some(());
-        };
-        let mut resets = self.resets.clone();
+        let Some(plan) = self.delivery.plan(revision) else { return Some(false) };
+        self.send_next(plan, revision, resets.clone()).await;
+        self.save().await;
+        Some(true)
+    }
+}
+
+impl PresenceSender {
+    fn name(&self) -> &str {
+        &self.stream.name
+    }
+
+    /// Waits for the next batch and posts it. A reset ends the wait.
+    async fn send_next(&mut self, plan: Plan, revision: u64, mut resets: watch::Receiver<()>) {
         let batch = tokio::select! {
             biased;
-            _ = resets.changed() => return Some(()),
+            _ = resets.changed() => return,
             batch = self.read(revision) => batch,
         };
         let Some(Batch { presences, follower, up_to }) = batch else {
             self.require_reset().await;
-            return Some(());
+            return;
         };
         // Newer versions follow the listing as changes.
         let is_wanted = |presence: &PublicPresence| self.listing.is_none() || presence.version <= self.progress;
         let presences: Vec<_> = presences.into_values().filter(is_wanted).collect();
         if !self.delivery.deliver(items(&self.stream, &presences), plan, revision).await {
-            return Some(());
+            return;
         }
         self.delivery.forget_attempts();
         match (&mut self.listing, up_to) {
@@ -188,7 +165,6 @@ impl PresenceSender {
                 self.delivery.behind_since = self.delivery.behind_since.filter(|_| up_to.is_none());
             }
         }
-        Some(())
     }
 
     /// Reads one page of changes, or several up to `revision` for a retry. `None` if the partition does not know what has changed.

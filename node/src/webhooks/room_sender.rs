@@ -7,9 +7,8 @@ use super::{
     attempt::Item,
     context::Context,
     delivery::{Delivery, Key, READ_AHEAD_ITEMS},
-    partitions::TICK,
     rejections::Rejections,
-    reset,
+    sender::Sender,
     stream::Stream,
 };
 use crate::home::partition::HomePartition;
@@ -17,10 +16,10 @@ use rollcall_api::rooms::room_change_json;
 use rollcall_presence::{
     limits::RESTORED_VERSION_GAP,
     occupancy::{NamedRooms, OCCUPANTS_PER_UPDATE, Occupancy, OccupancyUpdate, Occupant, RoomEvent, UNDELIVERED_MAX},
-    webhook::WebhookUpdate,
+    webhook::{WebhookState, WebhookUpdate},
 };
 use std::sync::Arc;
-use tokio::{sync::watch, time::sleep};
+use tokio::sync::watch;
 
 /// After how many revisions of the partition the progress is stored. It only serves to notice the jump of a recovery or repair.
 const PROGRESS_STEP: u64 = 1 << 20;
@@ -64,7 +63,6 @@ pub(super) struct RoomSender {
     stream: Arc<Stream>,
     rooms: NamedRooms,
     delivery: Delivery<Occupant>,
-    resets: watch::Receiver<()>,
     changes: watch::Receiver<()>,
     /// The current pass over the outbox continues after this occupant.
     cursor: Option<Occupant>,
@@ -74,49 +72,41 @@ pub(super) struct RoomSender {
     listing: Option<(u64, ListingPhase)>,
 }
 
-impl RoomSender {
-    /// Posts until the store cannot be read. Returns at once unless the lease is confirmed.
-    pub(super) async fn run(context: &Arc<Context>, home: &Arc<HomePartition>, stream: &Arc<Stream>) -> Option<()> {
-        home.confirm_lease().await.ok()?;
-        let mut sender = Self {
+impl Sender for RoomSender {
+    type Key = Occupant;
+
+    fn load(context: &Arc<Context>, home: &Arc<HomePartition>, stream: &Arc<Stream>) -> Option<Self> {
+        Some(Self {
             home: home.clone(),
             stream: stream.clone(),
             rooms: stream.receiver.settings.rooms.iter().collect(),
             delivery: Delivery::new(context, home, stream, Rejections::load([]))?,
-            resets: home.webhooks.webhook_resets(),
             changes: home.webhooks.occupancy_changes(),
             cursor: None,
             pass_version: 0,
             listing: None,
-        };
-        loop {
-            sender.step().await?;
-            sender.delivery.publish_backlog();
-        }
+        })
     }
 
-    fn name(&self) -> &str {
-        &self.stream.name
+    fn delivery(&mut self) -> &mut Delivery<Occupant> {
+        &mut self.delivery
     }
 
-    /// Does the next piece of work, or waits for some. `None` after a failure of the store.
-    async fn step(&mut self) -> Option<()> {
-        self.resets.mark_unchanged();
+    async fn maintain(&mut self, state: &WebhookState) -> Option<bool> {
         self.changes.mark_unchanged();
         let occupancy = self.home.webhooks.occupancy().ok()?;
         // The settings of the home decide. If every node could set its own, a rolling change would reset the receiver again and again.
         let stored = occupancy.subscriptions.get(self.name()).filter(|stored| stored.rooms == self.rooms);
         let Some(undelivered) = stored.map(|stored| stored.undelivered) else {
             let update = OccupancyUpdate::Subscribe { webhook: self.name().into(), rooms: self.rooms.clone() };
-            return self.home.webhooks.update_occupancy(update).await.then_some(());
+            return self.home.webhooks.update_occupancy(update).await.then_some(true);
         };
-        let state = self.home.webhooks.webhook_state(self.name()).ok()?;
         let (revision, progress) =
             (self.home.change_feed.revision().ok()?, self.home.webhooks.webhook_progress(self.name()).ok()??);
-        if let Some(request) = state.reports.pending() {
-            self.delivery.fall_behind();
-            reset::report(&self.delivery.context, &self.home, self.name(), request, revision).await;
-        } else if revision.saturating_sub(progress) >= RESTORED_VERSION_GAP {
+        if state.reports.pending().is_some() {
+            return Some(false);
+        }
+        if revision.saturating_sub(progress) >= RESTORED_VERSION_GAP {
             self.home.webhooks.update_webhook(self.name(), WebhookUpdate::RequireReset).await.then_some(())?;
         } else if revision.saturating_sub(progress) >= PROGRESS_STEP {
             self.home.webhooks.save_progress(self.name(), revision).await.then_some(())?;
@@ -124,29 +114,30 @@ impl RoomSender {
             // The coming reset replaces these events. A full outbox would require the next one at the first exit.
             let events = self.home.webhooks.room_events(self.name(), None, OCCUPANTS_PER_UPDATE).ok()?;
             self.acknowledge(events.into_iter().map(|(occupant, event)| (occupant, event.version)).collect()).await?;
-        } else if state.is_paused {
-            self.delivery.fall_behind();
-            self.wait().await;
         } else {
-            if let Some(request) = state.listings.pending() {
-                self.continue_listing(request, occupancy.generation).await?;
-            }
-            let accepted = self.delivery.retry_rejected().await;
-            self.acknowledge(accepted).await?;
-            if !self.send_next(&occupancy).await? {
-                self.delivery.publish_backlog();
-                self.wait().await;
-            }
+            return Some(false);
         }
-        Some(())
+        Some(true)
     }
 
-    async fn wait(&mut self) {
-        tokio::select! {
-            _ = self.resets.changed() => {}
-            _ = self.changes.changed() => {}
-            () = sleep(TICK) => {}
+    async fn send(&mut self, listing: Option<u64>, _resets: &watch::Receiver<()>) -> Option<bool> {
+        let occupancy = self.home.webhooks.occupancy().ok()?;
+        if let Some(request) = listing {
+            self.continue_listing(request, occupancy.generation).await?;
         }
+        let accepted = self.delivery.retry_rejected().await;
+        self.acknowledge(accepted).await?;
+        self.send_next(&occupancy).await
+    }
+
+    async fn changed(&mut self) {
+        let _ = self.changes.changed().await;
+    }
+}
+
+impl RoomSender {
+    fn name(&self) -> &str {
+        &self.stream.name
     }
 
     async fn continue_listing(&mut self, request: u64, generation: u64) -> Option<()> {
