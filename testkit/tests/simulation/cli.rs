@@ -10,9 +10,9 @@ use super::{
 use rollcall_node::base::injected_bugs;
 use std::{path::PathBuf, process::ExitCode, time::Instant};
 
-/// How many new seeds of the consensus layer each test run has.
+/// How many new seeds of the consensus layer the extended tests have.
 const FRESH_SEEDS: u64 = 100;
-/// How many seeds of whole nodes each test run has. They start at 1, so a test run fails only after a change of the code.
+/// How many seeds of whole nodes the extended tests have. They start at 1, so a test run fails only after a change of the code.
 const WHOLE_NODE_SEEDS: u64 = 40;
 /// The seeds of the quick tests, which the extended ones do not repeat.
 const QUICK_SEEDS: [u64; 4] = [1_001, 1_002, 1_003, 1_004];
