@@ -90,7 +90,7 @@ pub(crate) async fn run(options: &ConnectOptions) -> Result<(), Failure> {
 
     let following = Following::contacts(first.clone(), credentials.tokens(&user, "user"));
     let following = following.or_at(others.iter().cloned()).online_on(&options.device);
-    let mut follower = Follower::start(following).await?;
+    let mut follower = Follower::start(following.mark_stale(false)).await?;
     if std::io::stdin().is_terminal() {
         note(&format!("connected as {user}; type {COMMANDS}"));
     }
@@ -119,6 +119,10 @@ pub(crate) async fn run(options: &ConnectOptions) -> Result<(), Failure> {
             },
             event = follower.recv() => match event {
                 Event::Ended(why) => break Err(ConnectError::Ended(reason(why)).into()),
+                // A new token would have the same key.
+                Event::Refused(code, detail) if code == "unauthenticated" => {
+                    break Err(ConnectError::Ended(reason(Ending::Unauthenticated(detail))).into());
+                }
                 event => {
                     if let Event::Removed(room) = &event {
                         rooms.typing.remove(room);

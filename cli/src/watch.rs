@@ -10,7 +10,9 @@ use super::{
     stop,
     terminal::note,
 };
-use rollcall_client::{Client, Event, Everybody, EverybodyEvent, Follower, Following, RosterChange, Server, Update};
+use rollcall_client::{
+    Client, Ending, Event, Everybody, EverybodyEvent, Follower, Following, RosterChange, Server, Update,
+};
 use rollcall_presence::{GroupId, InvalidId, RoomId, UserId, limits::WATCHES_MAX};
 use serde_json::json;
 use std::io::Write as _;
@@ -55,7 +57,7 @@ pub(crate) async fn run(options: &WatchOptions) -> Result<(), Failure> {
         return follow_change_feed(server, &credentials, options.json).await;
     }
     let following = Following::users(server, credentials.tokens("rollcall-watch", "service"), options.user.clone());
-    let mut follower = Follower::start(following).await?;
+    let mut follower = Follower::start(following.mark_stale(false)).await?;
     for room in &options.room {
         follower.join(room, None).await;
     }
@@ -68,6 +70,9 @@ pub(crate) async fn run(options: &WatchOptions) -> Result<(), Failure> {
             () = &mut stopped => break Ok(()),
             update = follower.recv_update() => match update {
                 Update::Event(Event::Ended(why)) => break Err(WatchError::Ended(reason(why)).into()),
+                Update::Event(Event::Refused(code, detail)) if code == "unauthenticated" => {
+                    break Err(WatchError::Ended(reason(Ending::Unauthenticated(detail))).into());
+                }
                 Update::Event(Event::Refused(code, detail)) => break Err(WatchError::Rejected(code, detail).into()),
                 Update::Event(Event::Presence(update)) if options.json => print_json(&update.json)?,
                 Update::Event(Event::Room(change)) if options.json => {

@@ -8,7 +8,10 @@ use super::{
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rollcall_client::{Choice, Event, Gateway, GatewayError, GatewayOptions, Setting, Stream, StreamOptions, Update};
 use std::sync::Arc;
-use tokio::{sync::mpsc, task::JoinSet};
+use tokio::{
+    sync::{Mutex, mpsc},
+    task::JoinSet,
+};
 
 /// Streams that are opened at a time: enough to fill the `open` frames of a gateway.
 const OPENS_IN_FLIGHT: usize = 2_000;
@@ -32,7 +35,7 @@ impl Bench<'_> {
         while let Some(stream) = opened.try_next().await? {
             let (index, (sender, receiver)) = (commands.len(), mpsc::channel(COMMANDS_MAX));
             commands.push(sender);
-            tasks.spawn(StreamUser { index, stream, stats: stats.clone() }.run(
+            tasks.spawn(StreamUser { index, stream, stats: stats.clone(), turn: Mutex::default() }.run(
                 self.friends_of(index),
                 receiver,
                 settled.clone(),
@@ -56,6 +59,8 @@ struct StreamUser {
     index: usize,
     stream: Stream,
     stats: Arc<BenchStats>,
+    /// The client would merge overlapping changes, which must not count as writes.
+    turn: Mutex<()>,
 }
 
 impl StreamUser {
@@ -93,6 +98,7 @@ impl StreamUser {
 
     async fn change(&self, number: u64, change: ScheduledChange) {
         let mark = ChangeMarker { number, sent_us: change.at_us.unwrap_or_else(|| self.stats.now_us()) };
+        let _turn = self.turn.lock().await;
         match self.stream.set_status(&Setting { text: Some(&mark.text()), ..Choice::Away.into() }).await {
             Ok(()) => self.stats.record_ack(self.index, mark),
             Err(_) => self.stats.record_rejection(),

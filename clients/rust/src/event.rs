@@ -10,7 +10,7 @@ use std::time::Duration;
 pub struct PresenceUpdate {
     /// The presence.
     pub presence: Presence<'static>,
-    /// The presence as JSON, exactly as the server sent it.
+    /// The presence as JSON, exactly as the server sent it, unless the follower has [marked it stale](crate::Following::mark_stale).
     pub json: String,
 }
 
@@ -25,7 +25,7 @@ pub enum Event {
     Room(Box<RoomChange>),
     /// The user was removed from this room, or the token no longer grants access to it.
     Removed(String),
-    /// The server rejected a frame, with this error code and detail.
+    /// The server rejected a frame, or the token of a reconnect, with this error code and detail.
     Refused(String, String),
     /// The connection was lost. The next attempt follows after this delay.
     Lost(Duration),
@@ -81,7 +81,7 @@ pub enum Ending {
     /// The reason `user_changed` is the follower's own: see [`Ending::is_user_changed`].
     #[error("{0}")]
     Goodbye(String),
-    /// The server rejected the token, with this detail.
+    /// The server rejected the token with this detail, and the source cannot renew it.
     #[error("the server rejected the token (401: {0})")]
     Unauthenticated(String),
 }

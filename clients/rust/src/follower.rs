@@ -3,6 +3,8 @@
 //! Owns the resume token and the backoff, as `docs/reference/websocket.md` requires of clients.
 
 mod lifecycle;
+mod liveness;
+mod status;
 
 use crate::{
     Answer, Backoff, ClientError, Ending, Event, Frame, Room, Roster, Server, SessionUpdate, Socket, SocketError,
@@ -16,8 +18,10 @@ use crate::{
     view::View,
 };
 use futures::future::BoxFuture;
+use liveness::{BACKOFF_AFTER_TIMEOUT, Liveness};
 use rollcall_presence::limits::WATCH_FRAME_MAX_IDS;
 use serde_json::{Map, Value};
+use status::{FIRST_STATUS_ID, PendingStatus};
 use std::{
     sync::Arc,
     time::{Duration, SystemTime},
@@ -26,10 +30,10 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// The delay before retrying a failed token fetch. Most tokens remain valid for longer than this at that point.
 pub(crate) const TOKEN_RETRY_DELAY: Duration = Duration::from_secs(60);
-/// The connection is considered dead once a ping is late by its interval plus this much.
-const SILENCE_SLACK: Duration = Duration::from_secs(5);
-/// Of a longer interval, only this much counts toward that lateness. It is the server's default interval.
-const PING_LATE_MAX: Duration = Duration::from_secs(20);
+/// The id of pings: far from those that callers choose, and below those of rooms and groups.
+const PING_ID: u64 = (1 << 32) - 2;
+/// The id of the frames that watch the users of [`Following::users`].
+const WATCH_ID: u64 = 1;
 
 /// The options of a [`Follower`]: which users to watch, and whether to go online.
 pub struct Following {
@@ -41,13 +45,21 @@ pub struct Following {
     /// The users to watch. `None` means the contacts.
     watched: Option<Vec<String>>,
     ping_interval: Option<Duration>,
+    marks_stale: bool,
 }
 
 impl Following {
     /// Watches the contacts of the token's user, including later changes to the contact list.
     #[must_use]
     pub fn contacts(server: Server, tokens: impl TokenSource + 'static) -> Self {
-        Self { servers: vec![server], tokens: Arc::new(tokens), device: None, watched: None, ping_interval: None }
+        Self {
+            servers: vec![server],
+            tokens: Arc::new(tokens),
+            device: None,
+            watched: None,
+            ping_interval: None,
+            marks_stale: true,
+        }
     }
 
     /// Watches these users.
@@ -68,6 +80,13 @@ impl Following {
     pub fn online_on(mut self, device: &str) -> Self {
         self.device = Some(device.to_owned());
         self
+    }
+
+    /// Sets whether all presences are delivered again as `stale` when the connection ends, and once more when the server has
+    /// confirmed them. By default they are.
+    #[must_use]
+    pub fn mark_stale(self, marks_stale: bool) -> Self {
+        Self { marks_stale, ..self }
     }
 
     /// Requests fewer pings, which saves battery. Both sides then take that much longer to notice a silent loss of the connection.
@@ -94,6 +113,13 @@ pub struct Follower {
     session: SessionUpdate,
     /// When this connection has to send it.
     session_due: Option<Instant>,
+    status: Option<PendingStatus>,
+    /// The id of the newest `status` frame.
+    status_id: u64,
+    /// The frames with `WATCH_ID` that this connection has completed.
+    answered_watches: usize,
+    /// Whether the last connection ended in silence.
+    missed_pong: bool,
     /// Resumes without a `welcome`. The server may still complete each, which then takes the session from a newer connection.
     unanswered_resumes: u32,
     /// Whether the next connection is the first since `suspend`.
@@ -109,8 +135,7 @@ pub struct Follower {
 enum FollowerState {
     Up {
         socket: Box<Socket>,
-        idle_timeout: Duration,
-        last_received: Instant,
+        liveness: Liveness,
         renew_at: Instant,
     },
     Down {
@@ -153,8 +178,10 @@ impl Follower {
     }
 
     fn new(following: Following) -> Self {
+        let mut view = View::new(following.watched.is_none(), following.device.is_some());
+        view.marks = following.marks_stale.then(Box::default);
         Self {
-            view: View::new(following.watched.is_none(), following.device.is_some()),
+            view,
             following,
             state: FollowerState::Closed,
             tried: 0,
@@ -162,6 +189,10 @@ impl Follower {
             resume: None,
             session: SessionUpdate::default(),
             session_due: None,
+            status: None,
+            status_id: FIRST_STATUS_ID,
+            answered_watches: 0,
+            missed_pong: false,
             unanswered_resumes: 0,
             was_suspended: false,
             awaits_contacts: false,
@@ -183,6 +214,14 @@ impl Follower {
     /// watches the room, and its state is ignored.
     pub fn join(&mut self, room: &str, state: Option<Map<String, Value>>) -> BoxFuture<'_, ()> {
         let frame = self.view.rooms.join(room, state);
+        self.send_to_room(room, frame)
+    }
+
+    fn send_to_room(&mut self, room: &str, frame: String) -> BoxFuture<'_, ()> {
+        if self.is_hiding() {
+            self.view.rooms.defer(room);
+            return Box::pin(self.send_due());
+        }
         Box::pin(async move {
             self.send(frame).await;
         })
@@ -190,11 +229,11 @@ impl Follower {
 
     /// Replaces this session's state in a room. Returns `false` if the session is not a listed member of the room.
     pub fn set_room_state(&mut self, room: &str, state: Map<String, Value>) -> BoxFuture<'_, bool> {
-        let frame = self.view.rooms.set_state(room, state);
+        let sending = self.view.rooms.set_state(room, state).map(|frame| self.send_to_room(room, frame));
         Box::pin(async move {
-            let Some(frame) = frame else { return false };
+            let Some(sending) = sending else { return false };
             // Without a connection the state is sent with the next one.
-            self.send(frame).await;
+            sending.await;
             true
         })
     }
@@ -202,11 +241,11 @@ impl Follower {
     /// Leaves a room. Returns `false` if it was not joined.
     pub fn leave_room(&mut self, room: &str) -> BoxFuture<'_, bool> {
         let was_joined = self.view.rooms.leave(room);
-        let frame = command::leave(room);
+        if was_joined {
+            self.view.rooms.request_leave(room);
+        }
         Box::pin(async move {
-            if was_joined {
-                self.send(frame).await;
-            }
+            self.send_due().await;
             was_joined
         })
     }
@@ -269,9 +308,22 @@ impl Follower {
         Box::pin(self.next_update())
     }
 
-    /// Restores the session's values and its rooms as they are now: the caller may have changed them while the connection was being opened.
+    /// Sends a ping, the status, the session's values and the joins, as far as they are due and as they are now.
     async fn send_due(&mut self) {
-        let FollowerState::Up { socket, .. } = &mut self.state else { return };
+        let FollowerState::Up { socket, liveness, .. } = &mut self.state else { return };
+        if liveness.ping_at() <= Instant::now() {
+            let _ = socket.send(command::ping(PING_ID)).await;
+            liveness.sent_ping();
+        }
+        if let Some(status) = &mut self.status {
+            if status.due.is_some_and(|at| at <= Instant::now()) {
+                let _ = socket.send(status.frame.clone()).await;
+                status.due = None;
+            }
+            if status.hides {
+                return;
+            }
+        }
         if self.session_due.is_some_and(|at| at <= Instant::now()) {
             let _ = socket.send(self.session.frame().to_string()).await;
             self.session_due = None;
@@ -283,6 +335,36 @@ impl Follower {
         }
     }
 
+    /// Handles one event of the socket, or returns when something is due.
+    async fn read(&mut self) {
+        let retry = self.view.next_due().into_iter().chain(self.session_due).min().filter(|_| !self.is_hiding());
+        let retries = retry.into_iter().chain(self.status.as_ref().and_then(|status| status.due));
+        let FollowerState::Up { socket, liveness, renew_at } = &mut self.state else { return };
+        if let Some(frame) = self.view.rosters.take_due(Instant::now()) {
+            // If the socket is broken, the next read finds out.
+            let _ = socket.send(frame).await;
+            return;
+        }
+        // Before the read, because a slow reader always has a frame waiting.
+        if Instant::now() >= *renew_at {
+            return self.renew_token().await;
+        }
+        let received = timeout_at(retries.fold(liveness.next_due().min(*renew_at), Instant::min), socket.recv()).await;
+        if received.is_ok() {
+            liveness.received();
+        }
+        match received {
+            Ok(SocketEvent::Text(text)) => self.handle_frame(&text),
+            Ok(SocketEvent::Ping) => liveness.received_ping(),
+            Ok(SocketEvent::Over(_)) => self.handle_disconnect(),
+            Err(_) if liveness.is_dead() => {
+                self.missed_pong = true;
+                self.handle_disconnect();
+            }
+            Err(_) => {}
+        }
+    }
+
     async fn next_update(&mut self) -> Update {
         loop {
             self.send_due().await;
@@ -290,26 +372,7 @@ impl Follower {
                 return update;
             }
             match &mut self.state {
-                FollowerState::Up { socket, idle_timeout, last_received, renew_at } => {
-                    if let Some(frame) = self.view.rosters.take_due(Instant::now()) {
-                        // If the socket is broken, the next read finds out.
-                        let _ = socket.send(frame).await;
-                        continue;
-                    }
-                    let silent = *last_received + *idle_timeout;
-                    let retry = self.view.next_due().into_iter().chain(self.session_due).min().unwrap_or(silent);
-                    let received = timeout_at(silent.min(*renew_at).min(retry), socket.recv()).await;
-                    if received.is_ok() {
-                        *last_received = Instant::now();
-                    }
-                    match received {
-                        Ok(SocketEvent::Text(text)) => self.handle_frame(&text),
-                        Ok(SocketEvent::Over(_)) => self.handle_disconnect(),
-                        Err(_) if Instant::now() >= *renew_at => self.renew_token().await,
-                        Err(_) if Instant::now() >= silent => self.handle_disconnect(),
-                        Ok(SocketEvent::Ping) | Err(_) => {}
-                    }
-                }
+                FollowerState::Up { .. } => self.read().await,
                 FollowerState::Down { until } => {
                     sleep_until(*until).await;
                     self.state = FollowerState::Connecting(self.connect());
@@ -319,6 +382,12 @@ impl Follower {
                         Ok(connected) => {
                             let resumed = self.attach(connected);
                             self.view.push(Event::Back(resumed));
+                        }
+                        Err(SocketError::Refused(ClientError::Unauthenticated { detail }))
+                            if self.following.tokens.renews() =>
+                        {
+                            self.view.push(Event::Refused("unauthenticated".into(), detail));
+                            self.handle_disconnect();
                         }
                         // A retry would be rejected too.
                         Err(SocketError::Refused(ClientError::Unauthenticated { detail })) => {
@@ -342,25 +411,22 @@ impl Follower {
         }
     }
 
-    /// Ends the session and closes the connection gracefully.
+    /// Like [`close`](Self::close), without its result.
     pub fn leave(self) -> BoxFuture<'static, ()> {
-        Box::pin(async move {
-            if let FollowerState::Up { socket, .. } = self.state {
-                socket.close().await;
-            }
-        })
+        Box::pin(async move { drop(self.close().await) })
     }
 
     /// Connects, and sends the users to watch. The attempt needs nothing of this follower, so it can be kept in its state.
     fn connect(&mut self) -> BoxFuture<'static, Result<Connected, SocketError>> {
         self.unanswered_resumes += u32::from(self.resume.is_some());
-        let Following { servers, tokens, device, watched, ping_interval } = &self.following;
+        self.was_suspended &= self.view.can_send_versions();
+        let Following { servers, tokens, device, watched, ping_interval, .. } = &self.following;
         let server = servers[self.tried % servers.len()].clone();
         let (tokens, device, ping_interval) = (Arc::clone(tokens), device.clone(), *ping_interval);
         let (resume, contacts) = (self.resume.clone(), watched.is_none() && !self.was_suspended);
         let mut frames = if watched.is_none() && !contacts { self.view.watch_contacts() } else { Vec::new() };
         let watched = watched.as_deref().unwrap_or_default();
-        frames.extend(watched.chunks(WATCH_FRAME_MAX_IDS).map(|users| self.view.watch(1, users)));
+        frames.extend(watched.chunks(WATCH_FRAME_MAX_IDS).map(|users| self.view.watch(WATCH_ID, users)));
         let earlier = self.identity.clone();
         Box::pin(async move {
             let token = fetch(&*tokens).await?;
@@ -393,9 +459,11 @@ impl Follower {
         let Connected { socket, welcome, identity, renew_at } = connected;
         self.identity = Some(identity);
         let ping_interval = Duration::from_millis(welcome.ping_ms);
-        let idle_timeout = ping_interval + ping_interval.min(PING_LATE_MAX) + SILENCE_SLACK;
-        self.state =
-            FollowerState::Up { socket: Box::new(socket), idle_timeout, last_received: Instant::now(), renew_at };
+        let liveness =
+            Liveness::new(ping_interval, self.following.ping_interval.is_some(), std::mem::take(&mut self.missed_pong));
+        self.state = FollowerState::Up { socket: Box::new(socket), liveness, renew_at };
+        self.answered_watches = 0;
+        self.status.iter_mut().for_each(|status| status.due = Some(Instant::now()));
         self.view.reconnected();
         self.awaits_contacts = std::mem::take(&mut self.was_suspended) && self.following.watched.is_none();
         if self.awaits_contacts {
@@ -422,12 +490,19 @@ impl Follower {
             Some((_, true, Some(after_ms))) => Duration::from_millis(after_ms),
             _ => {
                 let requested = self.view.not_before.map(|at| at.saturating_duration_since(Instant::now()));
-                self.backoff.next(fraction()).max(requested.unwrap_or_default())
+                let has_timed_out = self.missed_pong && matches!(self.state, FollowerState::Up { .. });
+                let backoff = if has_timed_out {
+                    BACKOFF_AFTER_TIMEOUT.mul_f64(fraction())
+                } else {
+                    self.backoff.next(fraction())
+                };
+                backoff.max(requested.unwrap_or_default())
             }
         };
         self.tried = self.tried.wrapping_add(1);
         self.state = FollowerState::Down { until: Instant::now() + wait };
         self.view.push(Event::Lost(wait));
+        self.view.disconnected();
     }
 
     /// Ends the follower and its session, and forgets the rooms and rosters of its user.
@@ -450,6 +525,7 @@ impl Follower {
             if let Some(token) = &fresh {
                 // If the socket is broken, the next read finds out.
                 let _ = socket.send(command::renew_token(token)).await;
+                self.identity.iter_mut().for_each(|identity| identity.token.clone_from(token));
             }
             *renew_at =
                 Instant::now() + fresh.map_or(TOKEN_RETRY_DELAY, |token| time_to_renewal(&token, SystemTime::now()));
@@ -458,6 +534,14 @@ impl Follower {
 
     fn handle_frame(&mut self, text: &str) {
         match Frame::read(text) {
+            Ok(frame) if frame.id == Some(PING_ID) => {
+                if let FollowerState::Up { liveness, .. } = &mut self.state {
+                    liveness.received_pong();
+                }
+            }
+            Ok(frame) if frame.id > Some(FIRST_STATUS_ID) && frame.id <= Some(self.status_id) => {
+                self.handle_status_response(frame)
+            }
             Ok(frame)
                 if frame.kind == "goodbye"
                     && frame.reason.as_deref() == Some("replaced")
@@ -483,7 +567,14 @@ impl Follower {
                     self.session_due = Instant::now().checked_add(Duration::from_millis(ms));
                 }
                 self.awaits_contacts &= frame.kind != "snapshot" || frame.id.is_some();
+                let (ends_watch, is_snapshot) = (frame.id == Some(WATCH_ID) && !frame.more, frame.kind == "snapshot");
                 self.view.apply(frame, text);
+                if ends_watch && let Some(watched) = &self.following.watched {
+                    // The snapshot omits the users that are unchanged.
+                    let users = watched.chunks(WATCH_FRAME_MAX_IDS).nth(self.answered_watches).filter(|_| is_snapshot);
+                    users.into_iter().flatten().for_each(|user| self.view.confirm(user));
+                    self.answered_watches += 1;
+                }
             }
             Err(_) => {}
         }

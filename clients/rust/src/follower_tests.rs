@@ -73,7 +73,7 @@ async fn a_lost_connection_is_resumed_and_only_news_is_told() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut following = follower().following;
     following.servers = vec![Server::at(&format!("http://{}", listener.local_addr().unwrap())).unwrap()];
-    following.device = Some("terminal".into());
+    let following = following.online_on("terminal").mark_stale(false);
     let server = async {
         let (first, peer) = serve(&listener, &[welcome(false), snapshot(5)]).await;
         drop(peer); // lost without a close
@@ -153,7 +153,7 @@ async fn an_attempt_to_connect_goes_on_after_a_cancelled_call() {
 }
 
 #[tokio::test]
-async fn silence_is_noticed_by_calls_that_are_soon_cancelled() {
+async fn silence_is_noticed_within_the_grace_period_by_calls_that_are_soon_cancelled() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut following = follower().following;
     following.servers = vec![Server::at(&format!("http://{}", listener.local_addr().unwrap())).unwrap()];
@@ -162,13 +162,13 @@ async fn silence_is_noticed_by_calls_that_are_soon_cancelled() {
     let (_silent, follower) = tokio::time::timeout(DEADLINE, both).await.unwrap();
     let mut follower = follower.unwrap();
     tokio::time::pause();
-    for _ in 0..60 {
+    for _ in 0..10 {
         if let Ok(event) = tokio::time::timeout(Duration::from_secs(1), follower.recv()).await {
-            assert!(matches!(event, Event::Lost(_)), "{event:?}");
+            assert!(matches!(event, Event::Lost(wait) if wait.as_secs() == 0), "{event:?}");
             return;
         }
     }
-    panic!("a minute of silence is not noticed");
+    panic!("ten seconds of silence are not noticed");
 }
 
 #[test]
@@ -256,6 +256,7 @@ async fn resume_sends_the_known_versions_and_requests_all_contacts_if_they_are_r
     assert_eq!(both(next_json(&mut silent), follower.suspend()).await.0["state"], "idle");
     assert!(matches!(silent.next().await, Some(Ok(Message::Close(Some(close)))) if u16::from(close.code) == 4900));
 
+    assert!(matches!(follower.recv().await, Event::Presence(update) if update.presence.stale));
     follower.resume();
     let frames = [welcome(true), json!({"type": "error", "code": "unavailable", "after_ms": 0})];
     let ((query, mut peer), _) = both(serve(&listener, &frames), follower.recv()).await;
@@ -310,5 +311,45 @@ async fn the_values_of_the_session_are_sent_again_after_a_transient_error() {
     tokio::select! {
     again = tokio::time::timeout(DEADLINE, next_json(&mut peer)) => assert_eq!(again.unwrap(), sent),
     () = async { loop { follower.recv().await; } } => {}
+    }
+}
+
+#[test]
+fn a_watched_user_is_stale_until_a_snapshot_omits_it() {
+    let mut follower = Follower::new(Following { watched: Some(vec!["bob".into()]), ..follower().following });
+    show(&mut follower, 5, false);
+    follower.handle_disconnect();
+    follower.handle_disconnect();
+    assert_eq!(follower.view.known("bob"), 5);
+    follower.handle_frame(r#"{"type":"snapshot","id":1,"presences":[],"more":false}"#);
+    let flags = follower.view.pending.iter().filter_map(|update| match update {
+        Update::Event(Event::Presence(update)) => Some(update.presence.stale),
+        _ => None,
+    });
+    assert_eq!(Vec::from_iter(flags), [true, false]);
+}
+
+#[tokio::test]
+async fn a_reader_that_is_behind_still_pings() {
+    let (_listener, mut follower, mut peer) = in_a_room("alice").await;
+    follower.view.push(Event::Removed("unread".into()));
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(30)).await;
+    tokio::time::resume();
+    assert_eq!(both(next_json(&mut peer), follower.recv()).await.0["type"], "ping");
+}
+
+#[tokio::test]
+async fn a_join_waits_for_the_retry_of_invisible() {
+    let (_listener, mut follower, mut peer) = in_a_room("alice").await;
+    follower.set_status(&crate::Choice::Invisible.into()).await;
+    follower.join("secret", None).await;
+    for mut response in [json!({"type": "error", "code": "unavailable", "after_ms": 0}), json!({"type": "ok"})] {
+        response["id"] = follower.status_id.into();
+        follower.handle_frame(&response.to_string());
+        follower.send_due().await;
+    }
+    for kind in ["status", "status", "join"] {
+        assert_eq!(tokio::time::timeout(DEADLINE, next_json(&mut peer)).await.unwrap()["type"], kind);
     }
 }

@@ -3,12 +3,19 @@
 //! The frames are specified in `docs/reference/websocket.md`. As the protocol requires, unknown fields are ignored, and an
 //! unknown status becomes [`Status::Other`].
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, value::RawValue};
-use std::borrow::Cow;
+use std::{borrow::Cow, time::Duration};
+
+/// The delay before a retry, unless the server suggests one.
+pub(crate) const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+pub(crate) fn is_transient(code: &str) -> bool {
+    matches!(code, "unavailable" | "rate_limited" | "internal")
+}
 
 /// The status in a presence.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Status {
     /// Online.
@@ -69,7 +76,7 @@ pub struct Frame<'a> {
 }
 
 /// A user's presence, as one viewer sees it.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Presence<'a> {
     /// The user's id.
     #[serde(borrow)]
@@ -110,6 +117,11 @@ impl<'a> Frame<'a> {
     /// [`UnreadableFrame`].
     pub fn read(text: &'a str) -> Result<Self, UnreadableFrame> {
         Ok(serde_json::from_str(text)?)
+    }
+
+    /// When to repeat the request, if this is a transient error.
+    pub(crate) fn retry_delay(&self) -> Option<Duration> {
+        self.code.as_deref().is_some_and(is_transient).then(|| self.after_ms.map_or(RETRY_DELAY, Duration::from_millis))
     }
 }
 

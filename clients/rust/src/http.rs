@@ -83,6 +83,8 @@ struct Problem {
     code: String,
     #[serde(default)]
     detail: String,
+    #[serde(default)]
+    user_deleted: bool,
 }
 
 /// An HTTP client for one server, with one token source. Clones share the connection pool.
@@ -102,7 +104,7 @@ impl Client {
         Self::with_source(server, Arc::new(tokens))
     }
 
-    fn with_source(server: Server, tokens: Arc<dyn TokenSource>) -> Result<Self, ClientError> {
+    pub(crate) fn with_source(server: Server, tokens: Arc<dyn TokenSource>) -> Result<Self, ClientError> {
         let mut builder = reqwest::Client::builder()
             .no_proxy()
             .connect_timeout(CONNECT_TIMEOUT)
@@ -221,6 +223,17 @@ impl Client {
         self.attempt(Request { path, timeout: Some(STREAM_TIMEOUT), last_event_id, ..Request::default() })
     }
 
+    /// Whether the user was deleted recently. The heartbeat of an unknown session reports that, and changes nothing.
+    pub(crate) async fn is_deleted(&self, user: &str) -> Result<bool, ClientError> {
+        let path = &format!("/v1/users/{user}/sessions/deletion-check");
+        match self.attempt(Request { method: Method::PUT, path, ..Request::default() }).await {
+            Err(Failure { error: ClientError::Refused { status: 404, .. }, is_user_deleted, .. }) => {
+                Ok(is_user_deleted)
+            }
+            other => other.map(|_| false).map_err(|failure| failure.error),
+        }
+    }
+
     /// Parses a JSON response body.
     ///
     /// # Errors
@@ -274,7 +287,8 @@ impl Client {
             }
             let retry_after = retry_after(response.headers());
             let text = response.text().await.map_err(|e| transport_error(url(), e))?;
-            Err(Failure { error: status_error(server.url(), status.as_u16(), &text), retry_after })
+            let is_user_deleted = serde_json::from_str(&text).is_ok_and(|problem: Problem| problem.user_deleted);
+            Err(Failure { error: status_error(server.url(), status.as_u16(), &text), retry_after, is_user_deleted })
         })
     }
 }
@@ -283,11 +297,12 @@ impl Client {
 pub(crate) struct Failure {
     pub(crate) error: ClientError,
     pub(crate) retry_after: Option<Duration>,
+    is_user_deleted: bool,
 }
 
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
-        Self { error, retry_after: None }
+        Self { error, retry_after: None, is_user_deleted: false }
     }
 }
 

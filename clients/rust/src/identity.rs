@@ -24,6 +24,8 @@ struct Subject {
 #[derive(Clone)]
 pub(crate) struct Identity {
     pub(crate) user: String,
+    /// The last token that was sent for this user.
+    pub(crate) token: String,
     /// `None` if the server takes the user's id from a claim other than `sub`.
     subject: Option<Subject>,
 }
@@ -31,7 +33,11 @@ pub(crate) struct Identity {
 impl Identity {
     pub(crate) fn new(user: String, token: &str) -> Self {
         // The id can have a provider's prefix.
-        Self { subject: claims::<Subject>(token).filter(|subject| user.ends_with(&subject.sub)), user }
+        Self {
+            subject: claims::<Subject>(token).filter(|subject| user.ends_with(&subject.sub)),
+            user,
+            token: token.to_owned(),
+        }
     }
 
     /// Whether the claims show that the token is another user's. If not, only the server's welcome can.

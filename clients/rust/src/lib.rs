@@ -44,6 +44,7 @@ mod groups;
 mod http;
 mod http_connection;
 mod identity;
+mod last_status;
 mod profiles;
 mod room_reads;
 mod rooms;
@@ -51,6 +52,7 @@ mod rosters;
 mod server;
 mod session;
 mod socket;
+mod stale;
 mod token;
 mod view;
 

@@ -5,7 +5,7 @@
 
 use crate::{Event, Member, RoomChange, command};
 use serde::Deserialize;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 use std::{collections::BTreeMap, time::Duration};
 use tokio::time::Instant;
 
@@ -51,6 +51,8 @@ struct JoinedRoom {
     parts: Vec<Member>,
     /// When to repeat the join, after a transient error or a reconnect.
     retry_at: Option<Instant>,
+    /// Whether this connection has received the member list.
+    is_confirmed: bool,
 }
 
 /// The rooms of one follower.
@@ -59,17 +61,20 @@ pub(crate) struct Rooms {
     has_session: bool,
     next_request: u64,
     joined: BTreeMap<String, JoinedRoom>,
+    /// The id of each unconfirmed `leave`, and when to send it.
+    leaving: BTreeMap<String, (u64, Option<Instant>)>,
 }
 
 impl Rooms {
     pub(crate) fn new(has_session: bool) -> Self {
-        Self { has_session, next_request: FIRST_ID, joined: BTreeMap::new() }
+        Self { has_session, next_request: FIRST_ID, joined: BTreeMap::new(), leaving: BTreeMap::new() }
     }
 
     /// Remembers a room, and returns the frame that joins it.
     pub(crate) fn join(&mut self, room: &str, state: Option<Map<String, Value>>) -> String {
         let request = self.next_request;
         self.next_request += 1;
+        self.leaving.remove(room);
         let joined = self.joined.entry(room.to_owned()).or_insert_with(|| JoinedRoom {
             request,
             state: None,
@@ -77,6 +82,7 @@ impl Rooms {
             known: Room::default(),
             parts: Vec::new(),
             retry_at: None,
+            is_confirmed: false,
         });
         joined.request = request;
         joined.state = state;
@@ -99,39 +105,86 @@ impl Rooms {
         self.joined.remove(room).is_some()
     }
 
+    /// Makes a `leave` due, which is repeated after transient errors.
+    pub(crate) fn request_leave(&mut self, room: &str) {
+        self.leaving.insert(room.to_owned(), (self.next_request, Some(Instant::now())));
+        self.next_request += 1;
+    }
+
+    pub(crate) fn handle_ok(&mut self, request: Option<u64>) {
+        self.leaving.retain(|_, (id, _)| Some(*id) != request);
+    }
+
     pub(crate) fn get(&self, room: &str) -> Option<&Room> {
         self.joined.get(room).map(|joined| &joined.known)
     }
 
     /// Forgets what belonged to the previous connection, and makes all joins due.
     pub(crate) fn reconnected(&mut self) {
+        self.leaving.clear();
         for joined in self.joined.values_mut() {
             joined.parts.clear();
+            joined.is_confirmed = false;
             joined.retry_at = Some(Instant::now());
         }
     }
 
-    /// When the next join is due.
-    pub(crate) fn next_retry(&self) -> Option<Instant> {
-        self.joined.values().filter_map(|joined| joined.retry_at).min()
+    /// Makes a join with the current state due, in place of a frame that cannot be sent yet.
+    pub(crate) fn defer(&mut self, room: &str) {
+        if let Some(joined) = self.joined.get_mut(room) {
+            joined.retry_at.get_or_insert_with(Instant::now);
+        }
     }
 
-    /// A room whose join is due, and the frame. It stays due until [`sent`](Self::sent).
+    pub(crate) fn is_empty(&self) -> bool {
+        self.joined.is_empty()
+    }
+
+    pub(crate) fn are_confirmed(&self) -> bool {
+        self.joined.values().all(|joined| joined.is_confirmed)
+    }
+
+    /// When the next join or leave is due.
+    pub(crate) fn next_retry(&self) -> Option<Instant> {
+        self.joined
+            .values()
+            .filter_map(|joined| joined.retry_at)
+            .chain(self.leaving.values().filter_map(|(_, due)| *due))
+            .min()
+    }
+
+    /// A room whose join or leave is due, and the frame. It stays due until [`sent`](Self::sent).
     pub(crate) fn due(&self, now: Instant) -> Option<(String, String)> {
+        if let Some((room, (id, _))) = self.leaving.iter().find(|(_, (_, due))| due.is_some_and(|at| at <= now)) {
+            return Some((room.clone(), json!({"type": "leave", "id": id, "room": room}).to_string()));
+        }
         let (room, joined) = self.joined.iter().find(|(_, joined)| joined.retry_at.is_some_and(|at| at <= now))?;
         Some((room.clone(), joined.frame(room, self.has_session)))
     }
 
     pub(crate) fn sent(&mut self, room: &str) {
+        if let Some((_, due)) = self.leaving.get_mut(room) {
+            *due = None;
+        }
         if let Some(joined) = self.joined.get_mut(room) {
             joined.retry_at = None;
         }
     }
 
-    /// Handles an error frame. Returns whether the join will be retried, in which case the error is not reported.
+    /// Handles an error frame. Returns whether the frame will be retried, in which case the error is not reported.
     pub(crate) fn handle_error(&mut self, request: u64, after: Option<Duration>) -> bool {
+        if let Some(((_, due), after)) = self.leaving.values_mut().find(|(id, _)| *id == request).zip(after) {
+            *due = Instant::now().checked_add(after);
+            return true;
+        }
+        self.leaving.retain(|_, (id, _)| *id != request);
         let set = |joined: &&mut JoinedRoom| joined.pending_state.as_ref().is_some_and(|(of, _)| *of == request);
         if let Some(joined) = self.joined.values_mut().find(set) {
+            // The newest state must not be lost to a transient error, also of its join. A repeated join carries it.
+            joined.retry_at = joined.retry_at.or_else(|| Instant::now().checked_add(after?));
+            if joined.retry_at.is_some() {
+                return true;
+            }
             joined.state = joined.pending_state.take().map(|(_, before)| before);
             return false;
         }
@@ -158,6 +211,7 @@ impl Rooms {
                 }
                 let members = std::mem::take(&mut joined.parts);
                 let mut change = joined.known.replace(members);
+                joined.is_confirmed = true;
                 joined.known.me = me;
                 joined.known.total = total;
                 (change.room, change.total) = (room, total);
@@ -216,7 +270,6 @@ impl Room {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     fn member(id: &str, typing: bool) -> Value {
         json!({"member": id, "user": id, "device": "web", "state": {"typing": typing}, "since": 1, "new": 1})
@@ -276,6 +329,15 @@ mod tests {
         assert!(!rooms.handle_error(FIRST_ID + 1, None));
         rooms.reconnected();
         assert_eq!(rooms.due(Instant::now()), Some(("r".into(), joined)));
+    }
+
+    #[test]
+    fn the_newest_state_outlasts_a_transient_error() {
+        let mut rooms = Rooms::new(true);
+        rooms.join("r", Some(Map::new()));
+        rooms.set_state("r", Map::from_iter([("x".to_owned(), json!("newest"))])).unwrap();
+        assert!(rooms.handle_error(FIRST_ID + 1, Some(Duration::ZERO)));
+        assert!(rooms.due(Instant::now()).unwrap().1.contains("newest"));
     }
 
     #[tokio::test(start_paused = true)]

@@ -3,7 +3,7 @@
 //! Owns the rosters, and which `follow` frames are due, as `docs/reference/websocket.md` requires of clients. The follower sends the
 //! frames.
 
-use crate::{Event, Presence, PresenceUpdate, RosterChange, Update, command};
+use crate::{Event, Presence, PresenceUpdate, RosterChange, Update, command, stale};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use std::{collections::BTreeMap, mem, time::Duration};
@@ -86,6 +86,22 @@ impl Rosters {
             followed.parts.clear();
             (followed.due_at, followed.has_response) = (Some(Instant::now()), false);
         }
+    }
+
+    /// Marks all presences stale, until the next roster replaces them.
+    pub(crate) fn mark_stale(&mut self) -> impl Iterator<Item = Update> {
+        self.followed.iter_mut().filter_map(|(group, followed)| {
+            let Roster { presences, online, complete } = followed.known.as_mut()?;
+            let presences = presences.values_mut().filter_map(stale::mark).collect();
+            let change = RosterChange {
+                group: group.clone(),
+                presences,
+                gone: Vec::new(),
+                online: *online,
+                complete: *complete,
+            };
+            (!change.presences.is_empty()).then(|| Update::Roster(Box::new(change)))
+        })
     }
 
     /// When the next `follow` frame is due.

@@ -37,6 +37,10 @@ impl SessionUpdate {
         self.0.extend(later.0);
     }
 
+    pub(crate) fn remove_fields_of(&mut self, later: &Self) {
+        self.0.retain(|field, _| !later.0.contains_key(field));
+    }
+
     pub(crate) fn is_idle(&self) -> Option<bool> {
         self.0.get("state").map(|state| state == "idle")
     }

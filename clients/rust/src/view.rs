@@ -2,7 +2,10 @@
 //!
 //! Reports each change once: a known version is reported again only if it is 0 or its `stale` flag has changed.
 
-use crate::{Event, Frame, ManualStatus, Presence, PresenceUpdate, Update, command, rooms::Rooms, rosters::Rosters};
+use crate::{
+    Event, Frame, ManualStatus, Presence, PresenceUpdate, Update, command, rooms::Rooms, rosters::Rosters,
+    stale::StaleMarks,
+};
 use rollcall_presence::limits::WATCH_FRAME_MAX_IDS;
 use serde_json::json;
 use std::{
@@ -20,6 +23,8 @@ pub(crate) struct View {
     unconfirmed: BTreeSet<String>,
     pub(crate) rooms: Rooms,
     pub(crate) rosters: Rosters,
+    /// Only a follower has them, because they keep a copy of each presence.
+    pub(crate) marks: Option<Box<StaleMarks>>,
     /// What the caller has yet to receive.
     pub(crate) pending: VecDeque<Update>,
     /// The server rejected a frame and requested a delay until this time.
@@ -37,12 +42,29 @@ impl View {
             rooms: Rooms::new(has_session),
             rosters,
             pending,
+            marks: None,
             not_before: None,
         }
     }
 
     pub(crate) fn push(&mut self, event: Event) {
         self.pending.push_back(Update::Event(event));
+    }
+
+    pub(crate) fn disconnected(&mut self) {
+        if let Some(marks) = &mut self.marks {
+            self.pending.extend(marks.mark_all().chain(self.rosters.mark_stale()));
+        }
+    }
+
+    /// The server has confirmed that this user's presence is unchanged.
+    pub(crate) fn confirm(&mut self, user: &str) {
+        self.pending.extend(self.marks.as_mut().and_then(|marks| marks.confirm(user)));
+    }
+
+    /// Whether known versions can clear all `stale` flags. For a known version of 0, the server omits a presence at 0.
+    pub(crate) fn can_send_versions(&self) -> bool {
+        !self.versions.values().any(|(version, stale)| *stale && *version <= 1)
     }
 
     /// Expects a new snapshot, and makes all joins and follows due.
@@ -73,8 +95,9 @@ impl View {
             "members" | "room" | "removed" => self.pending.extend(self.rooms.handle_frame(text).map(Update::Event)),
             "roster" | "group" | "unfollowed" => self.pending.extend(self.rosters.handle_frame(text)),
             "setting" => self.pending.extend(ManualStatus::from_frame(text).map(Update::ManualStatus)),
+            "ok" => self.rooms.handle_ok(frame.id),
             "error" => {
-                let after = frame.after_ms.map(Duration::from_millis);
+                let after = frame.after_ms.map(Duration::from_millis).or_else(|| frame.retry_delay());
                 let (code, detail) = (frame.code.unwrap_or_default(), frame.detail.unwrap_or_default());
                 if let Some(group) = frame.id.and_then(|id| self.rosters.requested_by(id)) {
                     self.pending.extend(self.rosters.handle_error(group, (code, detail), after));
@@ -96,24 +119,37 @@ impl View {
                 self.named.insert(presence.user.clone().into_owned());
             }
             if self.is_update(&presence) {
+                self.marks.iter_mut().for_each(|marks| marks.record(&presence.user, raw.get()));
                 self.versions.insert(presence.user.clone().into_owned(), (presence.version, presence.stale));
                 self.push(Event::Presence(Box::new(PresenceUpdate {
                     presence: presence.into_owned(),
                     json: raw.get().into(),
                 })));
+            } else {
+                self.confirm(&presence.user);
             }
         }
         // The snapshot of the contacts is the only one without an id.
-        if frame.kind == "snapshot" && frame.id.is_none() && !frame.more && !self.unconfirmed.is_empty() {
+        if frame.kind == "snapshot" && frame.id.is_none() && !frame.more {
+            self.complete_contacts();
+        }
+    }
+
+    fn complete_contacts(&mut self) {
+        if !self.unconfirmed.is_empty() {
             let gone = std::mem::take(&mut self.unconfirmed);
             self.forget(gone.into_iter().collect());
+        }
+        if let Some(marks) = &mut self.marks {
+            let contacts = self.versions.keys().filter(|user| !self.named.contains(*user));
+            self.pending.extend(contacts.filter_map(|user| marks.confirm(user)));
         }
     }
 
     /// The frame that watches `users`.
     pub(crate) fn watch(&self, id: u64, users: &[String]) -> String {
         // The first time, the users are sent without versions: the first snapshot then contains all of them.
-        if self.versions.is_empty() {
+        if self.versions.is_empty() || !self.can_send_versions() {
             return command::watch(id, &users);
         }
         // For a stale presence, the version before is sent. With the presence's own version, the server would not
@@ -140,6 +176,7 @@ impl View {
             self.versions.remove(user);
             self.unconfirmed.remove(user);
             self.named.remove(user);
+            self.marks.iter_mut().for_each(|marks| marks.forget(user));
         }
         self.push(Event::Unwatched(users));
     }

@@ -1,6 +1,7 @@
 //! A backend: its gateway with the streams, and its change feed.
 
 use crate::request::{Outcome, Request, error_code};
+use futures::FutureExt as _;
 use rollcall_client::{
     Client, ClientError, Event, Everybody, EverybodyEvent, Gateway, GatewayError, GatewayOptions, PresenceUpdate,
     Stream, StreamOptions, Update,
@@ -90,6 +91,24 @@ impl Backend {
             }
             ("stream_join", Some((stream, view))) => {
                 settled(&view, &request.room, stream.join(&request.room, Some(request.state.clone()))).await?
+            }
+            ("stream_leave", Some((stream, view))) => {
+                stream.leave_room(&request.room).await?;
+                view.lock().await.settle(Ok(request.room.clone()));
+            }
+            ("stream_unwatch", Some((stream, _))) => stream.unwatch(request.users.clone()).await?,
+            ("stream_updates", Some((stream, _))) => {
+                // The first poll queues a call.
+                request.updates.iter().for_each(|update| drop(stream.update(update.session_update()).now_or_never()));
+            }
+            ("stream_status", Some((stream, _))) => {
+                let call = stream.set_status(&request.status.into());
+                match request.close.as_deref() {
+                    Some("stream") => drop(stream.close()),
+                    Some(_) => drop(self.gateway.lock().await.take().map(Gateway::close)),
+                    None => {}
+                }
+                call.await?;
             }
             ("stream_close", Some((stream, _))) => stream.close().await,
             ("stream_view", Some((_, view))) => return Ok(json!(*view.lock().await)),

@@ -26,6 +26,8 @@ pub(crate) struct Request {
     pub(crate) group: String,
     pub(crate) user: String,
     pub(crate) users: Vec<String>,
+    pub(crate) close: Option<String>,
+    pub(crate) updates: Vec<Request>,
 }
 
 impl Request {

@@ -1,7 +1,7 @@
 //! A user's client: a `Follower`, and what an app would show of it.
 
 use crate::request::{Outcome, Request};
-use rollcall_client::{Event, Follower, Following, Setting, Status, command};
+use rollcall_client::{Event, Follower, Following, Setting, Status};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -64,7 +64,7 @@ impl App {
             "set_activity" | "set_meta" => self.follower()?.update_session(request.session_update()).await,
             "set_status" => {
                 let setting = Setting { text: request.text.as_deref(), ..request.status.into() };
-                self.follower()?.send(command::set_status(2, &setting)).await;
+                self.follower()?.set_status(&setting).await;
             }
             "join" => {
                 self.rooms.push(room.clone());

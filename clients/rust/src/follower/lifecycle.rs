@@ -46,6 +46,7 @@ impl Follower {
                     }
                 }
             }
+            self.view.disconnected();
             self.goodbye.take_if(|(_, may_reconnect, _)| *may_reconnect);
             if self.goodbye.is_some() {
                 self.handle_disconnect();
@@ -70,6 +71,7 @@ impl Follower {
             FollowerState::Up { .. } if self.goodbye.is_some() => self.handle_disconnect(),
             FollowerState::Up { .. } => {
                 self.view.push(Event::Lost(Duration::ZERO));
+                self.view.disconnected();
                 self.connect_now();
             }
             FollowerState::Down { .. } if self.is_wait_requested => {}

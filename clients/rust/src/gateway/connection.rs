@@ -2,27 +2,29 @@
 
 use super::{
     options::GatewayOptions,
-    state::RETRY_DELAY,
+    relocation::{CheckSchedule, find_better_node},
     table::{GatewayFrame, Shared},
 };
 use crate::{
     ClientError, Ending, Server, Socket, SocketError, SocketEvent, command,
     follower::TOKEN_RETRY_DELAY,
     fraction,
+    frame::RETRY_DELAY,
     token::{fetch, time_to_renewal},
 };
+use futures::future::{Fuse, FusedFuture as _, FutureExt as _};
 use std::{
     pin::pin,
     sync::Arc,
     time::{Duration, SystemTime},
 };
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 /// The longest delay between two attempts. Gateways are few, and must get several attempts within a grace period.
 const RECONNECT_DELAY_MAX: Duration = Duration::from_secs(2);
 
-/// The silence before a ping. After twice as long the node counts as dead, which leaves time to resume within the default grace period.
-const PING_AFTER: Duration = Duration::from_secs(4);
+/// After twice as much silence the node counts as dead, which leaves time to resume within the default grace period.
+const PING_INTERVAL: Duration = Duration::from_secs(4);
 
 struct Link {
     socket: Socket,
@@ -35,6 +37,7 @@ pub(super) struct Connection {
     options: GatewayOptions,
     link: Option<Link>,
     attempts: usize,
+    checks: CheckSchedule,
 }
 
 impl Connection {
@@ -42,9 +45,9 @@ impl Connection {
         let shared = Arc::<Shared>::default();
         if let Some((token, window)) = options.resume.take() {
             let mut table = shared.lock();
-            (table.resume, table.sync_at) = (Some(token), Instant::now().checked_add(window));
+            (table.resume, table.restoring.sync_at) = (Some(token), Instant::now().checked_add(window));
         }
-        let mut connection = Self { shared, options, link: None, attempts: 0 };
+        let mut connection = Self { shared, options, link: None, attempts: 0, checks: CheckSchedule::default() };
         loop {
             match connection.connect().await {
                 Err(_) if connection.attempts < connection.options.servers.len() => {}
@@ -78,6 +81,7 @@ impl Connection {
                 None => Duration::ZERO,
             };
             self.link = None;
+            self.shared.lock().disconnected();
             loop {
                 sleep(delay.min(RECONNECT_DELAY_MAX) + RETRY_DELAY.mul_f64(fraction())).await;
                 delay = match self.connect().await {
@@ -103,24 +107,38 @@ impl Connection {
             sleep(delay).await;
             fetch(tokens).await
         };
-        let (mut renewal, mut dead_at) = (pin!(renew(*renew_in)), Instant::now() + 2 * PING_AFTER);
-        let mut has_pinged = false;
+        let (mut renewal, mut dead_at) = (pin!(renew(*renew_in)), Instant::now() + 2 * PING_INTERVAL);
+        let (mut ping_at, mut has_pinged) = (Instant::now() + PING_INTERVAL, false);
+        let (mut check, nodes) = (pin!(Fuse::terminated()), self.options.servers.len());
         loop {
             let now = Instant::now();
-            let frames = self.shared.lock().next_frames(now);
+            let mut frames = self.shared.lock().next_frames(now);
+            // Also while frames arrive: the server's own pings can be far behind in a backlog.
+            if ping_at <= now {
+                frames.insert(0, command::ping(0));
+                ping_at = now + PING_INTERVAL;
+                // If the app has blocked this thread, the silence is not the node's.
+                if !std::mem::replace(&mut has_pinged, true) {
+                    dead_at = dead_at.max(ping_at);
+                }
+            }
             for frame in frames {
                 timeout_at(dead_at, socket.send(frame)).await.ok()?.ok()?;
                 self.shared.writable.notify_one();
             }
-            let due = self.shared.lock().next_due(now).unwrap_or(dead_at);
+            let due = self.shared.lock().next_due(now).map_or(ping_at, |due| due.min(ping_at));
             let event = tokio::select! {
-                event = timeout_at(dead_at, socket.recv()) => event.ok()?,
+                event = timeout_at(dead_at, socket.recv()) => match event {
+                    Err(_) if !has_pinged => continue,
+                    event => event.ok()?,
+                },
                 () = self.shared.writable.notified() => continue,
                 () = sleep_until(due) => continue,
-                () = sleep_until(dead_at - PING_AFTER), if !has_pinged => {
-                    has_pinged = true;
-                    timeout_at(dead_at, socket.send(command::ping(0))).await.ok()?.ok()?;
-                    continue;
+                better = &mut check => {
+                    let Some(at) = better else { continue };
+                    self.attempts = at;
+                    self.checks.handle_move(Instant::now());
+                    return None;
                 }
                 token = &mut renewal, if tokens.renews() => {
                     renewal.set(renew(token.as_ref().map_or(TOKEN_RETRY_DELAY, |token| time_to_renewal(token, SystemTime::now()))));
@@ -130,7 +148,7 @@ impl Connection {
                     continue;
                 }
             };
-            (dead_at, has_pinged) = (Instant::now() + 2 * PING_AFTER, false);
+            (dead_at, has_pinged) = (Instant::now() + 2 * PING_INTERVAL, false);
             let text = match event {
                 SocketEvent::Text(text) => text,
                 SocketEvent::Ping => continue,
@@ -142,17 +160,40 @@ impl Connection {
                 "goodbye" => return Some(Ok(Duration::from_millis(frame.after_ms.unwrap_or_default()))),
                 // The server has rejected a whole batch because of its backlog. A resume repeats whatever is missing.
                 "error" if frame.id.is_some() => return Some(Ok(RETRY_DELAY)),
-                _ => self.shared.lock().handle_frame(frame),
+                _ => {}
+            }
+            let was_rejected = self.shared.lock().handle_frame(frame);
+            if was_rejected && nodes > 1 && check.is_terminated() && self.checks.handle_rejection(Instant::now()) {
+                check.set(find_better_node(&self.options, (self.attempts - 1) % nodes).boxed().fuse());
             }
         }
     }
 
-    pub(super) async fn close(self, last_frames: Vec<String>) {
-        let Some(mut link) = self.link else { return };
-        let deadline = Instant::now() + PING_AFTER;
-        for frame in last_frames {
-            let _ = timeout_at(deadline, link.socket.send(frame)).await; // without a connection, all sessions get the grace period
+    /// Ends all streams at the app's request. Without a connection, all sessions get the grace period.
+    pub(super) async fn close(&mut self, ends_sessions: bool) {
+        let last_frames = self.shared.lock().close_all(ends_sessions);
+        let Some(Link { mut socket, .. }) = self.link.take() else { return };
+        timeout(PING_INTERVAL, self.drain(&mut socket, last_frames)).await.ok();
+        self.shared.lock().disconnected();
+        if ends_sessions {
+            socket.close().await;
         }
-        link.socket.close().await;
+    }
+
+    /// Sends the last frames, and waits for the responses to the statuses among them.
+    async fn drain(&mut self, socket: &mut Socket, frames: Vec<String>) -> Option<()> {
+        for frame in frames {
+            socket.send(frame).await.ok()?;
+        }
+        while self.shared.lock().flushes.awaits_response() {
+            match socket.recv().await {
+                SocketEvent::Text(text) => {
+                    self.shared.lock().handle_frame(serde_json::from_str(&text).unwrap_or_default());
+                }
+                SocketEvent::Ping => {}
+                SocketEvent::Over(_) => return None,
+            }
+        }
+        Some(())
     }
 }

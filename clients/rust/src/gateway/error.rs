@@ -1,5 +1,7 @@
 //! The errors of gateways and their streams.
 
+use crate::Frame;
+
 /// Why a call on a gateway or a stream failed. Transient errors are retried, and never reported.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -15,4 +17,16 @@ pub enum GatewayError {
     /// The stream or its gateway has ended for this reason, such as `revoked`, `replaced` or `closed`.
     #[error("the stream has ended: {0}")]
     Closed(String),
+}
+
+impl GatewayError {
+    pub(super) fn closed() -> Self {
+        Self::Closed("closed".into())
+    }
+
+    /// The result that a response stands for.
+    pub(super) fn check(response: &Frame<'_>) -> Result<(), Self> {
+        let Some(code) = response.code.clone() else { return Ok(()) };
+        Err(Self::Rejected { code, detail: response.detail.clone().unwrap_or_default() })
+    }
 }

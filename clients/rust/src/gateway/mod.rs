@@ -1,17 +1,22 @@
 //! Gateways: one connection that carries the sessions of many users. See `docs/reference/gateway.md`.
 
+mod calls;
 mod connection;
 mod error;
+mod flush;
 mod options;
+mod relocation;
+mod restoring;
 mod state;
 mod stream;
 mod table;
+mod unread;
 
 pub use error::GatewayError;
 pub use options::{GatewayOptions, StreamOptions};
 pub use stream::Stream;
 
-use crate::{Answer, Ending, SocketError};
+use crate::{Answer, SocketError};
 use connection::Connection;
 use futures::future::BoxFuture;
 use std::sync::Arc;
@@ -47,17 +52,19 @@ impl Gateway {
     /// Opens the first connection. Each node is tried only once, so that a misconfiguration fails fast.
     pub fn connect(options: GatewayOptions) -> Answer<'static, Self, SocketError> {
         Box::pin(async move {
+            let (servers, tokens) = (options.servers.clone(), options.tokens.clone());
             let mut connection = Connection::open(options).await?;
             let (shared, (stop, stopped)) = (connection.shared.clone(), oneshot::channel());
-            let task = tokio::spawn(async move {
-                let (ending, ends_sessions) = tokio::select! {
-                    ending = connection.run() => (ending, false),
-                    stop = stopped => (Ending::Goodbye("closed".into()), stop.is_ok()),
-                };
-                let closes = connection.shared.lock().end(&GatewayError::Closed(ending.to_string()));
-                if ends_sessions {
-                    connection.close(closes).await;
+            let flushes = flush::run(shared.clone(), servers, tokens);
+            let serving = async move {
+                tokio::select! {
+                    ending = connection.run() => connection.shared.lock().end(&GatewayError::Closed(ending.to_string())),
+                    stop = stopped => connection.close(stop.is_ok()).await,
                 }
+                connection.shared.lock().disconnected();
+            };
+            let task = tokio::spawn(async move {
+                tokio::join!(serving, flushes);
             });
             Ok(Self { shared, stop, task })
         })
@@ -74,10 +81,17 @@ impl Gateway {
         self.shared.lock().resume.clone()
     }
 
-    /// Ends all sessions now or, if there is no connection, after the grace period.
+    /// Ends all sessions now or, if there is no connection, after the grace period. Pending statuses are sent as in [`Stream::close`].
     pub fn close(self) -> BoxFuture<'static, ()> {
         // Both fail only if the gateway has already ended.
         let _ = self.stop.send(());
+        Box::pin(async move { drop(self.task.await) })
+    }
+
+    /// Keeps the sessions for the grace period, like dropping the gateway, and waits for pending statuses. Call it before you drop
+    /// any stream: the session of a dropped stream cannot be resumed.
+    pub fn close_with_grace(self) -> BoxFuture<'static, ()> {
+        drop(self.stop);
         Box::pin(async move { drop(self.task.await) })
     }
 }

@@ -1,13 +1,13 @@
 //! The options of gateways and their streams.
 
 use crate::{Server, TokenSource};
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 /// The options of a [`Gateway`](crate::Gateway).
 #[must_use]
 pub struct GatewayOptions {
     pub(super) servers: Vec<Server>,
-    pub(super) tokens: Box<dyn TokenSource>,
+    pub(super) tokens: Arc<dyn TokenSource>,
     pub(super) name: Option<String>,
     pub(super) resume: Option<(String, Duration)>,
 }
@@ -15,10 +15,10 @@ pub struct GatewayOptions {
 impl GatewayOptions {
     /// The tokens need the `service` scope, and must all have the same subject.
     pub fn new(server: Server, tokens: impl TokenSource + 'static) -> Self {
-        Self { servers: vec![server], tokens: Box::new(tokens), name: None, resume: None }
+        Self { servers: vec![server], tokens: Arc::new(tokens), name: None, resume: None }
     }
 
-    /// Adds nodes of the same cluster to fail over to.
+    /// Adds nodes of the same cluster to fail over to, also if a node is full.
     pub fn or_at(mut self, others: impl IntoIterator<Item = Server>) -> Self {
         self.servers.extend(others);
         self

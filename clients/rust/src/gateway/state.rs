@@ -1,42 +1,44 @@
 //! The state of one stream: what it must restore after a reconnect, and which of its frames are due.
-//!
-//! Requests are sent one at a time, so that a retry cannot overtake a later request.
 
-use super::{error::GatewayError, options::StreamOptions};
+use super::{
+    calls::{Call, Calls, Reply, Request, complete},
+    error::GatewayError,
+    options::StreamOptions,
+    unread::Unread,
+};
 use crate::{Event, Frame, SessionUpdate, command, view::View};
 use rollcall_presence::limits::WATCH_FRAME_MAX_IDS;
 use serde_json::json;
 use std::{
     collections::{BTreeSet, VecDeque},
     sync::Arc,
-    time::Duration,
 };
-use tokio::{
-    sync::{Notify, oneshot},
-    time::Instant,
-};
+use tokio::{sync::Notify, time::Instant};
 
 /// Unread updates from which frames are skipped: more than the largest snapshot of contacts.
 const PENDING_MAX: usize = 8_192;
-/// The delay before a retry, unless the server suggests one.
-pub(super) const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-pub(super) type Reply = oneshot::Sender<Result<(), GatewayError>>;
-
-pub(super) fn is_transient(code: &str) -> bool {
-    matches!(code, "unavailable" | "rate_limited" | "internal")
+/// What a frame is about whose response the view handles.
+#[derive(PartialEq)]
+pub(super) enum Topic {
+    Join(String),
+    State(String),
+    Follow(String),
 }
 
-pub(super) enum Request {
-    Update(SessionUpdate),
-    Watch(Vec<String>),
-    Unwatch(Vec<String>),
-    Other(serde_json::Value),
+/// What a frame means for the gateway.
+#[derive(Default)]
+pub(super) struct Received {
+    /// Further frames may be due after a response.
+    pub(super) is_response: bool,
+    pub(super) is_unavailable: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Phase {
-    /// Its `open` is due, or unanswered.
+    /// Its `open` is due.
+    Queued,
+    /// Its `open` is unanswered.
     Opening,
     /// Its `open` has failed, and is repeated later.
     Waiting,
@@ -52,13 +54,13 @@ pub(super) struct StreamState {
     pub(super) readable: Arc<Notify>,
     pub(super) opened: Option<Reply>,
     pub(super) ended: Option<GatewayError>,
-    /// Those without a reply restore what was acknowledged before.
-    pub(super) requests: VecDeque<(Request, Option<Reply>)>,
-    /// Frames about rooms and groups, whose responses the view handles.
-    pub(super) frames: VecDeque<(String, Reply)>,
-    retry_at: Option<Instant>,
+    pub(super) unread: Unread,
+    pub(super) calls: Calls,
+    /// The newest frame of each topic.
+    frames: VecDeque<(Topic, String, Reply)>,
     last_id: u64,
-    is_in_flight: bool,
+    /// Consecutive failures of its `open`.
+    pub(super) failures: u8,
     /// Whether the server's session may be one that never got `session`.
     pub(super) lacks_values: bool,
     session: SessionUpdate,
@@ -67,23 +69,66 @@ pub(super) struct StreamState {
 
 impl StreamState {
     pub(super) fn new(options: StreamOptions, opened: Reply) -> Self {
-        let (readable, ended, requests, frames, retry_at, last_id, is_in_flight, session, watched) = Default::default();
+        let (readable, ended, unread, calls, frames, last_id, failures, session, watched) = Default::default();
         let (view, opened) = (View::new(options.watches_contacts, true), Some(opened));
         Self {
             options,
-            phase: Phase::Opening,
+            phase: Phase::Queued,
             lacks_values: false,
             view,
             readable,
             opened,
             ended,
-            requests,
+            unread,
+            calls,
             frames,
-            retry_at,
             last_id,
-            is_in_flight,
+            failures,
             session,
             watched,
+        }
+    }
+
+    pub(super) fn user(&self) -> &str {
+        &self.options.user
+    }
+
+    /// Whether `synced` would end nothing of it.
+    pub(super) fn is_restored(&self) -> bool {
+        self.phase == Phase::Lagging || (self.phase == Phase::Open && self.view.rooms.are_confirmed())
+    }
+
+    pub(super) fn call(&mut self, request: Request, reply: Reply) {
+        let has_effect = match &request {
+            Request::Leave(room) => {
+                self.drop_frames(|topic| matches!(topic, Topic::Join(of) | Topic::State(of) if of == room));
+                self.view.rooms.leave(room)
+            }
+            Request::Unfollow(group) => {
+                self.drop_frames(|topic| matches!(topic, Topic::Follow(of) if of == group));
+                self.view.rosters.unfollow(group)
+            }
+            _ => true,
+        };
+        if has_effect { self.calls.push(Call::new(request, Some(reply))) } else { complete([reply], &Ok(())) }
+    }
+
+    pub(super) fn send(&mut self, topic: Topic, frame: String, reply: Reply) {
+        match &topic {
+            Topic::Join(room) => {
+                self.drop_frames(|topic| matches!(topic, Topic::State(of) if of == room));
+                self.calls.withdraw(&Request::Leave(room.clone()));
+            }
+            Topic::Follow(group) => self.calls.withdraw(&Request::Unfollow(group.clone())),
+            Topic::State(_) => {}
+        }
+        self.drop_frames(|earlier| *earlier == topic);
+        self.frames.push_back((topic, frame, reply));
+    }
+
+    fn drop_frames(&mut self, is_obsolete: impl Fn(&Topic) -> bool) {
+        while let Some(at) = self.frames.iter().position(|(topic, ..)| is_obsolete(topic)) {
+            complete(self.frames.remove(at).map(|(.., reply)| reply), &Ok(()));
         }
     }
 
@@ -103,27 +148,29 @@ impl StreamState {
     pub(super) fn handle_opened(&mut self, is_new: bool) {
         let has_values = self.session != SessionUpdate::default();
         self.lacks_values = has_values && (self.lacks_values || is_new);
-        (self.phase, self.is_in_flight, self.retry_at) = (Phase::Open, false, None);
+        (self.phase, self.failures) = (Phase::Open, 0);
+        // The view repeats all joins and follows, with the newest states.
         self.view.reconnected();
-        self.requests.retain(|(_, reply)| reply.is_some());
-        for users in Vec::from_iter(self.watched.iter().cloned()).chunks(WATCH_FRAME_MAX_IDS) {
-            self.requests.push_front((Request::Watch(users.to_vec()), None));
-        }
-        if self.lacks_values {
-            self.requests.push_front((Request::Update(self.session.clone()), None));
-        }
-        self.opened.take().into_iter().for_each(|reply| drop(reply.send(Ok(()))));
+        self.drop_frames(|_| true);
+        let watched = Vec::from_iter(self.watched.iter().cloned());
+        let watches = watched.chunks(WATCH_FRAME_MAX_IDS).map(|users| Request::Watch(users.to_vec()));
+        self.calls.restart(self.missing_values().into_iter().chain(watches).collect());
+        complete(self.opened.take(), &Ok(()));
+    }
+
+    fn missing_values(&self) -> Option<Request> {
+        self.lacks_values.then(|| Request::Update(self.session.clone()))
     }
 
     /// Fails all calls, now and later.
     pub(super) fn end(&mut self, error: GatewayError) {
         self.ended.get_or_insert(error);
-        (self.opened, self.requests, self.frames) = Default::default();
+        (self.opened, self.calls, self.frames) = Default::default();
         self.readable.notify_waiters();
     }
 
-    pub(super) fn next_due(&self) -> Option<Instant> {
-        self.retry_at.into_iter().chain(self.view.next_due()).min()
+    pub(super) fn next_due(&self, now: Instant) -> Option<Instant> {
+        self.calls.next_due(now).into_iter().chain(self.view.next_due().filter(|at| *at > now)).min()
     }
 
     /// Takes a frame that is due.
@@ -131,83 +178,101 @@ impl StreamState {
         if self.ended.is_some() || !matches!(self.phase, Phase::Open | Phase::Lagging) {
             return None;
         }
+        // Calls go first, because a `leave` may make room for a join. Nothing passes `invisible`.
+        let request = self.next_request(now);
+        if request.is_some() || self.calls.any(Request::hides) {
+            return request;
+        }
         if let Some((room, frame)) = self.view.rooms.due(now) {
             self.view.rooms.sent(&room);
             return Some(frame);
         }
-        if let Some((frame, reply)) = self.frames.pop_front() {
+        if let Some((_, frame, reply)) = self.frames.pop_front() {
             let _ = reply.send(Ok(())); // the caller may have stopped waiting
             return Some(frame);
         }
-        self.view.rosters.take_due(now).or_else(|| self.next_request(now))
+        self.view.rosters.take_due(now)
     }
 
     fn next_request(&mut self, now: Instant) -> Option<String> {
-        self.retry_at.take_if(|at| *at <= now);
-        let (request, reply) = self.requests.front().filter(|_| !self.is_in_flight && self.retry_at.is_none())?;
-        (self.last_id, self.is_in_flight) = (self.last_id + 1, true);
+        let Call { request, replies, .. } = self.calls.start_next(now)?;
+        self.last_id += 1;
         let mut frame = match request {
-            Request::Watch(users) if reply.is_some() => return Some(command::watch(self.last_id, users)),
+            Request::Watch(users) if !replies.is_empty() => return Some(command::watch(self.last_id, users)),
             Request::Watch(users) => return Some(self.view.watch(self.last_id, users)),
             Request::Unwatch(users) => json!({"type": "unwatch", "users": users}),
             Request::Update(update) => update.frame(),
-            Request::Other(frame) => frame.clone(),
+            Request::Status(status) => return Some(status.frame(self.last_id)),
+            Request::Leave(room) => json!({"type": "leave", "room": room}),
+            Request::Unfollow(group) => json!({"type": "unfollow", "group": group}),
         };
         frame["id"] = self.last_id.into();
         Some(frame.to_string())
     }
 
-    /// Applies a frame. Returns whether it was a response, after which further frames may be due.
-    pub(super) fn handle_frame(&mut self, text: &str) -> bool {
-        let Ok(frame) = Frame::read(text) else { return false };
-        let (has_id, is_response) = (frame.id.is_some(), self.is_in_flight && frame.id == Some(self.last_id));
+    pub(super) fn handle_frame(&mut self, text: &str) -> Received {
+        let (Ok(frame), None) = (Frame::read(text), &self.ended) else { return Received::default() };
+        let received =
+            Received { is_response: frame.id.is_some(), is_unavailable: frame.code.as_deref() == Some("unavailable") };
+        let is_response = frame.id == Some(self.last_id);
         if is_response && !frame.more {
             self.complete_request(&frame);
         }
-        if self.phase == Phase::Open && self.view.pending.len() >= PENDING_MAX {
+        if self.phase == Phase::Open && self.unread.len() >= PENDING_MAX {
             self.phase = Phase::Lagging;
         }
         // A removal is not repeated, and a stream that missed it would join again.
         if (self.phase == Phase::Open || frame.kind == "removed") && !(is_response && frame.kind == "error") {
             self.view.apply(frame, text);
         }
+        self.unread.extend(std::mem::take(&mut self.view.pending));
         self.readable.notify_waiters();
-        has_id
+        received
     }
 
     fn complete_request(&mut self, response: &Frame<'_>) {
-        self.is_in_flight = false;
-        if response.code.as_deref().is_some_and(is_transient) {
-            self.retry_at = Instant::now().checked_add(response.after_ms.map_or(RETRY_DELAY, Duration::from_millis));
-            return;
+        if let Some(delay) = response.retry_delay() {
+            return self.calls.retry(delay);
         }
-        let Some((request, reply)) = self.requests.pop_front() else { return };
-        if let Some(code) = response.code.clone() {
-            let detail = response.detail.clone().unwrap_or_default();
-            return match reply {
-                Some(reply) => drop(reply.send(Err(GatewayError::Rejected { code, detail }))),
-                None => self.view.push(Event::Refused(code, detail)),
-            };
+        let Some(Call { request, replies, .. }) = self.calls.finish() else { return };
+        match GatewayError::check(response) {
+            Err(GatewayError::Rejected { code, detail }) if replies.is_empty() => {
+                self.view.push(Event::Refused(code, detail))
+            }
+            result => {
+                if result.is_ok() {
+                    self.remember(request);
+                } else if matches!(request, Request::Update(_)) {
+                    // It may have replaced the request that restores them.
+                    self.calls.requeue(Vec::from_iter(self.missing_values()));
+                }
+                complete(replies, &result);
+            }
         }
+    }
+
+    /// Applies a confirmed request.
+    fn remember(&mut self, request: Request) {
         match request {
             Request::Update(update) => {
                 self.session.merge(update);
-                self.lacks_values = false;
+                self.lacks_values &= self.calls.any(|request| matches!(request, Request::Update(_)));
             }
             Request::Watch(users) => self.watched.extend(users),
             Request::Unwatch(users) => {
                 self.watched.retain(|user| !users.contains(user));
                 self.view.forget(users);
             }
-            Request::Other(_) => {}
+            Request::Status(_) | Request::Leave(_) | Request::Unfollow(_) => {}
         }
-        reply.into_iter().for_each(|reply| drop(reply.send(Ok(()))));
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::time::Duration;
+    use tokio::sync::oneshot;
 
     fn open_stream() -> StreamState {
         let mut state = StreamState::new("alice".into(), oneshot::channel().0);
@@ -230,32 +295,31 @@ mod tests {
         state.handle_opened(true);
         let setting = json!({"status": "invisible", "text": null, "meta": {}, "expires_at": 5});
         state.handle_frame(&json!({"type": "setting", "setting": setting}).to_string());
-        assert!(matches!(&state.view.pending[0], crate::Update::ManualStatus(status) if json!(status) == setting));
+        assert!(matches!(state.unread.pop().unwrap(), crate::Update::ManualStatus(status) if json!(status) == setting));
     }
 
     #[test]
     fn an_unread_stream_stops_growing() {
         let mut state = open_stream();
-        for version in 1..=PENDING_MAX + 10 {
+        for user in 1..=PENDING_MAX + 10 {
             state.handle_frame(
-                &json!({"type": "presence", "presences": [{"user": "bob", "status": "away", "version": version}]})
+                &json!({"type": "presence", "presences": [{"user": user.to_string(), "status": "away", "version": 1}]})
                     .to_string(),
             );
         }
         assert!(state.phase == Phase::Lagging);
-        assert_eq!((state.view.pending.len(), state.view.known("bob")), (PENDING_MAX, PENDING_MAX as u64));
+        assert_eq!((state.unread.len(), state.view.versions.len()), (PENDING_MAX, PENDING_MAX));
     }
 
     #[test]
-    fn a_retry_stays_ahead_of_later_requests_and_only_accepted_values_are_restored() {
+    fn a_request_is_retried_and_only_accepted_values_are_restored() {
         let (mut state, later) = (open_stream(), Instant::now() + Duration::from_secs(3_600));
-        state.requests.extend(
-            [true, false]
-                .map(|idle| (Request::Update(SessionUpdate::default().idle(idle)), Some(oneshot::channel().0))),
-        );
         for (id, sent, code) in
             [(1, "idle", Some("unavailable")), (2, "idle", None), (3, "active", Some("invalid_request"))]
         {
+            if id != 2 {
+                state.call(Request::Update(SessionUpdate::default().idle(sent == "idle")), oneshot::channel().0);
+            }
             assert!(state.next_frame(later).unwrap().contains(sent));
             assert_eq!(state.next_frame(later), None);
             state.handle_frame(&json!({"type": code.map_or("ok", |_| "error"), "id": id, "code": code}).to_string());

@@ -1,21 +1,31 @@
 //! The streams of a gateway: batches their frames, and routes the server's frames to them. It does no I/O.
 
 use super::{
+    calls::Reply,
     error::GatewayError,
-    state::{Phase, RETRY_DELAY, Reply, StreamState, is_transient},
+    flush::Flushes,
+    restoring::Restoring,
+    state::{Phase, StreamState},
 };
-use crate::fraction;
+use crate::{
+    fraction,
+    frame::{RETRY_DELAY, is_transient},
+};
 use rollcall_presence::limits::GATEWAY_FRAME_MAX_ENTRIES;
 use serde::Deserialize;
 use serde_json::{json, value::RawValue};
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeSet, HashMap, VecDeque},
     sync::{Mutex, MutexGuard, PoisonError},
 };
 use tokio::{sync::Notify, time::Instant};
 
 /// The server's limit on unanswered `open` frames.
 const OPEN_FRAMES_MAX: usize = 4;
+/// The streams in a repeated `open` frame, which must not crowd out the others on the node.
+const RETRIES_MAX: usize = 100;
+/// The delay before a repeated `open` grows to this many times `RETRY_DELAY`.
+const BACKOFF_STEPS: u8 = 4;
 /// The server's limit on a stream's frame, bytes.
 pub(super) const ENTRY_MAX_BYTES: usize = 128 << 10;
 /// A batch of this many bytes gets no further entry, which keeps it below the server's limit of 1 MiB.
@@ -78,13 +88,18 @@ struct Closing {
 pub(super) struct Table {
     pub(super) streams: HashMap<u64, StreamState>,
     pub(super) resume: Option<String>,
-    /// The earliest time for the `synced` frame, if this connection has yet to send it.
-    pub(super) sync_at: Option<Instant>,
+    pub(super) restoring: Restoring,
+    pub(super) flushes: Flushes,
+    is_connected: bool,
     /// Streams that may have a frame to send.
     pub(super) dirty: BTreeSet<u64>,
     /// Closed streams whose handles still exist, and would act on a new stream with their number.
     unreleased: BTreeSet<u64>,
-    to_open: BTreeSet<u64>,
+    /// With whether the stream is in no room. Rooms wait for their members, so those go first.
+    to_open: BTreeSet<(bool, u64)>,
+    /// Streams whose `open` has failed, and the id of the last frame with such streams.
+    to_retry: VecDeque<u64>,
+    retry_id: u64,
     to_close: Vec<Closing>,
     /// Unanswered frames, by id.
     opening: HashMap<u64, Vec<u64>>,
@@ -92,8 +107,6 @@ pub(super) struct Table {
     timers: BTreeSet<(Instant, u64)>,
     last_id: u64,
     last_number: Option<u64>,
-    /// The highest number of a stream when this connection began. `synced` does not wait for higher ones.
-    last_restored: u64,
     ended: Option<GatewayError>,
 }
 
@@ -113,7 +126,8 @@ impl Table {
         }
         let number = id.unwrap_or_else(|| self.next_number());
         self.streams.insert(number, state);
-        self.to_open.insert(number);
+        self.to_open.insert((true, number));
+        id.into_iter().for_each(|id| self.restoring.insert(id));
         Ok(number)
     }
 
@@ -132,32 +146,57 @@ impl Table {
 
     pub(super) fn reopen(&mut self, number: u64) {
         if let Some(state) = self.streams.get_mut(&number).filter(|state| state.ended.is_none()) {
-            state.phase = Phase::Opening;
-            self.to_open.insert(number);
+            state.phase = Phase::Queued;
+            self.to_open.insert((state.view.rooms.is_empty(), number));
+            self.restoring.insert(number);
         }
+    }
+
+    /// Takes over the pending status of a stream that is about to close.
+    pub(super) fn flush(&mut self, number: u64, done: Option<Reply>) {
+        let Some(state) = self.streams.get_mut(&number) else { return };
+        let Some((status, mut replies)) = state.calls.take_last_status() else { return };
+        replies.extend(done);
+        let is_open = self.is_connected && !matches!(state.phase, Phase::Queued | Phase::Waiting);
+        self.flushes.start(number, state.user(), status, replies, is_open);
     }
 
     pub(super) fn close(&mut self, number: u64, grace: bool, done: Option<Reply>) {
         let Some(state) = self.streams.remove(&number) else { return };
         state.readable.notify_waiters();
         self.unreleased.insert(number);
-        self.to_open.remove(&number);
+        self.to_open.remove(&(true, number));
+        self.restoring.remove(number);
         self.to_close.extend(self.ended.is_none().then_some(Closing { number, grace, _done: done }));
     }
 
     /// Handles the drop of a stream's handle.
     pub(super) fn release(&mut self, number: u64) {
+        self.flush(number, None);
         self.close(number, true, None);
         self.unreleased.remove(&number);
     }
 
-    /// Returns the `close` frames that were still due.
-    pub(super) fn end(&mut self, error: &GatewayError) -> Vec<String> {
-        let closes = std::iter::from_fn(|| self.next_close()).collect();
+    /// Ends all streams at the app's request. Returns the frames that are still due.
+    pub(super) fn close_all(&mut self, ends_sessions: bool) -> Vec<String> {
+        Vec::from_iter(self.streams.keys().copied()).into_iter().for_each(|number| self.flush(number, None));
+        // Streams that were dropped with the gateway stay for the next process.
+        self.to_close.retain(|closing| ends_sessions || !closing.grace);
+        let frames = std::iter::from_fn(|| self.next_close()).collect();
+        self.end(&GatewayError::closed());
+        frames
+    }
+
+    pub(super) fn end(&mut self, error: &GatewayError) {
         self.streams.values_mut().for_each(|state| state.end(error.clone()));
-        self.closing.clear();
+        (self.to_close, self.closing) = Default::default();
+        self.flushes.end();
         self.ended = Some(error.clone());
-        closes
+    }
+
+    pub(super) fn disconnected(&mut self) {
+        self.is_connected = false;
+        self.flushes.disconnected();
     }
 
     /// Makes everything due that a new connection needs.
@@ -168,15 +207,16 @@ impl Table {
             .iter_mut()
             .for_each(|(number, state)| state.lacks_values |= !resumed || unanswered.contains(number));
         self.opening.clear();
+        self.to_retry.clear();
+        self.restoring.restart();
         self.to_close.extend(self.closing.drain().flat_map(|(_, batch)| batch));
         Vec::from_iter(self.streams.keys().copied()).into_iter().for_each(|number| self.reopen(number));
-        self.sync_at.get_or_insert_with(Instant::now);
-        self.last_restored = self.streams.keys().copied().max().unwrap_or_default();
+        self.is_connected = true;
     }
 
     /// When a frame becomes due that was not at `now`.
     pub(super) fn next_due(&self, now: Instant) -> Option<Instant> {
-        self.timers.first().map(|(at, _)| *at).into_iter().chain(self.sync_at.filter(|at| *at > now)).min()
+        self.timers.first().map(|(at, _)| *at).into_iter().chain(self.restoring.due().filter(|at| *at > now)).min()
     }
 
     /// Takes the frames that are due, at most one of each type.
@@ -184,17 +224,22 @@ impl Table {
         while let Some((_, number)) = self.timers.first().copied().filter(|(at, _)| *at <= now) {
             self.timers.pop_first();
             self.dirty.insert(number);
-            if self.streams.get(&number).is_some_and(|state| state.phase == Phase::Waiting) {
-                self.reopen(number);
+            if let Some(state) = self.streams.get_mut(&number).filter(|state| state.phase == Phase::Waiting) {
+                state.phase = Phase::Queued;
+                self.to_retry.push_back(number);
             }
         }
-        [self.next_close(), self.next_send(now), self.next_open(), self.next_synced(now)]
+        [self.next_close(), self.next_send(now), self.next_open(), self.restoring.take_frame(now)]
             .into_iter()
             .flatten()
             .collect()
     }
 
+    /// The last statuses of closed streams come first.
     fn next_close(&mut self) -> Option<String> {
+        if let Some(frame) = send_frame(|| self.flushes.entries.pop_front()) {
+            return Some(frame);
+        }
         let grace = self.to_close.first()?.grace;
         let batch: Vec<_> =
             self.to_close.extract_if(.., |closing| closing.grace == grace).take(GATEWAY_FRAME_MAX_ENTRIES).collect();
@@ -205,93 +250,127 @@ impl Table {
     }
 
     fn next_send(&mut self, now: Instant) -> Option<String> {
-        let entries = batch(|| {
+        send_frame(|| {
             loop {
                 let number = *self.dirty.first()?;
                 if let Some(state) = self.streams.get_mut(&number) {
                     if let Some(frame) = state.next_frame(now) {
-                        return Some(format!(r#"{{"stream":{number},"frame":{frame}}}"#));
+                        return Some(send_entry(number, &frame));
                     }
-                    self.timers.extend(state.next_due().filter(|at| *at > now).map(|at| (at, number)));
+                    self.timers.extend(state.next_due(now).map(|at| (at, number)));
+                    if state.is_restored() {
+                        self.restoring.remove(number);
+                    }
                 }
                 self.dirty.pop_first();
             }
-        })?;
-        Some(format!(r#"{{"type":"send","frames":[{entries}]}}"#))
+        })
     }
 
+    /// Keeps retries apart from first attempts, because the response waits for the frame's slowest stream.
     fn next_open(&mut self) -> Option<String> {
         if self.opening.len() >= OPEN_FRAMES_MAX {
             return None;
         }
+        if !self.opening.contains_key(&self.retry_id)
+            && let Some(frame) = self.open_frame(RETRIES_MAX, |table| table.to_retry.pop_front())
+        {
+            self.retry_id = self.last_id;
+            return Some(frame);
+        }
+        self.open_frame(GATEWAY_FRAME_MAX_ENTRIES, |table| table.to_open.pop_first().map(|(_, number)| number))
+    }
+
+    fn open_frame(&mut self, max: usize, next: fn(&mut Self) -> Option<u64>) -> Option<String> {
         let mut numbers = Vec::new();
         let entries = batch(|| {
-            let number = self.to_open.pop_first()?;
-            numbers.push(number);
-            Some(self.streams.get(&number)?.open_entry(number))
+            while numbers.len() < max {
+                let number = next(self)?;
+                if let Some(state @ StreamState { phase: Phase::Queued, ended: None, .. }) =
+                    self.streams.get_mut(&number)
+                {
+                    state.phase = Phase::Opening;
+                    numbers.push(number);
+                    return Some(state.open_entry(number));
+                }
+            }
+            None
         })?;
         self.last_id += 1;
         self.opening.insert(self.last_id, numbers);
         Some(format!(r#"{{"type":"open","id":{},"streams":[{entries}]}}"#, self.last_id))
     }
 
-    fn next_synced(&mut self, now: Instant) -> Option<String> {
-        let mut unfinished = self
-            .opening
-            .values()
-            .filter_map(|batch| batch.first())
-            .chain(self.to_open.first())
-            .chain(self.dirty.first())
-            .chain(self.timers.iter().map(|(_, number)| number));
-        self.sync_at.take_if(|at| *at <= now && unfinished.all(|number| *number > self.last_restored))?;
-        Some(r#"{"type":"synced","id":0}"#.to_owned())
-    }
-
-    pub(super) fn handle_frame(&mut self, frame: GatewayFrame<'_>) {
-        let id = frame.id.unwrap_or_default();
+    /// Returns whether the frame has rejected anything as `unavailable`.
+    pub(super) fn handle_frame(&mut self, frame: GatewayFrame<'_>) -> bool {
+        let (id, mut is_unavailable) = (frame.id.unwrap_or_default(), false);
         match frame.kind {
             "deliver" => {
                 for Delivery { to, frame } in frame.frames {
-                    let has_responded = |number: &u64| {
-                        self.streams.get_mut(number).is_some_and(|state| state.handle_frame(frame.get()))
-                    };
-                    self.dirty.extend(to.into_iter().filter(has_responded));
+                    to.into_iter().for_each(|number| is_unavailable |= self.deliver(number, frame.get()));
                 }
             }
             "opened" => {
                 for Failure { stream, code, detail } in frame.failed {
+                    is_unavailable |= code == "unavailable";
                     self.fail(stream, (!is_transient(&code)).then_some(GatewayError::Rejected { code, detail }));
                 }
                 for number in self.opening.remove(&id).unwrap_or_default() {
-                    self.streams
-                        .get_mut(&number)
-                        .filter(|state| state.phase == Phase::Opening)
-                        .into_iter()
-                        .for_each(|state| state.handle_opened(frame.new.contains(&number)));
-                    self.dirty.insert(number);
+                    if let Some(state) = self.streams.get_mut(&number).filter(|state| state.phase == Phase::Opening) {
+                        state.handle_opened(frame.new.contains(&number));
+                        self.dirty.insert(number);
+                    }
                 }
             }
             "closed" => {
-                let is_final = !matches!(&*frame.reason, "error" | "unknown");
+                let error =
+                    (!matches!(&*frame.reason, "error" | "unknown")).then_some(GatewayError::Closed(frame.reason));
                 for number in frame.streams {
-                    self.fail(number, is_final.then(|| GatewayError::Closed(frame.reason.clone())));
+                    self.flushes.respond(number, error.clone().map(Err));
+                    self.fail(number, error.clone());
                 }
             }
             "ok" => drop(self.closing.remove(&id)),
             _ => {}
         }
+        is_unavailable
+    }
+
+    fn deliver(&mut self, number: u64, text: &str) -> bool {
+        self.flushes.handle_frame(number, text);
+        let Some(state) = self.streams.get_mut(&number) else { return false };
+        let received = state.handle_frame(text);
+        self.dirty.extend(received.is_response.then_some(number));
+        if received.is_unavailable {
+            self.restoring.mark_unavailable(number);
+        }
+        received.is_unavailable
     }
 
     /// Ends a stream with a final error, and otherwise opens it again later.
     fn fail(&mut self, number: u64, error: Option<GatewayError>) {
         let Some(state) = self.streams.get_mut(&number) else { return };
-        state.phase = Phase::Waiting;
-        self.to_open.remove(&number);
+        (state.phase, state.failures) = (Phase::Waiting, BACKOFF_STEPS.min(state.failures + 1));
+        // The server keeps the session of a failed stream, but not its room members.
+        if error.is_some() || state.view.rooms.is_empty() {
+            self.restoring.remove(number);
+        } else {
+            self.restoring.mark_unavailable(number);
+        }
+        let delay = RETRY_DELAY.mul_f64(f64::from(state.failures) * (0.5 + fraction()));
         match error {
             Some(error) => state.end(error),
-            None => drop(self.timers.insert((Instant::now() + RETRY_DELAY.mul_f64(0.5 + fraction()), number))),
+            None => drop(self.timers.insert((Instant::now() + delay, number))),
         }
     }
+}
+
+pub(super) fn send_entry(number: u64, frame: &str) -> String {
+    format!(r#"{{"stream":{number},"frame":{frame}}}"#)
+}
+
+fn send_frame(next: impl FnMut() -> Option<String>) -> Option<String> {
+    batch(next).map(|entries| format!(r#"{{"type":"send","frames":[{entries}]}}"#))
 }
 
 /// Joins as many entries as fit into a frame. `None` if there is none.
@@ -310,6 +389,7 @@ fn batch(mut next: impl FnMut() -> Option<String>) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::gateway::restoring::UNAVAILABLE_MAX;
 
     fn open(table: &mut Table, id: Option<u64>) -> Option<u64> {
         table.insert(id, StreamState::new("alice".into(), tokio::sync::oneshot::channel().0)).ok()
@@ -343,6 +423,19 @@ mod tests {
         let mut table = Table::default();
         open(&mut table, Some(7));
         table.reconnected(true);
-        assert_eq!(table.next_synced(Instant::now()), None);
+        assert_eq!(table.restoring.due(), None);
+    }
+
+    #[test]
+    fn synced_waits_for_an_unavailable_room_member_only_for_a_while() {
+        let mut table = Table::default();
+        open(&mut table, Some(7));
+        table.streams.get_mut(&7).unwrap().view.rooms.join("r", None);
+        table.reconnected(true);
+        let before = Instant::now();
+        table.fail(7, None);
+        let is_synced = |frames: Vec<String>| frames.concat().contains("synced");
+        assert!(!is_synced(table.next_frames(before + UNAVAILABLE_MAX / 2)));
+        assert!(is_synced(table.next_frames(Instant::now() + UNAVAILABLE_MAX)));
     }
 }

@@ -1,0 +1,183 @@
+//! The calls of a stream that wait for the server's confirmation.
+//!
+//! A later call replaces what it makes obsolete, and passes those that the server keeps rejecting. Only one is in flight, so that a
+//! retry never undoes a later call.
+
+use super::error::GatewayError;
+use crate::SessionUpdate;
+use serde_json::Value;
+use std::{mem, time::Duration};
+use tokio::{sync::oneshot, time::Instant};
+
+pub(super) type Reply = oneshot::Sender<Result<(), GatewayError>>;
+
+pub(super) fn complete(replies: impl IntoIterator<Item = Reply>, result: &Result<(), GatewayError>) {
+    // A caller may have stopped waiting.
+    replies.into_iter().for_each(|reply| drop(reply.send(result.clone())));
+}
+
+#[derive(PartialEq)]
+pub(super) struct ManualStatus {
+    pub(super) setting: Value,
+    /// Its position among the statuses of all streams.
+    pub(super) order: u64,
+}
+
+impl ManualStatus {
+    pub(super) fn frame(&self, id: u64) -> String {
+        let mut frame = self.setting.clone();
+        (frame["type"], frame["id"]) = ("status".into(), id.into());
+        frame.to_string()
+    }
+}
+
+#[derive(PartialEq)]
+pub(super) enum Request {
+    Update(SessionUpdate),
+    Watch(Vec<String>),
+    Status(ManualStatus),
+    Unwatch(Vec<String>),
+    Leave(String),
+    Unfollow(String),
+}
+
+impl Request {
+    pub(super) fn hides(&self) -> bool {
+        matches!(self, Self::Status(status) if status.setting["status"] == "invisible")
+    }
+
+    /// What a user expects to work even on a full node.
+    fn is_urgent(&self) -> bool {
+        !matches!(self, Self::Update(_) | Self::Watch(_))
+    }
+
+    fn waits_for(&self, earlier: &Self) -> bool {
+        earlier.hides() || (earlier.is_urgent() && !self.is_urgent())
+    }
+
+    /// Removes from an earlier request what this one overrides. Returns whether nothing is left of it.
+    fn replace(&self, earlier: &mut Self) -> bool {
+        match (self, earlier) {
+            (Self::Status(_), Self::Status(_)) => true,
+            (Self::Update(later), Self::Update(earlier)) => {
+                earlier.remove_fields_of(later);
+                *earlier == SessionUpdate::default()
+            }
+            (Self::Unwatch(later), Self::Watch(earlier)) => {
+                earlier.retain(|user| !later.contains(user));
+                earlier.is_empty()
+            }
+            (later, earlier) => later == earlier,
+        }
+    }
+}
+
+pub(super) struct Call {
+    pub(super) request: Request,
+    /// Includes those of the calls that it has replaced. Without any, it restores what was confirmed before.
+    pub(super) replies: Vec<Reply>,
+    is_in_flight: bool,
+    failures: u32,
+    retry_at: Option<Instant>,
+}
+
+impl Call {
+    pub(super) fn new(request: Request, reply: Option<Reply>) -> Self {
+        Self { request, replies: Vec::from_iter(reply), is_in_flight: false, failures: 0, retry_at: None }
+    }
+}
+
+/// Oldest first.
+#[derive(Default)]
+pub(super) struct Calls(Vec<Call>);
+
+impl Calls {
+    pub(super) fn push(&mut self, mut call: Call) {
+        // The calls after the first `invisible` must not be seen, even if the user turns visible later.
+        let mut is_hiding = false;
+        let obsolete = self.0.extract_if(.., |earlier| {
+            let stays = earlier.request.hides() && !mem::replace(&mut is_hiding, true);
+            !stays && !earlier.is_in_flight && call.request.replace(&mut earlier.request)
+        });
+        call.replies.extend(obsolete.flat_map(|earlier| earlier.replies).filter(|reply| !reply.is_closed()));
+        // Most streams have one call at most.
+        self.0.reserve_exact(1);
+        self.0.push(call);
+    }
+
+    /// Starts over on a stream that was opened again.
+    pub(super) fn restart(&mut self, restoring: Vec<Request>) {
+        self.0.retain(|call| !call.replies.is_empty());
+        self.0.iter_mut().for_each(|call| call.retry_at = None);
+        self.requeue(restoring);
+    }
+
+    /// Ends the flight, adds requests at the front, and removes what is obsolete now.
+    pub(super) fn requeue(&mut self, restoring: Vec<Request>) {
+        for call in restoring.into_iter().map(|request| Call::new(request, None)).chain(mem::take(&mut self.0)) {
+            self.push(Call { is_in_flight: false, ..call });
+        }
+        if let Some(hiding) = self.0.iter().position(|call| call.request.hides()) {
+            self.0[..=hiding].rotate_right(1);
+        }
+    }
+
+    /// Picks the call to send now. The order is that of the calls, unless one has been rejected.
+    pub(super) fn start_next(&mut self, now: Instant) -> Option<&Call> {
+        if self.0.iter().any(|call| call.is_in_flight) {
+            return None;
+        }
+        let mut ready = self.0.iter().enumerate().filter(|(at, call)| {
+            call.retry_at.is_none_or(|due| due <= now)
+                && !self.0[..*at].iter().any(|earlier| call.request.waits_for(&earlier.request))
+        });
+        let (at, _) = if self.0.iter().any(|call| call.failures > 0) {
+            ready.min_by_key(|(_, call)| (!call.request.is_urgent(), call.failures))?
+        } else {
+            ready.next()?
+        };
+        self.0[at].is_in_flight = true;
+        self.0.get(at)
+    }
+
+    /// Repeats the call in flight later.
+    pub(super) fn retry(&mut self, delay: Duration) {
+        if let Some(call) = self.0.iter_mut().find(|call| call.is_in_flight) {
+            (call.retry_at, call.failures) = (Instant::now().checked_add(delay), call.failures.saturating_add(1));
+        }
+        self.requeue(Vec::new());
+    }
+
+    /// Removes the call in flight.
+    pub(super) fn finish(&mut self) -> Option<Call> {
+        let call = self.0.extract_if(.., |call| call.is_in_flight).next();
+        self.0.shrink_to_fit();
+        call
+    }
+
+    /// Ends a call that a later frame undoes, so that no retry follows that frame.
+    pub(super) fn withdraw(&mut self, request: &Request) {
+        complete(self.0.extract_if(.., |call| call.request == *request).flat_map(|call| call.replies), &Ok(()));
+    }
+
+    /// Ends all calls but the statuses. Returns the newest of those, with the replies of all.
+    pub(super) fn take_last_status(&mut self) -> Option<(ManualStatus, Vec<Reply>)> {
+        let (mut newest, mut replies) = (None, Vec::new());
+        for call in mem::take(&mut self.0) {
+            if let Request::Status(status) = call.request {
+                newest = Some(status);
+                replies.extend(call.replies);
+            }
+        }
+        Some((newest?, replies))
+    }
+
+    pub(super) fn any(&self, matches: impl Fn(&Request) -> bool) -> bool {
+        self.0.iter().any(|call| matches(&call.request))
+    }
+
+    /// When the next backoff ends.
+    pub(super) fn next_due(&self, now: Instant) -> Option<Instant> {
+        self.0.iter().filter_map(|call| call.retry_at).filter(|at| *at > now).min()
+    }
+}
