@@ -63,6 +63,26 @@ scenario('stale changes at the same version, also after a reconnect', async (t) 
   await showsBob(t, 'online', false);
 });
 
+async function losesStaleAtVersion0(t: Context, reconnect: () => unknown): Promise<void> {
+  await connect(t);
+  await t.cluster.call('POST', `/users/${t.bob}/blocks`, { add: [t.alice] });
+  await showsBob(t, 'offline', false);
+  inject(t, t.bob, { status: 'offline', version: 0, stale: true });
+  await showsBob(t, 'offline', true);
+  await t.proxy.reconnect(reconnect);
+  await showsBob(t, 'offline', false);
+}
+
+scenario('version 0 loses stale after a reconnect', (t) => losesStaleAtVersion0(t, () => t.proxy.link.goodbye()));
+
+scenario(['version 0 loses stale after a suspension', 'suspend'], (t) =>
+  losesStaleAtVersion0(t, async () => {
+    await t.call('suspend');
+    await found(() => t.proxy.link.closeCode);
+    await t.call('resume');
+  }),
+);
+
 scenario(['shows friends as stale, not offline, without a connection', 'local_stale'], async (t) => {
   await connect(t);
   await t.proxy.outage(() => showsBob(t, 'online', true));

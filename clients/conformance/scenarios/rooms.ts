@@ -96,3 +96,12 @@ scenario('assembles snapshots, member lists and rosters from several frames', as
   await join(t);
   await follow(t);
 });
+
+scenario('repeats a leave after a transient error', async (t) => {
+  await connect(t);
+  await t.call('join', { room: t.room, state: {} });
+  await shows(t, ({ rooms }) => rooms[t.room], { [t.alice]: {} });
+  t.proxy.failOnce.add('leave');
+  await t.call('leave', { room: t.room });
+  await until(() => t.cluster.members(t.room), []);
+});

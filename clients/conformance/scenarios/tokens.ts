@@ -19,6 +19,17 @@ scenario('fetches a new token after token_expired', async (t) => {
   assert.equal(t.proxy.attempts.at(-1)?.token, token);
 });
 
+scenario('fetches a new token after a 401', async (t) => {
+  await connect(t);
+  const revoked = t.proxy.attempts.at(-1)?.token;
+  t.proxy.fault = ({ token }) => {
+    if (token !== revoked) return undefined;
+    t.issue({ sub: t.alice, jti: 'second' });
+    return { status: 401, code: 'unauthenticated' };
+  };
+  await resumesAfter(t, (link) => link.goodbye());
+});
+
 async function endsWithoutMixingUsers(t: Context): Promise<void> {
   await shows(t, ({ state, error, presences }) => [state, error, presences], ['closed', 'user_changed', {}]);
   assert.equal((await t.cluster.presence(t.carol)).version, 0, 'the other user came online');
