@@ -15,6 +15,7 @@ mod time_correction;
 use crate::{
     UnixMs,
     command::{Command, EndCause, Intent, ListKind, Policy},
+    displacement::Displaceable,
     gateway::Lease,
     groups::UserGroups,
     history::HistoryEntry,
@@ -99,6 +100,7 @@ pub fn apply(
         record: record.clone().unwrap_or_else(UserRecord::unknown),
         rows: Vec::new(),
         ended: Vec::new(),
+        displaceable: Vec::new(),
         first_new_seq: None,
         needs_new_version: false,
         restore_floor: None,
@@ -230,6 +232,8 @@ struct Transaction<'a, R> {
     record: UserRecord,
     rows: Vec<ChangedRow>,
     ended: Vec<SessionId>,
+    /// The sessions that a new one may displace.
+    displaceable: Vec<Displaceable>,
     /// The sequence of the first history entry that this command wrote.
     first_new_seq: Option<u64>,
     /// Whether a restored user had a version before but has none now. The user gets a new version then, even if the
@@ -247,6 +251,10 @@ impl<R: Relations> Transaction<'_, R> {
         match intent {
             Intent::OpenSession { .. } | Intent::OpenSessionWithStatus { .. } | Intent::OpenSessionWithMeta(..) => {
                 self.open(intent)
+            }
+            Intent::OpenDisplacing(opening, displaceable) => {
+                self.displaceable.clone_from(displaceable);
+                self.execute(&(**opening).clone().into())
             }
             Intent::Stream(stream, command) => self.execute_for_stream(*stream, (**command).clone()),
             Intent::UpdateSession(session, update) => self.change_session(session, (**update).clone()),

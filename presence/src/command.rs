@@ -4,9 +4,11 @@
 //! [`ENTRY_MAX_COMMANDS`](crate::limits::ENTRY_MAX_COMMANDS) commands and the limits that apply to them.
 
 use crate::{
-    PROTOCOL_WITH_CORRECTION, PROTOCOL_WITH_DELETIONS, PROTOCOL_WITH_GATEWAYS, PROTOCOL_WITH_GROUPS,
-    PROTOCOL_WITH_HISTORY_AGE, PROTOCOL_WITH_PACKED_ROWS, PROTOCOL_WITH_PROFILE_CLAIMS, PROTOCOL_WITH_RESTORE,
-    PROTOCOL_WITH_ROOM_EVENTS, PROTOCOL_WITH_SESSION_META, PROTOCOL_WITH_SESSION_STATUS, UnixMs,
+    PROTOCOL_WITH_CORRECTION, PROTOCOL_WITH_DELETIONS, PROTOCOL_WITH_DISPLACEMENT, PROTOCOL_WITH_GATEWAYS,
+    PROTOCOL_WITH_GROUPS, PROTOCOL_WITH_HISTORY_AGE, PROTOCOL_WITH_MAJORITY_LEASES, PROTOCOL_WITH_PACKED_ROWS,
+    PROTOCOL_WITH_PROFILE_CLAIMS, PROTOCOL_WITH_RESTORE, PROTOCOL_WITH_ROOM_EVENTS, PROTOCOL_WITH_SESSION_META,
+    PROTOCOL_WITH_SESSION_STATUS, UnixMs,
+    displacement::{Displaceable, Opening},
     gateway::{LeaseCommand, StreamCommand, StreamRef},
     groups::{ActiveGroups, PROTOCOL_WITH_GROUP_TIMES},
     id::{Device, GroupId, SessionId, UserId},
@@ -339,9 +341,20 @@ pub enum Intent {
     Lease(LeaseCommand),
     /// Acts for a stream, unless its connection was replaced.
     Stream(StreamRef, Box<StreamCommand>),
+    /// Opens a session. At the limit, it displaces the first of these that is still in its grace period.
+    OpenDisplacing(Box<Opening>, Vec<Displaceable>),
 }
 
 impl Intent {
+    /// If this opens a session, lets it displace one of `sessions`.
+    #[must_use]
+    pub fn displacing(self, sessions: &[Displaceable]) -> Self {
+        if sessions.is_empty() {
+            return self;
+        }
+        Opening::of(&self).map_or(self, |opening| Self::OpenDisplacing(Box::new(opening), Vec::from(sessions)))
+    }
+
     /// The oldest intent that expresses a client's update of its live session. There is none for an empty update.
     #[must_use]
     pub fn for_session_update(session: SessionId, update: SessionUpdate) -> Option<Self> {
@@ -371,6 +384,9 @@ impl Intent {
             Self::UpdateOccupancy(_) => PROTOCOL_WITH_ROOM_EVENTS,
             Self::OpenSessionWithMeta(..) | Self::UpdateSession(..) => PROTOCOL_WITH_SESSION_META,
             Self::ClaimProfile(_) => PROTOCOL_WITH_PROFILE_CLAIMS,
+            Self::OpenDisplacing(..) => PROTOCOL_WITH_DISPLACEMENT,
+            Self::Lease(LeaseCommand::Claim(..) | LeaseCommand::Install(..)) => PROTOCOL_WITH_MAJORITY_LEASES,
+            Self::Stream(_, command) if matches!(**command, StreamCommand::Expire(_)) => PROTOCOL_WITH_MAJORITY_LEASES,
             Self::Lease(_) | Self::Stream(..) => PROTOCOL_WITH_GATEWAYS,
             _ => 1,
         }
@@ -381,8 +397,46 @@ impl Intent {
     pub fn end_cause(&self) -> EndCause {
         match self {
             Self::EndSession { cause, .. } => *cause,
-            Self::EndByConnection { .. } => EndCause::Expired,
+            Self::EndByConnection { .. } | Self::OpenDisplacing(..) => EndCause::Expired,
             _ => EndCause::Closed,
+        }
+    }
+}
+
+impl Opening {
+    /// `None` unless `intent` opens a session.
+    #[must_use]
+    pub fn of(intent: &Intent) -> Option<Self> {
+        Some(match intent {
+            Intent::OpenSession { session, device, activity, kind, held_by, resume_hash } => {
+                Self::Plain(session.clone(), device.clone(), *activity, *kind, held_by.clone(), *resume_hash)
+            }
+            Intent::OpenSessionWithStatus { session, device, activity, session_status } => {
+                Self::WithStatus(session.clone(), device.clone(), *activity, session_status.clone())
+            }
+            Intent::OpenSessionWithMeta(session, device, update) => {
+                Self::WithMeta(session.clone(), device.clone(), update.clone())
+            }
+            Intent::Stream(stream, command) => {
+                let StreamCommand::Open(open) = &**command else { return None };
+                Self::Stream(*stream, open.clone())
+            }
+            _ => return None,
+        })
+    }
+}
+
+impl From<Opening> for Intent {
+    fn from(opening: Opening) -> Self {
+        match opening {
+            Opening::Plain(session, device, activity, kind, held_by, resume_hash) => {
+                Self::OpenSession { session, device, activity, kind, held_by, resume_hash }
+            }
+            Opening::WithStatus(session, device, activity, session_status) => {
+                Self::OpenSessionWithStatus { session, device, activity, session_status }
+            }
+            Opening::WithMeta(session, device, update) => Self::OpenSessionWithMeta(session, device, update),
+            Opening::Stream(stream, open) => Self::Stream(stream, Box::new(StreamCommand::Open(open))),
         }
     }
 }

@@ -12,6 +12,7 @@ pub mod apply;
 pub mod codec;
 pub mod command;
 pub mod deadline;
+pub mod displacement;
 pub mod gateway;
 pub mod groups;
 pub mod history;
@@ -109,6 +110,10 @@ pub const PROTOCOL_WITH_UNDRAIN: u16 = 5;
 pub const PROTOCOL_WITH_GROUPS: u16 = 5;
 /// The first protocol version that supports gateways.
 pub const PROTOCOL_WITH_GATEWAYS: u16 = 6;
+/// The first protocol version in which a majority of the partitions grants the epoch of a gateway.
+pub const PROTOCOL_WITH_MAJORITY_LEASES: u16 = 7;
+/// The first protocol version in which sessions in their grace period give way to new ones.
+pub const PROTOCOL_WITH_DISPLACEMENT: u16 = 7;
 /// The first protocol version in which a session has metadata.
 pub const PROTOCOL_WITH_SESSION_META: u16 = 6;
 /// The first protocol version in which tokens set profiles.

@@ -121,3 +121,7 @@ pub const ROOM_MEMBERS_MAX: u32 = 1_000;
 pub const ROOM_COUNTED_MAX: u64 = 1_000_000;
 /// Default maximum of rooms per connection.
 pub const ROOMS_MAX: u32 = 100;
+/// Resumes without `synced` that a lease remembers. A gateway in a crash loop must not make its lease grow.
+pub const LEASE_RESUMES_MAX: usize = 16;
+/// Sessions that one new session may choose from to displace: one for each concurrent opening, up to the default session limit.
+pub const DISPLACEABLE_MAX: usize = 32;

@@ -2,12 +2,13 @@
 
 use super::{Relations, Transaction, rejected};
 use crate::{
+    PROTOCOL_WITH_DISPLACEMENT,
     command::{Command, EndCause, Intent},
-    gateway::{Lease, LeaseCommand, OpenStream, StreamCommand, StreamRef},
+    gateway::{Grant, Lease, LeaseCommand, OpenStream, StreamCommand, StreamRef},
     id::{Device, GatewayId},
     ledger::Ledger,
     outcome::{CommandReply, Outcome, Rejection},
-    record::{Activity, Session, SessionKind, SessionStream},
+    record::{Activity, ConnectionRef, Session, SessionKind, SessionStatus, SessionStream},
 };
 
 /// Applies a command for the lease holder of `gateway`, committed in an entry of `term`. No user changes, so the revision stays.
@@ -22,16 +23,27 @@ pub fn apply_to_lease(
         return rejected(ledger, command, Rejection::Fenced { made: command.term, applied: term });
     }
     let attached_at = ledger.advance(command.at);
+    let granted = |held_by, Grant { epoch, unsynced_since, resumes }| {
+        Some(Lease { gateway, epoch, held_by, attached_at, unsynced_since, resumes })
+    };
     *lease = match (command.intent.clone(), lease.clone()) {
-        (Intent::Lease(LeaseCommand::Create(held_by)), None) => {
-            Some(Lease { gateway, epoch: 1, held_by, attached_at, unsynced_since: None })
+        (Intent::Lease(LeaseCommand::Create(held_by)), None) => granted(held_by, Grant::FIRST),
+        (Intent::Lease(LeaseCommand::Claim(held_by, grant)), old)
+            if old.as_ref().is_none_or(|old| old.epoch < grant.epoch) =>
+        {
+            granted(held_by, grant)
+        }
+        (Intent::Lease(LeaseCommand::Install(held_by, grant)), old)
+            if old.as_ref().is_none_or(|old| yields_to(old, &held_by, grant.epoch)) =>
+        {
+            granted(held_by, grant)
         }
         (Intent::Lease(LeaseCommand::Attach(held_by, epoch)), Some(old))
             if epoch.is_none_or(|epoch| epoch > old.epoch) =>
         {
             let (epoch, unsynced_since) =
                 (epoch.unwrap_or(old.epoch.saturating_add(1)), old.unsynced_since.or(Some(attached_at)));
-            Some(Lease { gateway, epoch, held_by, attached_at, unsynced_since })
+            granted(held_by, Grant { epoch, unsynced_since, ..Grant::FIRST })
         }
         (Intent::Lease(LeaseCommand::Synced(epoch)), Some(old)) if epoch == old.epoch => {
             Some(Lease { unsynced_since: None, ..old })
@@ -49,18 +61,26 @@ pub fn apply_to_lease(
     }
 }
 
+/// Whether a connection with a granted `epoch` may take the lease. A delayed attempt must not undo a later one of the same node.
+fn yields_to(lease: &Lease, at: &ConnectionRef, epoch: u32) -> bool {
+    let is_delayed = lease.held_by.instance == at.instance && lease.held_by.number > at.number;
+    lease.epoch < epoch || (lease.epoch == epoch && !is_delayed)
+}
+
 impl<R: Relations> Transaction<'_, R> {
     pub(super) fn execute_for_stream(
         &mut self,
         stream: StreamRef,
         command: StreamCommand,
     ) -> Result<CommandReply, Rejection> {
-        if self.relations.lease(stream.gateway).is_none_or(|lease| lease.epoch != stream.epoch) {
-            return Err(Rejection::OldAttachment);
-        }
+        let lease = self
+            .relations
+            .lease(stream.gateway)
+            .filter(|lease| lease.epoch == stream.epoch)
+            .ok_or(Rejection::OldAttachment)?;
         let now = self.now;
         let id = self.record.sessions.iter().find(|session| stream.owns(session)).map(|session| session.id.clone());
-        match (command, id) {
+        let reply = match (command, id) {
             (StreamCommand::Open(OpenStream { session, device, activity }), None) => self.add_session(Session {
                 activity: activity.unwrap_or(Activity::Active),
                 stream: Some(SessionStream { number: stream.number, is_closed: false }),
@@ -73,10 +93,14 @@ impl<R: Relations> Transaction<'_, R> {
                 session.activity = open.activity.unwrap_or(session.activity);
                 Ok(CommandReply::Session(session.clone()))
             }
-            (StreamCommand::End | StreamCommand::Release, None) => Ok(CommandReply::Done),
+            (StreamCommand::End | StreamCommand::Release | StreamCommand::Expire(_), None) => Ok(CommandReply::Done),
             (_, None) => Err(Rejection::UnknownSession),
             (StreamCommand::Update(update), Some(id)) => self.change_session(&id, update),
             (StreamCommand::End, Some(id)) => self.end(&id, None, EndCause::Closed, now),
+            (StreamCommand::Expire(named_in), Some(id)) => {
+                let missed = lease.resumes.iter().find(|resume| resume.epoch > named_in);
+                self.end(&id, None, EndCause::Expired, missed.map_or(now, |resume| resume.last_seen))
+            }
             (StreamCommand::Release, Some(id)) => {
                 let session = self.live_session(&id)?;
                 set_closed(session, true);
@@ -87,6 +111,21 @@ impl<R: Relations> Transaction<'_, R> {
                 self.execute(&Intent::PutStatus { status, text, meta, expires_in_s })
             }
             (StreamCommand::ClearStatus, _) => self.execute(&Intent::ClearStatus),
+        }?;
+        if let CommandReply::Session(opened) = &reply
+            && self.relations.protocol_version() >= PROTOCOL_WITH_DISPLACEMENT
+        {
+            self.supersede_closed_streams(&opened.device);
+        }
+        Ok(reply)
+    }
+
+    /// After a reload, what the previous page showed must not reappear when the new one signs out.
+    fn supersede_closed_streams(&mut self, device: &Device) {
+        for session in &mut self.record.sessions {
+            if session.device == *device && session.stream.is_some_and(|stream| stream.is_closed) {
+                (session.meta, session.session_status) = (None, SessionStatus::default());
+            }
         }
     }
 }

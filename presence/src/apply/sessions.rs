@@ -4,6 +4,7 @@ use super::{Relations, Transaction};
 use crate::{
     UnixMs,
     command::{EndCause, Intent},
+    displacement::Displaceable,
     id::SessionId,
     outcome::{Capacity, CommandReply, Rejection},
     record::{ConnectionRef, Session, SessionKind, SessionMeta, SessionUpdate},
@@ -48,7 +49,13 @@ impl<R: Relations> Transaction<'_, R> {
         }
         let max = self.policy.sessions_max;
         if self.record.sessions.len() >= max as usize {
-            return Err(Rejection::LimitExceeded { what: Capacity::Sessions, max });
+            let is_in_grace = |one: &&Displaceable| {
+                self.record.session(&one.session).is_some_and(|live| live.attachment == one.attachment)
+            };
+            let Some(oldest) = self.displaceable.iter().find(is_in_grace).cloned() else {
+                return Err(Rejection::LimitExceeded { what: Capacity::Sessions, max });
+            };
+            self.end(&oldest.session, None, EndCause::Expired, oldest.last_contact)?;
         }
         self.record.sessions.push(opened.clone());
         Ok(CommandReply::Session(opened))

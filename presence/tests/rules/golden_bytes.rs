@@ -391,7 +391,14 @@ fn gateways_session_meta_and_profile_claims() {
     let (meta, stream) =
         (Some(Box::new(SessionMeta { object, order: 6 })), Some(SessionStream { number: 8, is_closed: true }));
     let sessions = vec![Session { kind: SessionKind::Gateway, meta, stream, resume_hash: None, ..a_session() }];
-    let lease = Lease { gateway, epoch: 2, held_by: connection(2), attached_at: 10, unsynced_since: Some(11) };
+    let lease = Lease {
+        gateway,
+        epoch: 2,
+        held_by: connection(2),
+        attached_at: 10,
+        unsynced_since: Some(11),
+        resumes: Vec::new(),
+    };
     golden(
         &(intents, UserRecord { sessions, profile_mark_s: 12, ..UserRecord::unknown() }, lease),
         "0c180273310377656201010001077b2261223a317d190273310000001a010141027b7d091b00026e3202021b01026e32 \

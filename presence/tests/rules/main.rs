@@ -15,6 +15,7 @@ mod groups;
 mod history;
 mod idempotency;
 mod invisibility;
+mod leases;
 mod lists;
 mod occupancy;
 mod placement_balance;
