@@ -91,6 +91,8 @@ pub const OVERLOAD_OPENINGS_MIN: u32 = 16;
 pub const GRACE_PAUSE_PERIODS: u64 = 4;
 /// How much overload can add to one grace period, ms. A node that stays overloaded must not keep dead clients online.
 pub const OVERLOAD_EXTENSION_MAX_MS: u64 = 300_000;
+/// How many grace periods the pauses after outages can add to one of them. Repeated outages must not keep dead clients online.
+pub const OUTAGE_EXTENSION_MAX_PERIODS: u64 = 20;
 /// The time without a majority that counts as an outage, ms. A client's first backoff covers a shorter one.
 pub const OUTAGE_MIN_MS: u64 = 5_000;
 /// How long a node takes at least to notice that it has lost the majority, ms.
@@ -313,6 +315,15 @@ pub const CHANGES_AHEAD: usize = 4;
 pub const STREAMS_PER_PAGE: usize = 2_000;
 /// How often a node with room members of a disconnected gateway checks whether that gateway has named its members again, ms.
 pub const LEASE_POLL_MS: u64 = 250;
+/// How long a majority's confirmation of a gateway's epoch lasts, ms. Renewing it takes a read in every partition, and a resume that lacks
+/// a partition waits this long.
+pub const EPOCH_CONFIRMED_MS: u64 = 1_000;
+/// How long the other partitions are awaited if a majority has responded without a lease, ms. Clients abandon a handshake after 6 s.
+pub const LEASE_SEARCH_MS: u64 = 1_000;
+/// How often a resume claims an epoch while concurrent resumes split the partitions among them. Its client retries after that.
+pub const EPOCH_CLAIMS_MAX: u32 = 4;
+/// The random pause between those claims is shorter than this, ms: many commits, so that they rarely meet again.
+pub const EPOCH_CLAIM_JITTER_MS: u64 = 200;
 /// Profiles that one query reads concurrently, at about 4 KiB each.
 pub const PROFILE_READ_CONCURRENCY: usize = 64;
 /// Threads for blocking work under `RLIMIT_DATA`, which counts about 4 MB for the stack and the heap pages of each.

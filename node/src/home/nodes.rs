@@ -7,7 +7,7 @@ use crate::{
         peer::{SessionSeen, UpdateBatch},
     },
 };
-use rollcall_presence::{NodeInstance, PartitionId, Visibility};
+use rollcall_presence::{NodeInstance, PROTOCOL_VERSION, PartitionId, Visibility};
 
 /// The operator's settings for a home.
 #[derive(Debug, Clone, Copy)]
@@ -49,7 +49,8 @@ pub trait Nodes: Send + Sync + 'static {
     }
 
     /// How much has passed of a grace period that began at `since`, by the monotonic clock.
-    fn grace_elapsed(&self, since: u64, _holder: Holder<'_>, now: u64) -> u64 {
+    /// The limit on pauses counts from `silent_since`.
+    fn grace_elapsed(&self, _silent_since: u64, since: u64, _holder: Holder<'_>, now: u64) -> u64 {
         now.saturating_sub(since)
     }
 

@@ -8,8 +8,8 @@ use crate::{
     base::{
         injected_bugs::{self, InjectedBug},
         limits::{
-            GRACE_PAUSE_PERIODS, GRACE_PAUSES_KEPT, MAJORITY_NOTICE_MS, OUTAGE_MIN_MS, OVERLOAD_EXTENSION_MAX_MS,
-            TICK_MS,
+            GRACE_PAUSE_PERIODS, GRACE_PAUSES_KEPT, MAJORITY_NOTICE_MS, OUTAGE_EXTENSION_MAX_PERIODS, OUTAGE_MIN_MS,
+            OVERLOAD_EXTENSION_MAX_MS, TICK_MS,
         },
     },
     wire::grace::{PauseReport, Pauses},
@@ -41,6 +41,8 @@ struct Causes {
     start: bool,
     outage: bool,
     overload: bool,
+    /// Whether the start or the outage itself lasts, and not only the pause after it.
+    is_down: bool,
 }
 
 #[derive(Debug, Default)]
@@ -67,6 +69,7 @@ impl State {
             start: self.is_starting || lasts(self.until.start),
             outage: self.was_absent || self.without_majority_since.is_some() || lasts(self.until.outage),
             overload: lasts(self.until.overload),
+            is_down: self.is_starting || self.without_majority_since.is_some(),
         }
     }
 
@@ -74,7 +77,9 @@ impl State {
         let passed = now.saturating_sub(self.now);
         let mut causes = self.causes();
         // A stalled process accepts no connections either.
-        causes.outage |= passed > TICK_MS + TICK_LATE_MAX_MS;
+        if passed > TICK_MS + TICK_LATE_MAX_MS {
+            (causes.outage, causes.is_down) = (true, true);
+        }
         self.was_absent |= passed > OUTAGE_MIN_MS && !self.is_starting;
         match self.history.back_mut() {
             _ if passed == 0 || causes == Causes::default() => {}
@@ -117,6 +122,8 @@ impl State {
 pub struct GraceClock {
     /// How long a pause outlasts its cause.
     hold_ms: u64,
+    /// How much the pauses after outages add to one grace period at most.
+    holds_max_ms: u64,
     state: Mutex<State>,
 }
 
@@ -126,7 +133,11 @@ impl GraceClock {
     pub fn new(this: &NodeInstance, grace_ms: u64, now: u64) -> Self {
         let generations = [(this.node.clone(), this.generation)].into();
         let state = State { now, is_starting: true, generations, ..State::default() };
-        Self { hold_ms: grace_ms * GRACE_PAUSE_PERIODS, state: Mutex::new(state) }
+        Self {
+            hold_ms: grace_ms * GRACE_PAUSE_PERIODS,
+            holds_max_ms: grace_ms * OUTAGE_EXTENSION_MAX_PERIODS,
+            state: Mutex::new(state),
+        }
     }
 
     fn at(&self, now: u64) -> MutexGuard<'_, State> {
@@ -153,19 +164,32 @@ impl GraceClock {
 
     /// How much has passed of a grace period that began at `since`.
     pub(crate) fn elapsed(&self, since: u64, holder: Holder<'_>, now: u64) -> u64 {
+        self.elapsed_after_silence(since, since, holder, now)
+    }
+
+    /// The same if the pauses after outages count toward their limit from `silent_since` on.
+    pub(crate) fn elapsed_after_silence(&self, silent_since: u64, since: u64, holder: Holder<'_>, now: u64) -> u64 {
         let state = self.at(now);
         let predates_start = match holder {
             Holder::Current => false,
             Holder::Node(holder) => state.generations.get(&holder.node).is_none_or(|first| holder.generation < *first),
             Holder::Unknown => true,
         };
-        let (mut outage_ms, mut overload_ms) = (0, 0);
-        for (pause, causes) in state.history.iter().rev().take_while(|(pause, _)| pause.end > since) {
-            let ms = pause.end.min(now).saturating_sub(pause.start.max(since));
+        let (mut outage_ms, mut overload_ms, mut holds_left_ms) = (0, 0, self.holds_max_ms);
+        let from = silent_since.min(since);
+        for (pause, causes) in state.history.range(state.history.partition_point(|(pause, _)| pause.end <= from)..) {
+            let (start, end) = (pause.start.max(from), pause.end.min(now));
+            let mut paused_ms = 0;
             if causes.outage || (causes.start && predates_start) {
-                outage_ms += ms;
-            } else if causes.overload && !injected_bugs::is_active(InjectedBug::GraceDoesNotPause) {
-                overload_ms += ms;
+                paused_ms = end.saturating_sub(start);
+                if !causes.is_down {
+                    paused_ms = paused_ms.min(holds_left_ms);
+                    holds_left_ms -= paused_ms;
+                }
+            }
+            outage_ms += (start + paused_ms).saturating_sub(start.max(since));
+            if causes.overload && !injected_bugs::is_active(InjectedBug::GraceDoesNotPause) {
+                overload_ms += end.saturating_sub((start + paused_ms).max(since));
             }
         }
         now.saturating_sub(since + outage_ms + overload_ms.min(OVERLOAD_EXTENSION_MAX_MS))
@@ -270,6 +294,19 @@ mod tests {
                 assert_eq!(end(&clock, Holder::Current, lost_ms), lost_ms + periods * GRACE_MS);
             }
         }
+    }
+
+    #[test]
+    fn repeated_stalls_add_at_most_twenty_grace_periods_beyond_themselves() {
+        let clock = started(1);
+        for stalled_at in (0..400_000).step_by(40_000) {
+            clock.settle(Vec::new(), stalled_at + 7_000);
+            ticks(stalled_at + 7_000..stalled_at + 40_001).for_each(|now| clock.tick(true, now));
+        }
+        let elapsed = |silent_since, since| clock.elapsed_after_silence(silent_since, since, Holder::Current, 400_000);
+        assert_eq!(elapsed(0, 0), 10 * 33_000 - 20 * GRACE_MS);
+        assert_eq!(elapsed(0, 200_000), elapsed(0, 0), "a new home does not renew the limit");
+        assert_eq!(elapsed(200_000, 200_000), 0, "another disconnection has its own");
     }
 
     #[test]

@@ -23,7 +23,10 @@ use crate::{
 };
 use ractor::{ActorId, ActorRef};
 use rollcall_cluster::{ReadError, View};
-use rollcall_presence::{ConnectionRef, Rejection, SessionKind, UserId, UserRecord};
+use rollcall_presence::{
+    ConnectionRef, Intent, PROTOCOL_WITH_DISPLACEMENT, Rejection, SessionKind, UserId, UserRecord,
+    displacement::Opening, gateway::StreamCommand,
+};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::Semaphore;
 
@@ -219,11 +222,41 @@ impl Leader {
     }
 
     /// Passes a request on to the user's actor, unless its mailbox is full.
-    fn forward(&mut self, user: &UserId, message: UserMsg) {
+    fn forward(&mut self, user: &UserId, mut message: UserMsg) {
         if self.users.is_full(user) {
-            message.reject(HomeError::Busy);
-        } else {
-            self.send_to_user(user, message);
+            return message.reject(HomeError::Busy);
+        }
+        let opens = match &mut message {
+            UserMsg::Write { intent, .. } => {
+                self.complete_expiry(user, intent);
+                Opening::of(intent).is_some()
+            }
+            other => matches!(other, UserMsg::Connect { .. }),
+        };
+        if opens && self.nodes.protocol_version() >= PROTOCOL_WITH_DISPLACEMENT {
+            self.send_displaceable(user);
+        }
+        self.send_to_user(user, message);
+    }
+
+    /// Adds the epoch in which an expiring stream was last named. That is not stored, because naming a stream writes nothing.
+    fn complete_expiry(&self, user: &UserId, intent: &mut Intent) {
+        if let Intent::Stream(stream, command) = intent
+            && let StreamCommand::Expire(named_in) = &mut **command
+            && let Ok(record) = self.home.record(user)
+            && let Some(session) = record.sessions.iter().find(|session| stream.owns(session))
+        {
+            *named_in = self.state.sessions.named_in(user, &session.id);
+        }
+    }
+
+    fn send_displaceable(&mut self, user: &UserId) {
+        let sessions = &self.state.sessions;
+        let record = sessions.has_displaceable().then(|| self.home.record(user).ok()).flatten();
+        let displaceable = record.map(|record| sessions.displaceable(user, &record)).unwrap_or_default();
+        // A running actor may have an earlier list.
+        if !displaceable.is_empty() || self.users.contains(user) {
+            self.send_to_user(user, UserMsg::Displaceable(displaceable));
         }
     }
 

@@ -12,6 +12,7 @@ use ractor::ActorId;
 use rollcall_cluster::ProposeError;
 use rollcall_presence::{
     ConnectionRef, Intent, NodeInstance, Outcome, PartitionId, RequestKey, SessionId, SessionUpdate, UnixMs, UserId,
+    displacement::Displaceable,
 };
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -35,6 +36,8 @@ pub(crate) enum UserMsg {
     Connect { at: ConnectionRef, wanted: RequestedSession, reply: Responder },
     /// Propose what a timer requires. The end of a session holds a permit until its result is known.
     Expire { timer: UserTimer, intent: Intent, permit: Option<OwnedSemaphorePermit> },
+    /// The sessions that the next request may displace.
+    Displaceable(Vec<Displaceable>),
     /// Report as idle once there is no work in flight.
     Passivate,
     /// Read the record again: it was changed without this actor.

@@ -19,7 +19,7 @@ use ractor::{Actor, ActorProcessingErr, ActorRef, MessagingErr};
 use rollcall_cluster::ProposeError;
 use rollcall_presence::{
     Activity, Command, CommandReply, ConnectionRef, Intent, Outcome, Rejection, RequestKey, SessionId, SessionKind,
-    UserId, UserRecord,
+    UserId, UserRecord, displacement::Displaceable,
 };
 use std::sync::{
     Arc,
@@ -46,6 +46,8 @@ pub(super) struct UserState {
     in_flight: u32,
     /// Sessions of which a change was proposed since nothing was in flight: the record may not have it yet.
     changing: Vec<SessionId>,
+    /// The sessions that the requests in flight may displace.
+    displaceable: Vec<Displaceable>,
     /// Whether no request other than a heartbeat has arrived since the actor was asked to passivate.
     may_passivate: bool,
 }
@@ -60,7 +62,15 @@ impl Actor for UserActor {
 
     async fn pre_start(&self, myself: ActorRef<UserMsg>, args: UserActorArgs) -> Result<UserState, ActorProcessingErr> {
         let record = args.home.record(&args.user)?;
-        Ok(UserState { args, myself, record, in_flight: 0, changing: Vec::new(), may_passivate: false })
+        Ok(UserState {
+            args,
+            myself,
+            record,
+            in_flight: 0,
+            changing: Vec::new(),
+            displaceable: Vec::new(),
+            may_passivate: false,
+        })
     }
 
     async fn handle(
@@ -82,6 +92,10 @@ impl Actor for UserActor {
             UserMsg::Expire { timer, intent, permit } => {
                 state.propose(intent, None, AfterCommit::Reschedule { timer, _permit: permit });
             }
+            UserMsg::Displaceable(sessions) => {
+                state.displaceable = sessions;
+                return Ok(());
+            }
             UserMsg::Passivate => {}
             UserMsg::Refresh => state.refresh()?,
             UserMsg::Committed { result, then } => {
@@ -92,7 +106,7 @@ impl Actor for UserActor {
             }
         }
         if state.in_flight == 0 {
-            state.changing = Vec::new();
+            (state.changing, state.displaceable) = Default::default();
             if state.may_passivate || state.record.sessions.is_empty() {
                 state.report_idle();
             }
@@ -134,6 +148,7 @@ impl UserState {
         {
             self.changing.push(session.clone());
         }
+        let intent = intent.displacing(&self.displaceable);
         let command = Command { user: user.clone(), term, at: home.clock.unix_ms(), key, intent };
         then.mark_proposed();
         let (proposal, myself) = (home.group.clone().propose(command), self.myself.clone());

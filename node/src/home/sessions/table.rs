@@ -67,6 +67,8 @@ pub(crate) struct LiveSession {
     pub(super) is_replicated: bool,
     /// Whether the time only comes from the previous home: this home has not seen the session itself yet.
     pub(super) is_awaited: bool,
+    /// For a stream: the last epoch in which this home has seen it open, or 0.
+    pub(super) named_in: u32,
 }
 
 // docs/decisions/0012-idle-actors.md accounts for these bytes.
@@ -75,7 +77,7 @@ const _: () = assert!(size_of::<Option<LiveSession>>() <= 72);
 impl LiveSession {
     pub(crate) fn new(user: &UserId, session: &Session, own_ms: u64, unix_ms: UnixMs) -> Self {
         let (user, id, kind) = (user.clone(), session.id.clone(), Kind::of(session));
-        Self { user, id, kind, own_ms, unix_ms, is_replicated: false, is_awaited: false }
+        Self { user, id, kind, own_ms, unix_ms, is_replicated: false, is_awaited: false, named_in: 0 }
     }
 
     pub(crate) fn is_http(&self) -> bool {
@@ -85,6 +87,13 @@ impl LiveSession {
     /// Whether this is an open stream, which only its gateway's lease keeps alive.
     pub(super) fn is_stream(&self) -> bool {
         matches!(self.kind, Kind::Stream { .. })
+    }
+
+    pub(super) fn attachment(&self) -> Option<u32> {
+        match self.kind {
+            Kind::WebSocket { attachment, .. } | Kind::Stream { attachment, .. } => Some(attachment),
+            Kind::Http { .. } => None,
+        }
     }
 
     /// The connection of a WebSocket session.
@@ -171,6 +180,12 @@ impl SessionTable {
     /// Copies what may have changed in a session's record. Returns whether another connection holds the session now.
     pub(crate) fn update(&mut self, slot: Slot, session: &Session) -> bool {
         let has_moved = match self.get(slot).map(|live| &live.kind) {
+            // The winner of an epoch has taken a lease from a claim to the same epoch.
+            Some(Kind::WebSocket { attachment, held_by })
+                if *attachment == session.attachment && held_by.as_deref() != session.held_by.as_ref() =>
+            {
+                true
+            }
             // A log entry can be older than an earlier read of the store.
             Some(Kind::WebSocket { attachment, .. } | Kind::Stream { attachment, .. })
                 if *attachment >= session.attachment =>

@@ -26,7 +26,7 @@ use crate::{
 };
 use rollcall_presence::{
     Activity, EndCause, GatewayId, Intent, NodeInstance, Session, SessionId, SessionKind, SessionStatus, UnixMs,
-    UserId, UserRecord, deadline::Deadlines,
+    UserId, UserRecord, deadline::Deadlines, displacement::Displaceable, limits::DISPLACEABLE_MAX,
 };
 use std::collections::HashMap;
 
@@ -218,6 +218,53 @@ impl Sessions {
         }
     }
 
+    /// The same for a report that was repeated after a grace period. A lease keeps its timer, or gets a full one: its gateway may have
+    /// resumed while this partition was unavailable.
+    pub(crate) fn disconnect_late(&mut self, slot: Slot, now: Moment) {
+        if self.table.get(slot).is_none_or(|live| live.user.as_lease_holder().is_none()) {
+            self.disconnect(slot, now.monotonic_ms.saturating_sub(self.config.grace_ms));
+        } else if let Some(grace) = self.graces.get_mut(&slot).filter(|_| self.timers.contains(&slot)) {
+            grace.is_reported = true;
+        } else {
+            self.disconnect(slot, now.monotonic_ms);
+        }
+    }
+
+    /// Notes that the stream of a session is open on the connection with this epoch.
+    pub(crate) fn set_named(&mut self, user: &UserId, session: &SessionId, epoch: u32) {
+        if let Some(live) = self.table.find(user, session).and_then(|slot| self.table.get_mut(slot)) {
+            live.named_in = live.named_in.max(epoch);
+        }
+    }
+
+    /// The last such epoch, or 0.
+    pub(crate) fn named_in(&self, user: &UserId, session: &SessionId) -> u32 {
+        self.get(user, session).map_or(0, |live| live.named_in)
+    }
+
+    /// Whether any user may have [`displaceable`](Self::displaceable) sessions.
+    pub(crate) fn has_displaceable(&self) -> bool {
+        !self.graces.is_empty() || self.table.by_gateway.values().any(|gateway| gateway.lease.is_none())
+    }
+
+    /// The user's sessions that are in their grace period, or whose gateway is. The oldest comes first.
+    pub(crate) fn displaceable(&self, user: &UserId, record: &UserRecord) -> Vec<Displaceable> {
+        let in_grace = |session: &Session| {
+            let slot = self.table.find(user, &session.id)?;
+            let live = self.table.get(slot)?;
+            // Not that of the record, which may have a resume already.
+            let attachment = live.attachment()?;
+            let timed = self.table.gateway_of(live).map_or(Some(slot), |gateway| gateway.lease);
+            let displaceable = || Displaceable {
+                session: session.id.clone(),
+                attachment,
+                last_contact: self.last_contact(user, session),
+            };
+            timed.is_none_or(|slot| self.graces.contains_key(&slot)).then(displaceable)
+        };
+        record.sessions.iter().filter_map(in_grace).take(DISPLACEABLE_MAX).collect()
+    }
+
     pub(crate) fn is_disconnected(&self, slot: Slot) -> bool {
         self.graces.get(&slot).is_some_and(|grace| grace.is_reported)
     }
@@ -228,14 +275,17 @@ impl Sessions {
     }
 
     /// Sets the timer again if pauses have left some of a session's grace period. Returns whether they have.
-    pub(crate) fn extend_grace(&mut self, slot: Slot, cause: EndCause, cx: Context<'_>) -> bool {
+    pub(crate) fn extend_grace(&mut self, slot: Slot, session: &Session, cause: EndCause, cx: Context<'_>) -> bool {
         let Some(grace) = self.graces.get_mut(&slot) else { return false };
         let holder = self
             .table
             .get(slot)
             .and_then(LiveSession::held_by)
             .map_or(Holder::Unknown, |at| Holder::Node(&at.instance));
-        let elapsed = cx.grace_elapsed(grace.since, holder);
+        // Unlike the start of the grace period, the last sign of life outlasts a change of the home.
+        let last_seen = self.table.get(slot).map_or(0, |live| live.unix_ms).max(session.last_contact);
+        let silent_since = cx.now.monotonic_ms.saturating_sub(cx.now.unix_ms.saturating_sub(last_seen));
+        let elapsed = cx.nodes.grace_elapsed(silent_since, grace.since, holder, cx.now.monotonic_ms);
         if elapsed >= self.config.grace_ms {
             return false;
         }

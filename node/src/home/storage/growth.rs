@@ -4,7 +4,7 @@ use crate::home::replica::Replica;
 use rollcall_cluster::Pressure;
 use rollcall_presence::{
     Intent, ListChanges, ListKind, ManualStatus, UserId, UserRecord,
-    gateway::{LeaseCommand, StreamCommand},
+    gateway::{Grant, LeaseCommand, StreamCommand},
 };
 
 /// The frequent writes that neither keep a session nor protect a user. Their history would take the last space of a disk.
@@ -37,7 +37,7 @@ fn is_growth(replica: &Replica, user: &UserId, record: &UserRecord, intent: &Int
         Intent::OpenSession { .. }
         | Intent::OpenSessionWithStatus { .. }
         | Intent::OpenSessionWithMeta(..)
-        | Intent::Lease(LeaseCommand::Create(_))
+        | Intent::Lease(LeaseCommand::Create(_) | LeaseCommand::Claim(_, Grant { epoch: 1, .. }))
         | Intent::Restore(_) => true,
         Intent::Stream(stream, command) => {
             matches!(**command, StreamCommand::Open(_)) && !record.sessions.iter().any(|session| stream.owns(session))

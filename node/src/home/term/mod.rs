@@ -181,7 +181,8 @@ impl TermState {
                     self.start_timer(slot, 0, cx);
                     return None;
                 }
-                let orphan = self.orphan_cause(slot, cx).filter(|cause| !self.sessions.extend_grace(slot, *cause, cx));
+                let orphan =
+                    self.orphan_cause(slot, cx).filter(|cause| !self.sessions.extend_grace(slot, session, *cause, cx));
                 self.sessions.expire(&user, session, orphan)
             }),
         };
@@ -228,7 +229,7 @@ impl TermState {
         if let Some(session) = record.sessions.iter().find(|session| session.held_by.as_ref().is_some_and(is_held)) {
             let (slot, _) = self.sessions.upsert(user, session, cx.now);
             self.sessions.touch(user, &session.id, *last_contact, cx.now);
-            self.sessions.disconnect(slot, cx.now.monotonic_ms.saturating_sub(self.config.grace_ms));
+            self.sessions.disconnect_late(slot, cx.now);
         }
         self.disconnected(user, at, cx);
     }
@@ -289,6 +290,7 @@ impl TermState {
         self.connections.upsert(user, at, |c| c.session = Some(held.clone()));
         let live = record.session(&held.id);
         if live.is_some_and(|live| live.kind == SessionKind::Gateway) {
+            self.sessions.set_named(user, &held.id, held.attachment);
             // The lease has closed the gateway's older connections, each with all its streams.
             let is_older = |other: &HeldSession| other.id == held.id && other.attachment < held.attachment;
             return drop(self.connections.take(user, |c| c.session.as_ref().is_some_and(is_older)));
@@ -366,6 +368,8 @@ impl TermState {
                 if live.kind == SessionKind::WebSocket {
                     self.track(&entry.user, live, cx);
                     self.sessions.touch(&entry.user, &live.id, entry.last_contact, cx.now);
+                } else {
+                    self.sessions.set_named(&entry.user, &live.id, held.attachment);
                 }
                 Verdict::Keep
             }
