@@ -246,7 +246,7 @@ pub trait PresenceService: Send + Sync + 'static {
     /// `LimitExceeded`, `Unavailable`.
     async fn connect(&self, request: ConnectRequest) -> Result<(Welcome, Box<dyn Connection>), ServiceError>;
 
-    /// Registers a gateway, or resumes one. This needs the home of every partition.
+    /// Registers a gateway, or resumes one. This needs the homes of a majority of the partitions.
     async fn connect_gateway(&self, request: GatewayRequest) -> Result<ConnectedGateway, ServiceError>;
 
     /// One page of a room's listed members, in the order of their ids.

@@ -228,3 +228,25 @@ async fn a_session_whose_stream_is_rejected_for_good_ends_with_synced() {
     new.must(json!({"type": "synced"})).await;
     assert_eq!(service.sees(&alice.id).await["status"], "offline");
 }
+
+#[tokio::test]
+async fn a_gateway_that_does_not_read_stays_connected_while_it_sends() {
+    let server = Server::launch().set("presence.visibility", "everyone").set("presence.ping_interval_ms", 500).start();
+    let (service, users) = (server.service(), Vec::from_iter((0..100).map(|n| format!("user{n}"))));
+    let mut gateway = service.gateway("name=busy").await;
+    let send = |frame: Value| json!({"type": "send", "frames": Vec::from_iter((0..100).map(|n| json!({"stream": n, "frame": frame})))});
+    let streams = Vec::from_iter((0..).zip(&users).map(|(n, user)| json!({"stream": n, "user": user})));
+    gateway.ask(json!({"type": "open", "streams": streams})).await;
+    gateway.must(send(json!({"type": "status", "status": "dnd", "meta": {"padding": "x".repeat(2_000)}}))).await;
+    // These snapshots are 22 MB, which fills the output.
+    gateway.send(&send(json!({"type": "watch", "id": 1, "users": users}))).await;
+    for name in ["first-silent", "second-silent"] {
+        let _silent = service.gateway(&format!("name={name}")).await;
+        eventually("the log says why the silent gateway was closed", async || {
+            gateway.send(&json!({"type": "ping"})).await;
+            server.output().err().lines().any(|line| line.contains(name) && line.contains("ping timeout")).then_some(())
+        })
+        .await;
+    }
+    gateway.must(json!({"type": "synced"})).await;
+}

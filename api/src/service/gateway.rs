@@ -27,6 +27,8 @@ pub struct GatewayRequest {
 pub struct ConnectedGateway {
     /// Its id.
     pub gateway: GatewayId,
+    /// Its label.
+    pub name: Option<NodeName>,
     /// Whether it has the sessions of an earlier connection.
     pub resumed: bool,
     /// The token that resumes it.
@@ -49,6 +51,9 @@ pub trait GatewayLease: Send {
     /// Ready when the server closes the connection, with the delay before a reconnect, ms.
     fn poll_goodbye(&mut self, cx: &mut Context<'_>) -> Poll<(GoodbyeReason, u64)>;
 
+    /// Ready when a partition has become available, with what it adds to [`ConnectedGateway::kept`].
+    fn poll_partition(&mut self, cx: &mut Context<'_>) -> Poll<Vec<(i64, UserId)>>;
+
     /// Like [`Connection::record_contact`], for all streams.
     fn record_contact(&mut self, at: UnixMs);
 
@@ -64,6 +69,12 @@ pub trait GatewayStreams: Send + Sync {
     /// # Errors
     /// `Unavailable`. Nothing has changed.
     fn admit(&self, is_reopened: bool) -> Result<(), ServiceError>;
+
+    /// Checks, without waiting, that the partition of `user` is available to this connection.
+    ///
+    /// # Errors
+    /// `Unavailable`. [`GatewayLease::poll_partition`] reports when that ends.
+    fn check_partition(&self, user: &UserId) -> Result<(), ServiceError>;
 
     /// Opens a stream, and says whether its session is new. The end of the returned connection does not end that session.
     async fn open(

@@ -2,7 +2,7 @@
 
 use super::{
     inbound::{self, GatewayFrame},
-    limits::{COALESCE, DRAIN_MAX, FRAME_MAX_BYTES, READ_BUFFER_BYTES},
+    limits::{COALESCE, DRAIN_MAX, FRAME_MAX_BYTES, OVERFLOW_MAX_BYTES, READ_BUFFER_BYTES},
     operation::Executor,
     streams::Streams,
 };
@@ -14,7 +14,7 @@ use crate::{
     problem::Problem,
     service::{ConnectedGateway, Disconnect, GatewayLease, GoodbyeReason},
     websocket::{
-        close_cause::{CLOSING_MAX, CloseCause, from_read_error, from_write_error},
+        close_cause::{CLOSING_MAX, CloseCause, SLOW_GOODBYE_MAX, from_read_error, from_write_error},
         inbound::RejectedFrame,
         outbound::{self, Frame},
         renewal,
@@ -54,6 +54,12 @@ struct GatewayHandler {
     timers: ConnectionTimers,
     is_ping_due: bool,
     malformed: u8,
+    /// Whether the socket accepts no more data.
+    is_blocked: bool,
+    /// Whether the gateway has given no sign of life for too long.
+    is_silent: bool,
+    /// The bytes that reading has added to the output since that became full.
+    overflow: usize,
     renewal: Option<(Option<i64>, Renewal)>,
     /// Runs while changes are collected.
     coalescing: Option<Pin<Box<Sleep>>>,
@@ -70,7 +76,8 @@ pub(super) async fn serve(
 ) {
     let Ok(upgraded) = upgrade.await else { return };
     let counted = api.options().connections.enter();
-    let ConnectedGateway { gateway, resumed, resume, node, kept, unsynced_for, lease, streams: service } = connected;
+    let ConnectedGateway { gateway, name, resumed, resume, node, kept, unsynced_for, lease, streams: service } =
+        connected;
     let socket = ServedSocket::with_limits(upgraded, FRAME_MAX_BYTES, READ_BUFFER_BYTES, 2 * FRAME_MAX_BYTES).await;
     let ping_ms = api.options().presence.ping_interval_ms;
     let timers =
@@ -90,11 +97,20 @@ pub(super) async fn serve(
         timers,
         is_ping_due: false,
         malformed: 0,
+        is_blocked: false,
+        is_silent: false,
+        overflow: 0,
         renewal: None,
         coalescing: None,
         due: 0,
     };
     let end = poll_fn(|cx| handler.poll_turn(cx).err().map_or(Poll::Pending, Poll::Ready)).await;
+    let (name, reason) = (name.as_deref(), handler.describe(&end));
+    if handler.is_silent || matches!(end, CloseCause::Slow(_) | CloseCause::Rejected(..)) {
+        tracing::warn!(%gateway, name, reason, unsent_bytes = handler.streams.output.bytes(), "gateway disconnected");
+    } else {
+        tracing::info!(%gateway, name, reason, "gateway disconnected");
+    }
     if matches!(end, CloseCause::Goodbye(..) | CloseCause::Rejected(..)) {
         let _ = timeout(CLOSING_MAX, poll_fn(|cx| handler.poll_write(cx))).await;
     } else {
@@ -111,16 +127,32 @@ pub(super) async fn serve(
     tokio::spawn(streams.shut_down());
     match end {
         CloseCause::Closed | CloseCause::Gone => socket.acknowledge().await,
-        end => socket.close_for(end, &api).await,
+        end => timeout(SLOW_GOODBYE_MAX, socket.close_for(end, &api)).await.unwrap_or_default(),
     }
     drop((counted, slot));
 }
 
 impl GatewayHandler {
+    /// Why the connection has ended, for the log.
+    fn describe(&self, end: &CloseCause) -> &'static str {
+        match end {
+            _ if self.overflow >= OVERFLOW_MAX_BYTES && self.is_silent => "too many unread responses",
+            _ if self.is_silent => "ping timeout",
+            CloseCause::Closed => "closed by the gateway",
+            CloseCause::Gone => "connection lost",
+            CloseCause::Goodbye(reason, _) => reason.name(),
+            CloseCause::Rejected(_, detail) => detail,
+            CloseCause::Slow(_) => "write timeout",
+        }
+    }
+
     /// Does a limited amount of each kind of work, and wakes the task again if there may be more.
     fn poll_turn(&mut self, cx: &mut Context<'_>) -> Result<(), CloseCause> {
         if let Poll::Ready((reason, after_ms)) = self.lease.poll_goodbye(cx) {
             return Err(CloseCause::Goodbye(reason, after_ms));
+        }
+        while let Poll::Ready(kept) = self.lease.poll_partition(cx) {
+            self.streams.add_partition(kept);
         }
         // Decided once, so that neither responses nor deliveries starve the other.
         let may_deliver = !self.streams.output.is_busy();
@@ -137,6 +169,9 @@ impl GatewayHandler {
 
     fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), CloseCause>> {
         let next = || {
+            if std::mem::take(&mut self.is_blocked) {
+                self.timers.record_contact(); // it reads, but the ping may be far behind
+            }
             if std::mem::take(&mut self.is_ping_due) {
                 return Some(Message::Ping(Default::default()));
             }
@@ -144,7 +179,9 @@ impl GatewayHandler {
             self.api.metrics().frames_out.inc();
             Some(Message::Frame(RawFrame::message(json, OpCode::Data(Data::Text), true)))
         };
-        self.socket.poll_send_all(cx, next).map_err(|error| from_write_error(&error, Frame::default()))
+        let sent = self.socket.poll_send_all(cx, next);
+        self.is_blocked = sent.is_pending();
+        sent.map_err(|error| from_write_error(&error, Frame::default()))
     }
 
     fn poll_deliveries(&mut self, cx: &mut Context<'_>) -> bool {
@@ -167,7 +204,10 @@ impl GatewayHandler {
             return Ok(false);
         }
         match self.timers.take() {
-            Due::Dead => return Err(CloseCause::Gone),
+            Due::Dead => {
+                self.is_silent = true;
+                return Err(if self.is_blocked { CloseCause::Slow(Frame::default()) } else { CloseCause::Gone });
+            }
             Due::Expired => return Err(CloseCause::Goodbye(GoodbyeReason::TokenExpired, 0)),
             Due::Keys if !self.api.options().keys.trusts(&self.streams.executor.identity) => self.timers.revoked(),
             Due::Ping => {
@@ -179,7 +219,20 @@ impl GatewayHandler {
         Ok(true)
     }
 
+    /// Reads also while the output is full, because every frame is a sign of life.
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Result<bool, CloseCause> {
+        if !self.streams.output.is_full() {
+            self.overflow = 0;
+        } else if self.overflow >= OVERFLOW_MAX_BYTES {
+            return Ok(false);
+        }
+        let before = self.streams.output.bytes();
+        let has_read = self.poll_frame(cx)?;
+        self.overflow += self.streams.output.bytes() - before;
+        Ok(has_read)
+    }
+
+    fn poll_frame(&mut self, cx: &mut Context<'_>) -> Result<bool, CloseCause> {
         if let Some((id, renewal)) = &mut self.renewal {
             let (id, Poll::Ready(verified)) = (*id, renewal.poll_unpin(cx)) else { return Ok(false) };
             self.renewal = None;
@@ -187,9 +240,6 @@ impl GatewayHandler {
                 Ok(()) => self.timers.expires(self.streams.executor.identity.until),
                 Err(problem) => self.error(id, &problem),
             }
-        }
-        if self.streams.output.is_full() {
-            return Ok(false);
         }
         let Poll::Ready(message) = self.socket.poll_message(cx) else { return Ok(false) };
         let message = message.ok_or(CloseCause::Gone)?.map_err(|error| from_read_error(&error))?;

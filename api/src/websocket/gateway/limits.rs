@@ -1,5 +1,6 @@
 //! The limits of one gateway connection, each with its reason.
 
+use crate::http::stall::StallLimit;
 use std::time::Duration;
 
 /// The largest frame in either direction, bytes: the default limit of many WebSocket libraries.
@@ -20,8 +21,12 @@ pub(super) const BACKLOG_MAX_BYTES: usize = 64 << 20;
 pub(super) const OPERATION_BYTES: usize = 256;
 /// Unsent bytes from which no request starts, and changes stay in the outboxes, where newer ones replace them.
 pub(super) const OUTPUT_BUSY_BYTES: usize = 256 << 10;
-/// Unsent bytes from which the gateway is not read, because even errors and pongs would accumulate.
+/// Unsent bytes from which a round of deliveries stops.
 pub(super) const OUTPUT_MAX_BYTES: usize = 8 << 20;
+/// Bytes of pongs and errors beyond that, from which the gateway is not read: hours of pings, but no flood of invalid frames.
+pub(super) const OVERFLOW_MAX_BYTES: usize = 1 << 20;
+/// How long a gateway that keeps sending may accept no data. Its output is limited, and closing it would take all its users offline.
+pub(super) const STALL_LIMIT: StallLimit = StallLimit(Duration::from_secs(3_600));
 /// How long changes are collected, so that one entry names all streams that get the same change, and one write carries several changes.
 pub(super) const COALESCE: Duration = Duration::from_millis(5);
 /// Streams that are served before the socket and other tasks get a turn: about a millisecond.

@@ -28,7 +28,9 @@ use std::sync::Arc;
 
 /// `GET /v1/gateway`
 pub(crate) async fn connect(State(api): State<Api>, request: Request) -> HandlerResult {
-    accept(api, request, Permission::Service, admit, handler::serve).await
+    let mut response = accept(api, request, Permission::Service, admit, handler::serve).await?;
+    response.extensions_mut().insert(limits::STALL_LIMIT);
+    Ok(response)
 }
 
 async fn admit(

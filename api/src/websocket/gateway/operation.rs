@@ -42,6 +42,14 @@ pub(super) struct Detached {
     pub(super) is_named: bool,
     /// Whether the gateway has yet to learn that the session is new.
     pub(super) is_new: bool,
+    /// The close that waits for the session's partition.
+    pub(super) pending: Option<StreamCommand>,
+}
+
+impl Detached {
+    fn named(user: UserId, is_new: bool) -> Self {
+        Self { user, until: Instant::now() + UNNAMED_MAX, is_named: true, is_new, pending: None }
+    }
 }
 
 pub(super) enum StreamState {
@@ -53,7 +61,7 @@ pub(super) enum StreamState {
 impl StreamState {
     /// The state of a stream that the gateway is expected to open again.
     pub(super) fn failed(user: UserId, is_new: bool) -> Self {
-        Self::Detached(Box::new(Detached { user, until: Instant::now() + UNNAMED_MAX, is_named: true, is_new }))
+        Self::Detached(Box::new(Detached::named(user, is_new)))
     }
 
     fn user(&self) -> Option<&UserId> {
@@ -78,9 +86,8 @@ pub(super) enum Operation {
         problem: Problem,
         is_part: bool,
     },
-    Close {
-        grace: bool,
-    },
+    /// Ends or releases the session with this command.
+    Close(StreamCommand),
     /// Ends the session if it is still detached.
     Expire,
     /// Applies the rooms of the gateway's new key.
@@ -109,8 +116,11 @@ impl Executor {
     pub(super) async fn execute(&self, number: i64, state: &mut StreamState, operation: Operation) -> Completion {
         let _never_fails = match (operation, &mut *state) {
             (Operation::Open(options), _) => return Completion::Opened(self.open(number, state, options).await),
-            (Operation::Close { grace }, _) => return self.close(number, state, grace).await,
-            (Operation::Expire, StreamState::Detached(_)) => return self.close(number, state, false).await,
+            (Operation::Close(command), _) => return self.close(number, state, command).await,
+            (Operation::Expire, StreamState::Detached(detached)) => {
+                let command = detached.pending.take().unwrap_or(StreamCommand::Expire(0));
+                return self.close(number, state, command).await;
+            }
             (Operation::Begin(Ok(Some(presences))), StreamState::Open(client)) => {
                 client.send_snapshot(None, &presences).await
             }
@@ -146,10 +156,14 @@ impl Executor {
         }
         let (identity, watches_contacts) =
             (self.identity.of_stream(request.user.clone(), rooms), request.watch_contacts);
+        let available = self.service.check_partition(&request.user);
+        if available.is_err() && matches!(state, StreamState::Closed) {
+            *state = StreamState::failed(request.user.clone(), false); // the partition may have a session for it
+        }
         let was_new = match state {
             // Not charged: a user at the rate limit must not lose the session to a resume.
             StreamState::Detached(detached) => {
-                detached.is_named = true;
+                (detached.is_named, detached.pending) = (true, None);
                 detached.is_new
             }
             _ => self
@@ -158,6 +172,7 @@ impl Executor {
                 .user(&identity, Cost { contacts: watches_contacts, ..Cost::write(0) })
                 .map(|()| false)?,
         };
+        available?;
         self.service.admit(state.user().is_some() && !was_new)?;
         if let StreamState::Open(client) = state {
             let is_new = client.connection.as_mut().ok_or(ServiceError::Internal)?.reopen(request).await?;
@@ -204,22 +219,21 @@ impl Executor {
         client.respond(id, result).await
     }
 
-    async fn close(&self, number: i64, state: &mut StreamState, grace: bool) -> Completion {
+    async fn close(&self, number: i64, state: &mut StreamState, command: StreamCommand) -> Completion {
         let Some(user) = state.user().cloned() else { return Completion::Done };
         if let StreamState::Open(client) = state {
             client.complete_states().await;
         }
+        let (grace, mut next) = (command == StreamCommand::Release, StreamState::Closed);
         // The write comes first: if this connection was replaced, the stream must not leave its rooms either.
-        if self
-            .service
-            .execute(number, &user, if grace { StreamCommand::Release } else { StreamCommand::End })
-            .await
-            .is_err()
-        {
+        if self.service.check_partition(&user).is_err() {
+            // Waiting for it would hold up other closes, and `synced`.
+            next = StreamState::Detached(Box::new(Detached { pending: Some(command), ..Detached::named(user, false) }));
+        } else if self.service.execute(number, &user, command.clone()).await.is_err() {
             sleep(RETRY_AFTER).await;
-            return Completion::Retry(Box::new(Operation::Close { grace }));
+            return Completion::Retry(Box::new(Operation::Close(command)));
         }
-        if let StreamState::Open(mut client) = std::mem::replace(state, StreamState::Closed)
+        if let StreamState::Open(mut client) = std::mem::replace(state, next)
             && let Some(connection) = client.connection.take()
         {
             connection

@@ -19,9 +19,13 @@ pub(super) struct Output {
 }
 
 impl Output {
+    pub(super) fn bytes(&self) -> usize {
+        self.complete_bytes + self.unfinished.len()
+    }
+
     /// Whether work that causes more frames should wait.
     pub(super) fn is_busy(&self) -> bool {
-        self.complete_bytes + self.unfinished.len() >= OUTPUT_BUSY_BYTES
+        self.bytes() >= OUTPUT_BUSY_BYTES
     }
 
     pub(super) fn is_full(&self) -> bool {

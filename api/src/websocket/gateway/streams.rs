@@ -38,7 +38,7 @@ fn class(operation: &Operation) -> usize {
     match operation {
         Operation::Begin(_) | Operation::Request(..) | Operation::Reject { .. } => 0,
         Operation::Open(_) | Operation::Rekey => 1,
-        Operation::Close { .. } | Operation::Expire => 2,
+        Operation::Close(_) | Operation::Expire => 2,
     }
 }
 
@@ -64,6 +64,7 @@ struct Stream {
 enum Finished {
     Operation { number: i64, class: usize, ticket: Ticket, state: StreamState, completion: Completion },
     Sync { ticket: Ticket, has_succeeded: bool },
+    Superseded,
 }
 
 /// The streams of a gateway connection, and the frames that they have caused.
@@ -84,6 +85,7 @@ pub(super) struct Streams {
     /// Whether any stream may be detached.
     has_detached: bool,
     /// Sessions of earlier connections that no operation has touched. A restarted gateway may open their users under new numbers.
+    /// Closes that wait for a partition count too: neither uses up the limit of streams.
     inherited: usize,
 }
 
@@ -198,6 +200,7 @@ impl Streams {
 
     fn finish(&mut self, finished: Finished) {
         let (number, ticket, state, completion) = match finished {
+            Finished::Superseded => return,
             Finished::Sync { ticket, has_succeeded: true } => return self.complete(ticket),
             Finished::Sync { ticket, .. } => return self.mark_synced(ticket),
             Finished::Operation { number, class, ticket, state, completion } => {
@@ -241,6 +244,7 @@ impl Streams {
                 self.take_delivery(number, &mut shared);
                 shared.send(&mut self.output);
                 self.schedule(number);
+                self.track_pending_close(number);
             }
         }
         self.complete(ticket);

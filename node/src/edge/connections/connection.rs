@@ -49,6 +49,8 @@ use tokio::task::JoinHandle;
 
 /// How often a session's home is notified that the session is alive, ms. `last_seen` loses at most this much when this node dies.
 const TOUCH_INTERVAL_MS: u64 = 10_000;
+/// The same for the lease of a gateway. There are few, and each stands for many sessions.
+const LEASE_TOUCH_INTERVAL_MS: u64 = 1_000;
 
 /// A connection that this node serves.
 pub struct LiveConnection {
@@ -406,7 +408,10 @@ impl Connection for LiveConnection {
         let at = self.node.clock.unix_ms();
         self.last_contact = at;
         // The difference counts in both directions: after a clock that was ahead is corrected, the session must still be reported.
-        if at.abs_diff(self.reported_at) < TOUCH_INTERVAL_MS {
+        let unreported = at.abs_diff(self.reported_at);
+        if unreported < LEASE_TOUCH_INTERVAL_MS
+            || (unreported < TOUCH_INTERVAL_MS && self.user().as_lease_holder().is_none())
+        {
             return;
         }
         self.reported_at = at;

@@ -68,6 +68,8 @@ struct ConnectionTable {
     by_user: HashMap<UserId, Vec<u64>>,
     by_partition: HashMap<PartitionId, HashSet<u64>>,
     digests: HashMap<PartitionId, BucketDigest>,
+    /// The sockets of gateways, which belong to no partition.
+    gateways: HashMap<u64, Arc<Outbox>>,
     sockets: usize,
 }
 
@@ -152,7 +154,7 @@ impl ConnectionRegistry {
         self.admit_as(outbox, now, true)
     }
 
-    /// The same for a part of a gateway. Only one of them `is_socket`: it counts toward the node's limit, and gets the node's goodbye.
+    /// The same, or without `is_socket` for a lease or a stream of a gateway.
     pub(crate) fn admit_as(
         &self,
         outbox: &Arc<Outbox>,
@@ -160,9 +162,8 @@ impl ConnectionRegistry {
         is_socket: bool,
     ) -> Result<ConnectionRef, ServiceError> {
         let mut table = self.table.lock();
-        if is_socket && table.sockets >= self.limits.node as usize {
-            let reason = "this node has reached its connection limit (limits.connections)";
-            return Err(ServiceError::Unavailable { why: reason, after_ms: RETRY_AFTER_MS });
+        if is_socket {
+            self.check_socket_limit(&table)?;
         }
         let user = &outbox.viewer().user;
         let max = self.limits.user;
@@ -184,6 +185,29 @@ impl ConnectionRegistry {
         self.toggle(&mut table.digests, &admitted);
         table.by_number.insert(number, admitted);
         Ok(ConnectionRef { instance: self.instance.clone(), number })
+    }
+
+    fn check_socket_limit(&self, table: &ConnectionTable) -> Result<(), ServiceError> {
+        if table.sockets < self.limits.node as usize {
+            return Ok(());
+        }
+        let why = "this node has reached its connection limit (limits.connections)";
+        Err(ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS })
+    }
+
+    /// Counts a gateway toward the node's limit, and returns its number. `outbox` gets the node's goodbye.
+    pub(crate) fn admit_gateway(&self, outbox: &Arc<Outbox>) -> Result<u64, ServiceError> {
+        let mut table = self.table.lock();
+        self.check_socket_limit(&table)?;
+        let number = self.next.fetch_add(1, Ordering::Relaxed);
+        table.sockets += 1;
+        table.gateways.insert(number, outbox.clone());
+        Ok(number)
+    }
+
+    pub(crate) fn forget_gateway(&self, number: u64) {
+        let mut table = self.table.lock();
+        table.sockets -= usize::from(table.gateways.remove(&number).is_some());
     }
 
     /// Checks that a connection may watch `users` in addition to all that its user's connections watch. There is no limit for services.
@@ -366,7 +390,15 @@ impl ConnectionRegistry {
     /// One outbox for each socket.
     #[must_use]
     pub fn outboxes(&self) -> Vec<Arc<Outbox>> {
-        self.table.lock().by_number.values().filter(|r| r.is_socket).map(|r| r.outbox.clone()).collect()
+        let table = self.table.lock();
+        table
+            .by_number
+            .values()
+            .filter(|r| r.is_socket)
+            .map(|r| &r.outbox)
+            .chain(table.gateways.values())
+            .cloned()
+            .collect()
     }
 
     /// The outbox of the connection with this number.

@@ -1,39 +1,39 @@
-//! Connects a gateway: creates or resumes its lease in every partition.
-//!
-//! Each lease has a connection of its own, so announcements, grace periods and replacement work as they do for a socket. Partition 0 goes
-//! first and decides the epoch. Of two concurrent resumes, the same one therefore wins everywhere.
+//! Connects a gateway, and holds its leases until the connection ends. See docs/decisions/0032-gateways.md.
 
-use super::{link::GatewayLink, table};
+use super::{
+    grant::{self, Granted},
+    keeper::{Keeper, RECONNECT, poll_goodbye},
+    link::{GatewayLink, REPLACED},
+    majority,
+};
 use crate::{
     base::{
-        limits::{HOME_POLL_MS, STREAMS_PER_PAGE},
+        injected_bugs::{self, InjectedBug},
+        limits::{EPOCH_CONFIRMED_MS, HOME_POLL_MS, HOME_WAIT_MS},
         token,
     },
     edge::{
-        connections::{connection::LiveConnection, gate::Priority, opening::ConnectionGuard, outbox::OutboxItem},
+        connections::{connection::LiveConnection, outbox::Outbox},
         node::Node,
     },
-    wire::{
-        call,
-        request::{HomeError, Open},
-        stats::GatewayReport,
-    },
+    wire::{call, stats::GatewayReport},
 };
 use async_trait::async_trait;
-use futures::{
-    FutureExt as _, StreamExt as _,
-    future::{BoxFuture, join_all, try_join_all},
-    stream::FuturesUnordered,
-};
+use futures::future::join_all;
+use parking_lot::Mutex;
 use rollcall_api::service::{
-    ConnectedGateway, Connection, Delivery, Disconnect, GatewayLease, GatewayRequest, GoodbyeReason, ServiceError,
+    ConnectedGateway, Connection, Disconnect, GatewayLease, GatewayRequest, GoodbyeReason, ServiceError,
 };
-use rollcall_presence::{ConnectionRef, GatewayId, Intent, PartitionId, UnixMs, UserId, Viewer, gateway::LeaseCommand};
+use rollcall_presence::{GatewayId, PartitionId, UnixMs, UserId, Viewer, gateway::Grant};
 use std::{
-    future::poll_fn,
     sync::Arc,
     task::{Context, Poll},
     time::Duration,
+};
+use tokio::{
+    sync::mpsc,
+    task::JoinSet,
+    time::{Instant, sleep, timeout_at},
 };
 
 /// Only the same subject with the same resume token arrives at the same id.
@@ -43,124 +43,133 @@ fn gateway_id(subject: &UserId, resume: &str) -> GatewayId {
 
 pub(crate) async fn connect(node: &Arc<Node>, request: GatewayRequest) -> Result<ConnectedGateway, ServiceError> {
     node.admission.admit_connection()?;
-    if let Some(resume) = &request.resume {
-        match attach(node, &request, resume.clone(), true).await {
-            // A lease has expired. The others follow, because a lease is never created twice.
-            Err(ServiceError::UnknownSession) => {}
-            result => return result,
-        }
+    let (socket, deadline) =
+        (SocketGuard::new(node, &request.subject)?, Instant::now() + Duration::from_millis(HOME_WAIT_MS));
+    let (resume, Granted { grant, claims }) = resume_or_create(node, &request).await?;
+    let (gateway, since) = (gateway_id(&request.subject, &resume), node.clock.unix_ms());
+    node.gateways.insert((gateway, grant.epoch), GatewayReport { name: request.name.clone(), streams: 0, since });
+    let (link, (reports, available)) =
+        (Arc::new(GatewayLink::new(node.clone(), gateway, grant.epoch)), mpsc::channel(claims.len()));
+    let mut leases = Leases { link: link.clone(), socket, held: Arc::default(), keepers: JoinSet::new(), available };
+    for (partition, claim) in (0..).map(PartitionId).zip(claims) {
+        let keeper = Keeper {
+            link: link.clone(),
+            partition,
+            grant: grant.clone(),
+            held: leases.held.clone(),
+            available: reports.clone(),
+        };
+        leases.keepers.spawn(keeper.run(claim));
     }
-    attach(node, &request, token::generate().map_err(|_| ServiceError::Internal)?.resume, false).await
-}
-
-async fn attach(
-    node: &Arc<Node>,
-    request: &GatewayRequest,
-    resume: String,
-    resumed: bool,
-) -> Result<ConnectedGateway, ServiceError> {
-    node.admit_growth(resumed)?;
-    let gateway = gateway_id(&request.subject, &resume);
-    let command = |epoch| move |at| if resumed { LeaseCommand::Attach(at, epoch) } else { LeaseCommand::Create(at) };
-    let first = open_lease(node, gateway, 0, command(None)).await?;
-    let epoch = first.session.as_ref().ok_or(ServiceError::Internal)?.attachment;
-    let others =
-        node.homes.partitions().iter().skip(1).map(|home| open_lease(node, gateway, home.id().0, command(Some(epoch))));
-    let connections: Vec<LiveConnection> =
-        [Ok(first)].into_iter().chain(join_all(others).await).collect::<Result<_, _>>()?;
-    let (kept, unsynced_since) = if resumed {
-        (
-            open_streams(node, gateway).await?,
-            table::lease(&node.homes, gateway).await?.and_then(|lease| lease.unsynced_since),
-        )
-    } else {
-        (Vec::new(), None)
-    };
-    let since = node.clock.unix_ms();
-    node.gateways.insert((gateway, epoch), GatewayReport { name: request.name.clone(), streams: 0, since });
-    let link = Arc::new(GatewayLink { node: node.clone(), gateway, epoch, members: Default::default() });
+    // A partition that only elects a leader fails no stream. If one is missing, the older connection's confirmation must run out.
+    let deadline = deadline.max(Instant::now() + Duration::from_millis(EPOCH_CONFIRMED_MS));
+    tokio::select! {
+        biased;
+        _ = leases.keepers.join_next() => return Err(REPLACED),
+        _ = timeout_at(deadline, link.partitions.until(|all| all.iter().all(|state| state.is_available))) => {}
+    }
     Ok(ConnectedGateway {
         gateway,
-        resumed,
+        name: request.name,
+        resumed: grant != Grant::FIRST,
         resume,
-        kept,
+        kept: std::iter::from_fn(|| leases.available.try_recv().ok()).flatten().collect(),
         node: node.registry.instance().node.clone(),
-        unsynced_for: unsynced_since.map(|at| Duration::from_millis(since.saturating_sub(at))),
-        streams: link.clone(),
-        lease: Box::new(Leases { link, goodbyes: connections.iter().map(goodbye).collect(), connections }),
+        unsynced_for: grant.unsynced_since.map(|at| Duration::from_millis(since.saturating_sub(at))),
+        streams: link,
+        lease: Box::new(leases),
     })
 }
 
-async fn open_lease(
-    node: &Arc<Node>,
-    gateway: GatewayId,
-    partition: u16,
-    command: impl FnOnce(ConnectionRef) -> LeaseCommand,
-) -> Result<LiveConnection, ServiceError> {
-    let admitted =
-        ConnectionGuard::new(node, Viewer { user: gateway.lease_holder(partition), service: true }, partition == 0)?;
-    let request = Open { intent: Some(Intent::Lease(command(admitted.at.clone()))), ..admitted.request() };
-    Ok(admitted.open(request, Priority::Resume, None).await?.0)
-}
-
-/// The streams of a gateway that have a session.
-async fn open_streams(node: &Node, gateway: GatewayId) -> Result<Vec<(i64, UserId)>, HomeError> {
-    let pages = node.homes.partitions().iter().map(|home| streams_in(node, gateway, home.id()));
-    Ok(try_join_all(pages).await?.into_iter().flatten().collect())
-}
-
-async fn streams_in(node: &Node, gateway: GatewayId, partition: PartitionId) -> Result<Vec<(i64, UserId)>, HomeError> {
-    let (mut streams, mut next) = (Vec::new(), Some(i64::MIN));
-    while let Some(from) = next {
-        let page = node.homes.request_partition(partition, call::streams(gateway, from)).await?;
-        next = page.get(STREAMS_PER_PAGE - 1).map(|(last, _)| last + 1);
-        streams.extend(page);
-    }
-    Ok(streams)
-}
-
-fn goodbye(lease: &LiveConnection) -> BoxFuture<'static, (GoodbyeReason, u64)> {
-    let outbox = lease.outbox.clone();
-    poll_fn(move |cx| match outbox.poll(cx, false) {
-        // No one can revoke a lease. It has expired, and the gateway must reconnect.
-        Poll::Ready(OutboxItem::Delivery(Delivery::Goodbye { reason: GoodbyeReason::Revoked, .. })) => {
-            Poll::Ready((GoodbyeReason::Isolated, 0))
+/// Also returns the resume token.
+async fn resume_or_create(node: &Arc<Node>, request: &GatewayRequest) -> Result<(String, Granted), ServiceError> {
+    if let Some(resume) = &request.resume {
+        node.admit_growth(true)?;
+        match grant::resume(node, gateway_id(&request.subject, resume)).await {
+            Err(ServiceError::UnknownSession) => {}
+            granted => return Ok((resume.clone(), granted?)),
         }
-        Poll::Ready(OutboxItem::Delivery(Delivery::Goodbye { reason, after_ms })) => Poll::Ready((reason, after_ms)),
-        _ => Poll::Pending,
-    })
-    .boxed()
+    }
+    node.admit_growth(false)?;
+    let resume = token::generate().map_err(|_| ServiceError::Internal)?.resume;
+    let granted = grant::create(node, gateway_id(&request.subject, &resume)).await?;
+    Ok((resume, granted))
+}
+
+/// The place of a gateway among the node's sockets.
+struct SocketGuard {
+    node: Arc<Node>,
+    outbox: Arc<Outbox>,
+    number: u64,
+}
+
+impl SocketGuard {
+    fn new(node: &Arc<Node>, subject: &UserId) -> Result<Arc<Self>, ServiceError> {
+        let outbox = Outbox::new(Viewer { user: subject.clone(), service: true });
+        Ok(Arc::new(Self { number: node.registry.admit_gateway(&outbox)?, node: node.clone(), outbox }))
+    }
+}
+
+impl Drop for SocketGuard {
+    fn drop(&mut self) {
+        self.node.registry.forget_gateway(self.number);
+    }
 }
 
 /// The leases of a connected gateway.
 struct Leases {
     link: Arc<GatewayLink>,
-    connections: Vec<LiveConnection>,
-    goodbyes: FuturesUnordered<BoxFuture<'static, (GoodbyeReason, u64)>>,
+    socket: Arc<SocketGuard>,
+    held: Arc<Mutex<Vec<LiveConnection>>>,
+    keepers: JoinSet<(GoodbyeReason, u64)>,
+    available: mpsc::Receiver<Vec<(i64, UserId)>>,
 }
 
 #[async_trait]
 impl GatewayLease for Leases {
     fn poll_goodbye(&mut self, cx: &mut Context<'_>) -> Poll<(GoodbyeReason, u64)> {
-        self.goodbyes.poll_next_unpin(cx).map(|goodbye| goodbye.unwrap_or((GoodbyeReason::Isolated, 0)))
+        match self.keepers.poll_join_next(cx) {
+            Poll::Ready(goodbye) => Poll::Ready(goodbye.and_then(Result::ok).unwrap_or(RECONNECT)),
+            Poll::Pending => poll_goodbye(&self.socket.outbox, cx),
+        }
+    }
+
+    fn poll_partition(&mut self, cx: &mut Context<'_>) -> Poll<Vec<(i64, UserId)>> {
+        std::task::ready!(self.available.poll_recv(cx)).map_or(Poll::Pending, Poll::Ready)
     }
 
     fn record_contact(&mut self, at: UnixMs) {
-        self.connections.iter_mut().for_each(|lease| lease.record_contact(at));
+        self.held.lock().iter_mut().for_each(|lease| lease.record_contact(at));
     }
 
-    async fn close(mut self: Box<Self>, ending: Disconnect) {
-        let (connections, link) = (std::mem::take(&mut self.connections), self.link.clone());
+    async fn close(self: Box<Self>, ending: Disconnect) {
+        let (held, link, socket) = (std::mem::take(&mut *self.held.lock()), self.link.clone(), self.socket.clone());
+        let (homes, gateway) = (link.node.homes.clone(), link.gateway);
         drop(self);
-        join_all(connections.into_iter().map(|lease| Box::new(lease).close(ending))).await;
-        if ending == Disconnect::Closed && table::lease(&link.node.homes, link.gateway).await == Ok(None) {
-            for home in link.node.homes.partitions() {
-                while streams_in(&link.node, link.gateway, home.id()).await.is_ok_and(|left| !left.is_empty()) {
-                    tokio::time::sleep(Duration::from_millis(HOME_POLL_MS)).await;
+        // In a task of its own, because the caller does not wait long.
+        let _ = tokio::spawn(release(link, socket, held, ending)).await;
+        if ending == Disconnect::Closed && majority::lease(&homes, gateway).await == Ok(None) {
+            for home in homes.partitions() {
+                let streams = || homes.request_partition(home.id(), call::streams(gateway, i64::MIN));
+                while streams().await.is_ok_and(|left| !left.is_empty()) {
+                    sleep(Duration::from_millis(HOME_POLL_MS)).await;
                 }
             }
         }
     }
+}
+
+/// Ends the leases, or starts their grace period. A connection that may have been replaced ends none.
+async fn release(link: Arc<GatewayLink>, socket: Arc<SocketGuard>, held: Vec<LiveConnection>, mut ending: Disconnect) {
+    if ending == Disconnect::Closed
+        && !link.fence.is_newest().await
+        && !injected_bugs::is_active(InjectedBug::ReplacedGatewayEndsSessions)
+    {
+        ending = Disconnect::Lost { last_contact: link.node.clock.unix_ms() };
+    }
+    // Neither must be kept for as long as a partition is unavailable.
+    let releasing = async move { drop((link, socket)) };
+    futures::future::join(join_all(held.into_iter().map(|lease| Box::new(lease).close(ending))), releasing).await;
 }
 
 impl Drop for Leases {

@@ -1,5 +1,6 @@
 //! What the streams of one gateway connection share: its epoch, its entry in the status, and the room members that outlive it.
 
+use super::{fence::Fence, partitions::Partitions};
 use crate::{
     base::limits::RETRY_AFTER_MS,
     edge::{node::Node, rooms::room::LocalRoom},
@@ -23,19 +24,49 @@ pub(crate) struct GatewayLink {
     pub(crate) node: Arc<Node>,
     pub(crate) gateway: GatewayId,
     pub(crate) epoch: u32,
+    pub(super) fence: Fence,
+    pub(super) partitions: Partitions,
     /// The members of the streams that were open when the connection ended.
     pub(crate) members: Mutex<Vec<(Arc<LocalRoom>, u64)>>,
 }
 
 impl GatewayLink {
+    pub(super) fn new(node: Arc<Node>, gateway: GatewayId, epoch: u32) -> Self {
+        let (fence, partitions) =
+            (Fence::new(node.homes.clone(), gateway, epoch), Partitions::new(node.homes.partitions().len()));
+        Self { node, gateway, epoch, fence, partitions, members: Mutex::default() }
+    }
+
+    pub(super) fn require_partition(&self, user: &UserId) -> Result<(), ServiceError> {
+        if self.partitions.get(self.node.homes.partition_of(user)).is_available {
+            Ok(())
+        } else {
+            Err(HomeError::NoHome.into())
+        }
+    }
+
+    /// Checks that this connection may write to the partition of `user`.
+    pub(super) async fn admit_write(&self, user: &UserId) -> Result<(), ServiceError> {
+        self.require_partition(user)?;
+        self.fence.confirm().await
+    }
+
+    /// Has the partition of `user` checked, if it may be the cause of `error`.
+    pub(super) fn note_failure(&self, user: &UserId, error: &ServiceError) {
+        if matches!(error, ServiceError::Unavailable { .. }) {
+            self.partitions.failure(self.node.homes.partition_of(user)).notify_one();
+        }
+    }
+
     pub(crate) fn stream(&self, number: i64) -> StreamRef {
         StreamRef { gateway: self.gateway, epoch: self.epoch, number }
     }
 
     pub(crate) async fn write(&self, user: &UserId, intent: Intent) -> Result<CommandReply, ServiceError> {
+        self.admit_write(user).await?;
         match self.node.homes.request(user, call::write(user.clone(), intent, None)).await {
             Err(HomeError::Rejected(Rejection::OldAttachment)) => Err(REPLACED),
-            reply => Ok(reply?),
+            reply => reply.map_err(ServiceError::from).inspect_err(|error| self.note_failure(user, error)),
         }
     }
 
@@ -57,7 +88,7 @@ impl Drop for GatewayLink {
 
 /// Ties a connection to its gateway.
 pub(crate) struct StreamLink {
-    gateway: Arc<GatewayLink>,
+    pub(super) gateway: Arc<GatewayLink>,
     number: i64,
 }
 
@@ -77,7 +108,7 @@ impl StreamLink {
 
     /// Takes over the room members of the stream's connection, if that ends because the gateway's has.
     pub(crate) fn hold_members_if_disconnected(self, user: &UserId, connection: u64) {
-        let GatewayLink { node, gateway, epoch, members } = &*self.gateway;
+        let GatewayLink { node, gateway, epoch, members, .. } = &*self.gateway;
         if !node.gateways.is_connected(&(*gateway, *epoch)) {
             members.lock().extend(node.rooms.hold_members(user, connection).into_iter().map(|room| (room, connection)));
         }

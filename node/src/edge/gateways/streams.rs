@@ -1,21 +1,27 @@
 //! Opens the streams of a gateway. Each is a connection like that of a socket.
 
 use super::link::{GatewayLink, StreamLink};
+use super::majority;
 use crate::{
     base::{
         injected_bugs::{self, InjectedBug},
+        limits::HOME_DEADLINE_MS,
         token,
     },
     edge::connections::{connection::LiveConnection, gate::Priority, opening::ConnectionGuard},
-    wire::{call, request::Open},
+    wire::{
+        call,
+        request::{HomeError, Open},
+    },
 };
 use async_trait::async_trait;
 use rollcall_api::service::{Connection, GatewayStreams, ServiceError, StreamRequest};
 use rollcall_presence::{
     Intent, SessionId, UserId, Viewer,
-    gateway::{LeaseCommand, OpenStream, StreamCommand, StreamRef},
+    gateway::{OpenStream, StreamCommand, StreamRef},
 };
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
+use tokio::time::timeout;
 
 /// The intent that opens a stream, and the id that a new session gets.
 fn open_intent(stream: StreamRef, request: &StreamRequest) -> Result<(Intent, SessionId), ServiceError> {
@@ -30,38 +36,56 @@ impl GatewayStreams for GatewayLink {
         self.node.admit_growth(is_reopened)
     }
 
+    fn check_partition(&self, user: &UserId) -> Result<(), ServiceError> {
+        self.require_partition(user)
+    }
+
     async fn open(
         self: Arc<Self>,
         number: i64,
         request: StreamRequest,
     ) -> Result<(Box<dyn Connection>, bool), ServiceError> {
+        self.admit_write(&request.user).await?;
         // The lease keeps an existing session alive, so opening it again is no more urgent than a new one.
         let turn = self.node.gate.turn(Priority::NewSession).await?;
         let (intent, new) = open_intent(self.stream(number), &request)?;
-        let viewer = Viewer { user: request.user, service: injected_bugs::is_active(InjectedBug::StreamSeesAll) };
+        let viewer =
+            Viewer { user: request.user.clone(), service: injected_bugs::is_active(InjectedBug::StreamSeesAll) };
         let admitted = ConnectionGuard::new(&self.node, viewer, false)?;
         let open =
             Open { intent: Some(intent), follow: request.watch_contacts, track: request.setting, ..admitted.request() };
+        let opening = admitted.open(open, Priority::NewSession, Some(StreamLink::new(self.clone(), number)));
         let (mut connection, _) =
-            turn.run(admitted.open(open, Priority::NewSession, Some(StreamLink::new(self, number)))).await?;
+            turn.run(opening).await.inspect_err(|error| self.note_failure(&request.user, error))?;
         let is_new = connection.session.as_ref().is_some_and(|held| held.id == new);
         connection.is_resumed = !is_new;
         Ok((Box::new(connection), is_new))
     }
 
     async fn execute(&self, number: i64, user: &UserId, command: StreamCommand) -> Result<(), ServiceError> {
+        let command = match command {
+            StreamCommand::Expire(_) if !majority::is_enabled(&self.node.homes) => StreamCommand::End,
+            other => other,
+        };
         self.write(user, Intent::Stream(self.stream(number), Box::new(command))).await.map(drop)
     }
 
     async fn mark_synced(&self) -> Result<(), ServiceError> {
-        self.write(&self.gateway.lease_holder(0), Intent::Lease(LeaseCommand::Synced(self.epoch))).await.map(drop)
+        self.partitions.synced.send_replace(true);
+        let recorded = self.partitions.until(|all| {
+            all.iter().all(|state| state.is_synced || !state.is_available)
+                && majority::is_majority(&self.node.homes, all.iter().filter(|state| state.is_synced).count())
+        });
+        timeout(Duration::from_millis(HOME_DEADLINE_MS), recorded).await.map_err(|_| HomeError::NoHome.into())
     }
 }
 
 impl LiveConnection {
     /// Starts the watches and rosters of an open stream anew. Returns whether its session had ended, and is a new one.
     pub(crate) async fn reopen_stream(&mut self, request: StreamRequest) -> Result<bool, ServiceError> {
-        let (intent, new) = open_intent(self.stream.as_ref().ok_or(ServiceError::Internal)?.at(), &request)?;
+        let stream = self.stream.as_ref().ok_or(ServiceError::Internal)?;
+        stream.gateway.admit_write(&request.user).await?;
+        let (intent, new) = open_intent(stream.at(), &request)?;
         let open = Open {
             user: request.user.clone(),
             at: self.at.clone(),
@@ -70,8 +94,9 @@ impl LiveConnection {
             track: false,
             intent: Some(intent),
         };
-        let session =
-            self.node.homes.request(&request.user, call::open(open)).await?.session.ok_or(ServiceError::Internal)?;
+        let opened = self.node.homes.request(&request.user, call::open(open)).await.map_err(ServiceError::from);
+        let opened = opened.inspect_err(|error| stream.gateway.note_failure(&request.user, error))?;
+        let session = opened.session.ok_or(ServiceError::Internal)?;
         let is_new = session.id == new;
         self.hold(session);
         (self.is_resumed, self.opened_at) = (!is_new, self.node.clock.monotonic_ms());

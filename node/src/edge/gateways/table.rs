@@ -1,11 +1,8 @@
-//! The gateways that are connected to this node, and the lookup of a gateway's lease.
+//! The gateways that are connected to this node.
 
-use crate::{
-    routing::homes::Homes,
-    wire::{call, request::HomeError, stats::GatewayReport},
-};
+use crate::wire::stats::GatewayReport;
 use parking_lot::Mutex;
-use rollcall_presence::{GatewayId, PartitionId, gateway::Lease};
+use rollcall_presence::GatewayId;
 use std::collections::BTreeMap;
 
 /// One connection of a gateway: its id and its epoch.
@@ -37,9 +34,4 @@ impl Gateways {
     pub(crate) fn reports(&self) -> Vec<GatewayReport> {
         self.0.lock().values().cloned().collect()
     }
-}
-
-/// The lease of a gateway in the partition that decides its epoch.
-pub(crate) async fn lease(homes: &Homes, gateway: GatewayId) -> Result<Option<Lease>, HomeError> {
-    homes.request_partition(PartitionId(0), call::lease(gateway)).await
 }

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     base::limits::{DRAIN_BATCH, LEASE_POLL_MS, ROOM_STOPPING_MS},
-    edge::gateways::table::lease,
+    edge::gateways::majority::lease,
     wire::{announcement::HeldSession, peer::PeerMessage, room::RoomRequest},
 };
 use futures::future::join_all;

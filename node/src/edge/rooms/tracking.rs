@@ -1,7 +1,7 @@
 //! Applies changes of users to their members: invisibility, device privacy, ended sessions and deletion.
 
 use super::{members::Rooms, room::LocalRoom};
-use crate::{base::limits::GRACE_CHECK_MS, edge::gateways::table::lease, wire::room::Orphan};
+use crate::{base::limits::GRACE_CHECK_MS, edge::gateways::majority::lease, wire::room::Orphan};
 use futures::future::join_all;
 use rollcall_api::service::ServiceError;
 use rollcall_cluster::aligned_sleep;

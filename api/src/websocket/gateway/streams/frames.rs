@@ -17,6 +17,7 @@ use crate::{
         outbound,
     },
 };
+use rollcall_presence::gateway::StreamCommand;
 use std::{
     collections::{BTreeSet, HashSet},
     sync::Arc,
@@ -119,7 +120,8 @@ impl Streams {
     pub(crate) fn close(&mut self, id: Option<i64>, streams: Vec<i64>, grace: bool) -> Result<(), Problem> {
         self.check_backlog(BACKLOG_MAX_BYTES)?;
         let ticket = self.requests.begin(id, RequestKind::Other);
-        streams.into_iter().for_each(|number| self.enqueue(number, Operation::Close { grace }, ticket, 0));
+        let command = if grace { StreamCommand::Release } else { StreamCommand::End };
+        streams.into_iter().for_each(|number| self.enqueue(number, Operation::Close(command.clone()), ticket, 0));
         self.complete(ticket);
         Ok(())
     }

@@ -6,18 +6,60 @@ use crate::websocket::gateway::{
     operation::{Detached, Operation, StreamState},
     requests::Ticket,
 };
-use rollcall_presence::UserId;
+use rollcall_presence::{UserId, gateway::StreamCommand};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 impl Streams {
     /// Takes over the sessions of earlier connections.
     pub(crate) fn resume(&mut self, kept: Vec<(i64, UserId)>, unsynced_for: Duration) {
-        let until = Instant::now() + UNNAMED_MAX.saturating_sub(unsynced_for);
-        (self.sync_by, self.has_detached) = (Some(until), true);
+        self.sync_by = Some(Instant::now() + UNNAMED_MAX.saturating_sub(unsynced_for));
+        self.inherit(kept);
+    }
+
+    /// Takes over those of a partition that has become available, and ends the sessions that have waited for it.
+    pub(crate) fn add_partition(&mut self, kept: Vec<(i64, UserId)>) {
+        self.inherit(kept);
+        let is_synced = self.sync_by.is_none();
+        self.expire(NO_TICKET, |detached| is_synced && !detached.is_named);
+    }
+
+    fn inherit(&mut self, kept: Vec<(i64, UserId)>) {
+        let (until, mut superseded) = (self.sync_by.unwrap_or_else(Instant::now), Vec::new());
+        self.has_detached = true;
         for (number, user) in kept {
-            let detached = Detached { user: user.clone(), until, is_named: false, is_new: false };
-            self.insert(number, user, StreamState::Detached(Box::new(detached)));
+            match self.table.get(&number) {
+                Some(stream) if stream.user == user => {}
+                Some(_) => superseded.push((number, user)),
+                None => {
+                    let detached =
+                        Detached { user: user.clone(), until, is_named: false, is_new: false, pending: None };
+                    self.insert(number, user, StreamState::Detached(Box::new(detached)));
+                }
+            }
+        }
+        // The gateway has given their numbers to other users while their partition could not report the conflict.
+        let service = self.executor.service.clone();
+        self.tasks.spawn(async move {
+            for (number, user) in superseded {
+                while service.execute(number, &user, StreamCommand::Expire(0)).await.is_err() {
+                    sleep(RETRY_AFTER).await;
+                }
+            }
+            Finished::Superseded
+        });
+    }
+
+    /// Handles an idle stream whose close waits for its partition. That may have returned while the operation ran.
+    pub(super) fn track_pending_close(&mut self, number: i64) {
+        let Some(stream) = self.table.get_mut(&number).filter(|stream| !stream.is_busy) else { return };
+        if let Some(StreamState::Detached(detached)) = &stream.state
+            && detached.pending.is_some()
+        {
+            self.inherited += usize::from(!std::mem::replace(&mut stream.is_inherited, true));
+            if self.executor.service.check_partition(&detached.user).is_ok() {
+                self.enqueue(number, Operation::Expire, NO_TICKET, 0);
+            }
         }
     }
 
@@ -61,7 +103,11 @@ impl Streams {
             if let Some(StreamState::Detached(detached)) = &stream.state {
                 self.has_detached = true;
                 let is_ending = stream.queue.back().is_some_and(|last| matches!(last.operation, Operation::Expire));
-                due.extend((is_due(detached) && !is_ending).then_some(*number));
+                let is_due = match detached.pending {
+                    Some(_) => !stream.is_busy && self.executor.service.check_partition(&detached.user).is_ok(),
+                    None => is_due(detached),
+                };
+                due.extend((is_due && !is_ending).then_some(*number));
             }
         }
         due.into_iter().for_each(|number| self.enqueue(number, Operation::Expire, ticket, 0));

@@ -1,0 +1,65 @@
+//! Keeps a replaced connection from writing to partitions that have missed the resume, and would still accept its epoch.
+//!
+//! A connection writes only within [`EPOCH_CONFIRMED_MS`] of reading its epoch from a majority. A resume that lacks a partition waits that
+//! long before its `welcome`.
+
+use super::majority::{in_each_partition, is_majority};
+use crate::{
+    base::limits::{EPOCH_CONFIRMED_MS, RETRY_AFTER_MS},
+    routing::homes::Homes,
+    wire::call,
+};
+use futures::StreamExt as _;
+use rollcall_api::service::ServiceError;
+use rollcall_presence::GatewayId;
+use std::{sync::Arc, time::Duration};
+use tokio::{sync::RwLock, time::Instant};
+
+const UNCONFIRMED: ServiceError = ServiceError::Unavailable {
+    why: "this gateway connection was replaced, or most partition leaders are unreachable",
+    after_ms: RETRY_AFTER_MS,
+};
+
+/// Whether a connection is the newest of its gateway.
+pub(super) struct Fence {
+    homes: Arc<Homes>,
+    gateway: GatewayId,
+    epoch: u32,
+    /// The last result, which holds for calls that began until that time.
+    last: RwLock<Option<(Instant, bool)>>,
+}
+
+impl Fence {
+    pub(super) fn new(homes: Arc<Homes>, gateway: GatewayId, epoch: u32) -> Self {
+        Self { homes, gateway, epoch, last: RwLock::default() }
+    }
+
+    /// Call it before every write. Concurrent calls share one read.
+    pub(super) async fn confirm(&self) -> Result<(), ServiceError> {
+        let began = Instant::now();
+        let valid =
+            |last: Option<(Instant, bool)>| last.filter(|(until, _)| began <= *until).map(|(_, is_newest)| is_newest);
+        if valid(*self.last.read().await) == Some(true) {
+            return Ok(());
+        }
+        let mut last = self.last.write().await;
+        if valid(*last).is_none() {
+            let until = Instant::now() + Duration::from_millis(EPOCH_CONFIRMED_MS);
+            *last = Some(if self.is_newest().await { (until, true) } else { (Instant::now(), false) });
+        }
+        (valid(*last) == Some(true)).then_some(()).ok_or(UNCONFIRMED)
+    }
+
+    /// Whether a majority has the connection's epoch now.
+    pub(super) async fn is_newest(&self) -> bool {
+        let homes = &*self.homes;
+        let mut reads = in_each_partition(homes, |id| homes.request_partition(id, call::lease(self.gateway)));
+        let mut confirmed = 0;
+        while !is_majority(homes, confirmed)
+            && let Some(lease) = reads.next().await
+        {
+            confirmed += usize::from(matches!(lease, Ok(Some(lease)) if lease.epoch == self.epoch));
+        }
+        is_majority(homes, confirmed)
+    }
+}

@@ -1,0 +1,56 @@
+//! Reads the leases of a gateway from a majority of the partitions, which includes one that has granted its latest epoch.
+
+use crate::{
+    base::limits::LEASE_SEARCH_MS,
+    routing::homes::Homes,
+    wire::{call, request::HomeError},
+};
+use futures::{StreamExt as _, stream::FuturesUnordered};
+use rollcall_presence::{GatewayId, PROTOCOL_WITH_MAJORITY_LEASES, PartitionId, gateway::Lease};
+use std::time::Duration;
+use tokio::time::timeout;
+
+pub(super) fn is_majority(homes: &Homes, partitions: usize) -> bool {
+    2 * partitions > homes.partitions().len()
+}
+
+/// Whether a majority grants epochs. In protocol 6, partition 0 does.
+pub(super) fn is_enabled(homes: &Homes) -> bool {
+    homes.peers().protocol_version() >= PROTOCOL_WITH_MAJORITY_LEASES
+}
+
+pub(super) fn in_each_partition<F>(homes: &Homes, request: impl Fn(PartitionId) -> F) -> FuturesUnordered<F> {
+    homes.partitions().iter().map(|home| request(home.id())).collect()
+}
+
+/// What `read` finds in a majority of the partitions, or else in all that respond soon. Fails unless a majority responds.
+pub(super) async fn search<T, F>(homes: &Homes, read: impl Fn(PartitionId) -> F) -> Result<Vec<T>, HomeError>
+where
+    F: Future<Output = Result<Option<T>, HomeError>>,
+{
+    let (mut reads, mut found, mut responses) = (in_each_partition(homes, read), Vec::new(), 0);
+    while !is_majority(homes, responses) {
+        if let Ok(response) = reads.next().await.ok_or(HomeError::NoHome)? {
+            responses += 1;
+            found.extend(response);
+        }
+    }
+    let others = async {
+        while !is_majority(homes, found.len())
+            && let Some(response) = reads.next().await
+        {
+            found.extend(response.ok().flatten());
+        }
+    };
+    let _ = timeout(Duration::from_millis(LEASE_SEARCH_MS), others).await;
+    Ok(found)
+}
+
+/// The newest lease of a gateway.
+pub(crate) async fn lease(homes: &Homes, gateway: GatewayId) -> Result<Option<Lease>, HomeError> {
+    let read = |partition| homes.request_partition(partition, call::lease(gateway));
+    if !is_enabled(homes) {
+        return read(PartitionId(0)).await;
+    }
+    Ok(Lease::newest(&search(homes, read).await?).cloned())
+}
