@@ -45,7 +45,7 @@ pub trait Nodes: Send + Sync + 'static {
     fn is_current_incarnation(&self, instance: &NodeInstance) -> bool;
     /// The protocol version of the cluster.
     fn protocol_version(&self) -> u16 {
-        rollcall_presence::PROTOCOL_VERSION
+        PROTOCOL_VERSION
     }
 
     /// How much has passed of a grace period that began at `since`, by the monotonic clock.
