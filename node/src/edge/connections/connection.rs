@@ -361,6 +361,9 @@ impl Connection for LiveConnection {
         if !self.rooms().contains(&room) {
             self.node.admit_growth(self.is_restoring())?;
         }
+        if let Some(stream) = &self.stream {
+            stream.confirm().await?;
+        }
         let device = self.device.clone().unwrap_or_else(Device::unknown);
         let (number, outbox, session) = (self.at.number, &self.outbox, self.session.as_ref());
         self.node.rooms.join_room(JoiningConnection { number, outbox, session, device: &device }, room, entry).await
@@ -368,10 +371,21 @@ impl Connection for LiveConnection {
 
     fn set_room_state(&self, room: &RoomId, state: Meta) -> BoxFuture<'static, Result<(), ServiceError>> {
         let (node, number, room) = (self.node.clone(), self.at.number, room.clone());
-        Box::pin(async move { node.rooms.set_room_state(number, &room, state).await })
+        let confirming = self.stream.as_ref().map(StreamLink::confirm);
+        Box::pin(async move {
+            if let Some(confirming) = confirming {
+                confirming.await?;
+            }
+            node.rooms.set_room_state(number, &room, state).await
+        })
     }
 
     async fn leave_room(&mut self, room: &RoomId) {
+        if let Some(stream) = &self.stream
+            && stream.is_replaced().await
+        {
+            return;
+        }
         self.node.rooms.leave_room(self.at.number, self.session.as_ref(), room).await;
     }
 

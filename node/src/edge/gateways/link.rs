@@ -1,11 +1,12 @@
 //! What the streams of one gateway connection share: its epoch, its entry in the status, and the room members that outlive it.
 
-use super::{fence::Fence, partitions::Partitions};
+use super::{fence::Fence, majority, partitions::Partitions};
 use crate::{
     base::limits::RETRY_AFTER_MS,
     edge::{node::Node, rooms::room::LocalRoom},
     wire::{call, request::HomeError},
 };
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use rollcall_api::service::ServiceError;
 use rollcall_presence::{
@@ -104,6 +105,19 @@ impl StreamLink {
 
     pub(crate) async fn write(&self, user: &UserId, command: StreamCommand) -> Result<CommandReply, ServiceError> {
         self.gateway.write(user, Intent::Stream(self.at(), Box::new(command))).await
+    }
+
+    /// Checks that the stream may change rooms. Their partition may have missed a resume.
+    pub(crate) fn confirm(&self) -> BoxFuture<'static, Result<(), ServiceError>> {
+        let link = self.gateway.clone();
+        Box::pin(async move { link.fence.confirm().await })
+    }
+
+    /// Whether a newer connection is known. A leave cannot fail, so it takes effect if that is uncertain.
+    pub(crate) async fn is_replaced(&self) -> bool {
+        let GatewayLink { node, gateway, epoch, fence, .. } = &*self.gateway;
+        fence.confirm().await.is_err()
+            && matches!(majority::lease(&node.homes, *gateway).await, Ok(Some(lease)) if lease.epoch > *epoch)
     }
 
     /// Takes over the room members of the stream's connection, if that ends because the gateway's has.

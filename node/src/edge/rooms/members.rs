@@ -98,10 +98,10 @@ impl Rooms {
         Ok(list)
     }
 
-    /// Fails if a newer connection has the session, and this node has missed that.
+    /// Fails if a newer connection has the session of a socket, and this node has missed that.
     async fn check_not_replaced(&self, user: &UserId, session: Option<&HeldSession>) -> Result<(), ServiceError> {
         let is_unsure = self.sync.may_have_missed_resume(user) && fence::is_supported(&self.homes);
-        let Some(session) = session.filter(|_| is_unsure) else { return Ok(()) };
+        let Some(session) = session.filter(|it| is_unsure && it.id.gateway().is_none()) else { return Ok(()) };
         let superseded = Box::pin(fence::superseded(&self.homes, vec![((), user, session)])).await;
         if superseded.is_empty() { Ok(()) } else { Err(ServiceError::UnknownSession) }
     }
@@ -268,6 +268,10 @@ impl Rooms {
                         }
                         ReportResult::Full { max } => {
                             Err(ServiceError::LimitExceeded { what: "members in this room", max })
+                        }
+                        // The gateway must not take this for a final rejection: it repeats the request on its next connection.
+                        ReportResult::Outdated if self.fenced_stream(client).is_some() => {
+                            Err(unavailable("this gateway connection was replaced"))
                         }
                         ReportResult::Outdated => Err(ServiceError::UnknownSession),
                     };
