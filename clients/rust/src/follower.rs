@@ -107,6 +107,8 @@ pub struct Follower {
     /// Counts the nodes that were tried.
     tried: usize,
     identity: Option<Identity>,
+    /// Stored here so that the fetch survives a canceled call of `recv`.
+    renewal: Option<BoxFuture<'static, Option<String>>>,
     resume: Option<String>,
     view: View,
     /// What was set with `update_session`.
@@ -186,6 +188,7 @@ impl Follower {
             state: FollowerState::Closed,
             tried: 0,
             identity: None,
+            renewal: None,
             resume: None,
             session: SessionUpdate::default(),
             session_due: None,
@@ -457,7 +460,7 @@ impl Follower {
     /// Switches to a new connection. Returns whether the session was resumed.
     fn attach(&mut self, connected: Connected) -> bool {
         let Connected { socket, welcome, identity, renew_at } = connected;
-        self.identity = Some(identity);
+        (self.identity, self.renewal) = (Some(identity), None);
         let ping_interval = Duration::from_millis(welcome.ping_ms);
         let liveness =
             Liveness::new(ping_interval, self.following.ping_interval.is_some(), std::mem::take(&mut self.missed_pong));
@@ -516,8 +519,10 @@ impl Follower {
 
     /// Renews the token, if the source can provide a new one.
     async fn renew_token(&mut self) {
-        let tokens = &self.following.tokens;
-        let fresh = if tokens.renews() { fetch(&**tokens).await.ok() } else { None };
+        let tokens = Arc::clone(&self.following.tokens);
+        let fetching = Box::pin(async move { if tokens.renews() { fetch(&*tokens).await.ok() } else { None } });
+        let fresh = self.renewal.get_or_insert(fetching).await;
+        self.renewal = None;
         if self.identity.as_ref().zip(fresh.as_ref()).is_some_and(|(identity, token)| identity.excludes(token)) {
             return self.end_for_user_change().await;
         }

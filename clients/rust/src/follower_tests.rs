@@ -353,3 +353,15 @@ async fn a_join_waits_for_the_retry_of_invisible() {
         assert_eq!(tokio::time::timeout(DEADLINE, next_json(&mut peer)).await.unwrap()["type"], kind);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_renewal_goes_on_after_a_cancelled_call() {
+    let mut follower = follower();
+    follower.following.tokens = Arc::new(|| async {
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        Ok::<_, crate::TokenError>(token_of("alice"))
+    });
+    for completes in [false, true] {
+        assert_eq!(tokio::time::timeout(Duration::from_secs(2), follower.renew_token()).await.is_ok(), completes);
+    }
+}
