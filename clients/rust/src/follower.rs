@@ -4,6 +4,7 @@
 
 mod lifecycle;
 mod liveness;
+mod pending_status;
 mod status;
 
 use crate::{
@@ -19,9 +20,9 @@ use crate::{
 };
 use futures::future::BoxFuture;
 use liveness::{BACKOFF_AFTER_TIMEOUT, Liveness};
+use pending_status::{FIRST_STATUS_ID, PendingStatus};
 use rollcall_presence::limits::WATCH_FRAME_MAX_IDS;
 use serde_json::{Map, Value};
-use status::{FIRST_STATUS_ID, PendingStatus};
 use std::{
     sync::Arc,
     time::{Duration, SystemTime},

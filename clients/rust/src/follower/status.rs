@@ -1,24 +1,13 @@
 //! A follower's manual status, which is sent until the server confirms it, even at the close.
 
-use super::{Follower, FollowerState};
+use super::{Follower, FollowerState, pending_status::PendingStatus};
 use crate::{
     Answer, Choice, Client, ClientError, Event, Frame, Setting, SocketEvent, command,
     last_status::{self, ATTEMPT_TIMEOUT, FLUSH_TIMEOUT},
 };
 use futures::future::BoxFuture;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::{Instant, timeout};
-
-/// The ids of `status` frames begin here, above those of rooms and groups.
-pub(super) const FIRST_STATUS_ID: u64 = 1 << 48;
-
-pub(super) struct PendingStatus {
-    setting: Value,
-    pub(super) frame: String,
-    pub(super) hides: bool,
-    /// `None` while it is in flight.
-    pub(super) due: Option<Instant>,
-}
 
 impl Follower {
     /// Sets the user's manual status. The newest one is repeated until the server confirms it, or rejects it with [`Event::Refused`].

@@ -181,3 +181,7 @@ impl Calls {
         self.0.iter().filter_map(|call| call.retry_at).filter(|at| *at > now).min()
     }
 }
+
+pub(super) fn send_entry(number: u64, frame: &str) -> String {
+    format!(r#"{{"stream":{number},"frame":{frame}}}"#)
+}

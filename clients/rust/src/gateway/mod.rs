@@ -4,6 +4,7 @@ mod calls;
 mod connection;
 mod error;
 mod flush;
+mod flush_runner;
 mod options;
 mod relocation;
 mod restoring;
@@ -55,7 +56,7 @@ impl Gateway {
             let (servers, tokens) = (options.servers.clone(), options.tokens.clone());
             let mut connection = Connection::open(options).await?;
             let (shared, (stop, stopped)) = (connection.shared.clone(), oneshot::channel());
-            let flushes = flush::run(shared.clone(), servers, tokens);
+            let flushes = flush_runner::run(shared.clone(), servers, tokens);
             let serving = async move {
                 tokio::select! {
                     ending = connection.run() => connection.shared.lock().end(&GatewayError::Closed(ending.to_string())),

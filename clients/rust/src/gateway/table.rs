@@ -1,7 +1,7 @@
 //! The streams of a gateway: batches their frames, and routes the server's frames to them. It does no I/O.
 
 use super::{
-    calls::Reply,
+    calls::{Reply, send_entry},
     error::GatewayError,
     flush::Flushes,
     restoring::Restoring,
@@ -363,10 +363,6 @@ impl Table {
             None => drop(self.timers.insert((Instant::now() + delay, number))),
         }
     }
-}
-
-pub(super) fn send_entry(number: u64, frame: &str) -> String {
-    format!(r#"{{"stream":{number},"frame":{frame}}}"#)
 }
 
 fn send_frame(next: impl FnMut() -> Option<String>) -> Option<String> {

@@ -1,0 +1,15 @@
+//! A manual status that the server has not confirmed yet.
+
+use serde_json::Value;
+use tokio::time::Instant;
+
+/// The ids of `status` frames begin here, above those of rooms and groups.
+pub(super) const FIRST_STATUS_ID: u64 = 1 << 48;
+
+pub(super) struct PendingStatus {
+    pub(super) setting: Value,
+    pub(super) frame: String,
+    pub(super) hides: bool,
+    /// `None` while it is in flight.
+    pub(super) due: Option<Instant>,
+}
