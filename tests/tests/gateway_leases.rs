@@ -6,6 +6,10 @@ use futures::{StreamExt as _, future::join_all, stream::FuturesUnordered};
 use rollcall_presence::{UserId, partition_of};
 use rollcall_tests::{Client, Cut, ProcessCluster, Socket, StatusAnswer, TestCluster, eventually};
 use serde_json::{Value, json};
+use tokio::sync::Mutex;
+
+/// Several clusters of five nodes that start at once overload two cores.
+static FIVE_NODES: Mutex<()> = Mutex::const_new(());
 
 /// Two of five nodes, without which fewer than half of the partitions have no quorum.
 struct Loss {
@@ -82,6 +86,7 @@ async fn until_status(service: &Client, stream: u64, status: &str) {
 
 #[tokio::test]
 async fn a_lost_partition_affects_only_its_own_streams_and_keeps_their_sessions() {
+    let _turn = FIVE_NODES.lock().await;
     let mut cluster = ProcessCluster::plan(5).set("presence.grace_ms", "10s").start().await;
     let Loss { nodes, survivor, lost: [waiting, unnamed, closed], healthy: [kept, forgotten] } =
         Loss::plan(&cluster.admin(0)).await;
@@ -95,6 +100,7 @@ async fn a_lost_partition_affects_only_its_own_streams_and_keeps_their_sessions(
         assert_eq!(try_open(&mut new, stream).await["failed"][0]["code"], "unavailable");
     }
     new.must(json!({"type": "close", "streams": [closed]})).await;
+    assert_eq!(try_open(&mut new, closed).await["failed"][0]["code"], "unavailable", "this does not undo the close");
     new.must(json!({"type": "synced"})).await;
     until_status(&service, forgotten, "offline").await;
 
@@ -111,6 +117,7 @@ async fn a_lost_partition_affects_only_its_own_streams_and_keeps_their_sessions(
 
 #[tokio::test]
 async fn an_expired_lease_ends_only_the_sessions_of_its_partition() {
+    let _turn = FIVE_NODES.lock().await;
     let mut cluster = ProcessCluster::plan(5).set("presence.grace_ms", "10s").start().await;
     let Loss { nodes, survivor, lost: [waiting, ..], healthy: [expired, _] } = Loss::plan(&cluster.admin(0)).await;
     let service = cluster.service(survivor);
@@ -127,6 +134,7 @@ async fn an_expired_lease_ends_only_the_sessions_of_its_partition() {
 
 #[tokio::test]
 async fn exactly_one_of_concurrent_resumes_wins() {
+    let _turn = FIVE_NODES.lock().await;
     let mut cluster = ProcessCluster::plan(5).set("presence.grace_ms", "1m").start().await;
     let Loss { nodes, survivor, healthy, .. } = Loss::plan(&cluster.admin(0)).await;
     let token = gateway_with(&cluster.service(survivor), &healthy).await.resume();
@@ -155,6 +163,7 @@ async fn exactly_one_of_concurrent_resumes_wins() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_partition_that_missed_a_resume_accepts_neither_a_write_nor_the_close_of_the_old_connection() {
+    let _turn = FIVE_NODES.lock().await;
     let cluster = TestCluster::plan(5).with(|s| s.presence.grace_ms = 60_000).start().await;
     let Loss { nodes, survivor, lost: [stream, ..], .. } = Loss::plan(&cluster.admin(0)).await;
     let [minority, majority] = [nodes[0], survivor].map(|at| cluster.client(at, "chat", "service"));
