@@ -55,6 +55,13 @@ async fn signing_out_after_a_reload_does_not_bring_back_the_old_meta_or_status()
     gateway.must(json!({"type": "close", "streams": [2]})).await;
     let shown = alice.sees("me").await;
     assert_eq!((&shown["status"], &shown["meta"]), (&json!("online"), &json!({"tv": 1})));
+
+    // The new stream overtakes the close of the old one.
+    for stream in [1, 3] {
+        open(&mut gateway, stream, &alice, "tv").await;
+    }
+    gateway.must(json!({"type": "close", "streams": [1], "grace": true})).await;
+    assert_eq!(alice.sees("me").await["meta"], json!({}));
 }
 
 #[tokio::test]

@@ -105,6 +105,12 @@ impl<R: Relations> Transaction<'_, R> {
                 let session = self.live_session(&id)?;
                 set_closed(session, true);
                 session.last_contact = now;
+                // The stream that replaces it may have overtaken this close.
+                let device = session.device.clone();
+                let mut newer = self.record.sessions.iter().skip_while(|session| session.id != id);
+                if newer.any(|other| other.device == device && other.stream.is_some_and(|stream| !stream.is_closed)) {
+                    self.supersede_closed_streams(&device);
+                }
                 Ok(CommandReply::Done)
             }
             (StreamCommand::PutStatus(status, text, meta, expires_in_s), _) => {
@@ -112,9 +118,7 @@ impl<R: Relations> Transaction<'_, R> {
             }
             (StreamCommand::ClearStatus, _) => self.execute(&Intent::ClearStatus),
         }?;
-        if let CommandReply::Session(opened) = &reply
-            && self.relations.protocol_version() >= PROTOCOL_WITH_DISPLACEMENT
-        {
+        if let CommandReply::Session(opened) = &reply {
             self.supersede_closed_streams(&opened.device);
         }
         Ok(reply)
@@ -122,6 +126,9 @@ impl<R: Relations> Transaction<'_, R> {
 
     /// After a reload, what the previous page showed must not reappear when the new one signs out.
     fn supersede_closed_streams(&mut self, device: &Device) {
+        if self.relations.protocol_version() < PROTOCOL_WITH_DISPLACEMENT {
+            return;
+        }
         for session in &mut self.record.sessions {
             if session.device == *device && session.stream.is_some_and(|stream| stream.is_closed) {
                 (session.meta, session.session_status) = (None, SessionStatus::default());

@@ -157,6 +157,11 @@ impl Executor {
         let (identity, watches_contacts) =
             (self.identity.of_stream(request.user.clone(), rooms), request.watch_contacts);
         let available = self.service.check_partition(&request.user);
+        if matches!(state, StreamState::Detached(detached) if detached.pending == Some(StreamCommand::End)) {
+            // That close was acknowledged, so this opens a new session.
+            self.service.execute(number, &request.user, StreamCommand::End).await?;
+            *state = StreamState::Closed;
+        }
         if available.is_err() && matches!(state, StreamState::Closed) {
             *state = StreamState::failed(request.user.clone(), false); // the partition may have a session for it
         }

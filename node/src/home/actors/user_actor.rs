@@ -46,7 +46,7 @@ pub(super) struct UserState {
     in_flight: u32,
     /// Sessions of which a change was proposed since nothing was in flight: the record may not have it yet.
     changing: Vec<SessionId>,
-    /// The sessions that the requests in flight may displace.
+    /// The sessions that a new one may displace. The partition's actor renews them before each opening.
     displaceable: Vec<Displaceable>,
     /// Whether no request other than a heartbeat has arrived since the actor was asked to passivate.
     may_passivate: bool,
@@ -106,7 +106,7 @@ impl Actor for UserActor {
             }
         }
         if state.in_flight == 0 {
-            (state.changing, state.displaceable) = Default::default();
+            state.changing = Vec::new();
             if state.may_passivate || state.record.sessions.is_empty() {
                 state.report_idle();
             }
