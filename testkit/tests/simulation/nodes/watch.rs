@@ -33,7 +33,9 @@ impl Sighting<'_> {
         let permissions = |since| commits.permissions(viewer, subject, since..=self.now);
         if version == 0 {
             // After a failover, a removed contact may be hidden until its node has read the groups that the two share.
-            let lost_contact = commits.changes(&Entry::contact(subject, viewer)).any(|change| !change.is_listed);
+            let contact = Entry::contact(subject, viewer);
+            let lost_contact = commits.changes(&contact).any(|change| !change.is_listed)
+                && commits.was(&contact, false, began.saturating_sub(APPLY_LAG_US + FEED_LAG_US));
             let is_explained = presence.stale
                 || lost_contact
                 || commits.may_seem_unrelated(viewer, subject, self.now.saturating_sub(APPLY_LAG_US + FEED_LAG_US))
