@@ -310,15 +310,16 @@ pub(crate) enum ReportResult {
 
 /// Reports a change of a room on this node.
 pub(crate) fn room_report(report: RoomReport, stream: Option<HeldSession>) -> RoomCall<ReportResult> {
+    let request = match stream {
+        Some(stream) => RoomRequest::StreamReport(report, stream),
+        None => RoomRequest::Report(report),
+    };
     call!(
-           match stream {
-    Some(stream) => RoomRequest::StreamReport(report, stream),
-    None => RoomRequest::Report(report),
-    },
-           RoomReply::Reported { membership, delta, total } => ReportResult::Accepted { membership, delta, total },
-           RoomReply::Full { max } => ReportResult::Full { max },
-           RoomReply::Outdated => ReportResult::Outdated
-       )
+     request,
+     RoomReply::Reported { membership, delta, total } => ReportResult::Accepted { membership, delta, total },
+        RoomReply::Full { max } => ReportResult::Full { max },
+        RoomReply::Outdated => ReportResult::Outdated
+    )
 }
 
 /// A room's total, and a page of its listed members.

@@ -189,7 +189,7 @@ impl Rooms {
     pub(super) async fn remove_member(self: &Arc<Self>, room: &Arc<LocalRoom>, number: u64) {
         let _changing = room.lock_member(number).await;
         if let Departure::Listed(session) = room.remove(number) {
-            self.report_left(room, session).await;
+            self.report_left_as(room, session.clone(), Some(&session)).await;
         }
     }
 

@@ -135,7 +135,10 @@ impl HomeRoom {
         gateways: &RoomGateways,
         is_over: impl Fn(u64, &NodeInstance) -> bool,
     ) -> bool {
-        self.remove_all(|held| matches!(held.claim, Claim::Abandoned(since) if !held.has_resuming_gateway(gateways) && is_over(since, &held.shown.node)));
+        self.remove_all(|held| {
+            !held.has_resuming_gateway(gateways)
+                && matches!(held.claim, Claim::Abandoned(since) if is_over(since, &held.shown.node))
+        });
         self.has_abandoned()
     }
 
