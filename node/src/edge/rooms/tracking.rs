@@ -5,16 +5,19 @@ use crate::{base::limits::GRACE_CHECK_MS, edge::gateways::majority::lease, wire:
 use futures::future::join_all;
 use rollcall_api::service::ServiceError;
 use rollcall_cluster::aligned_sleep;
-use rollcall_presence::{PartitionId, UserId};
+use rollcall_presence::{GatewayId, NodeInstance, PartitionId, UserId};
 use std::{
     collections::{BTreeMap, btree_map::Entry},
     sync::Arc,
     time::Duration,
 };
-use tokio::task::JoinHandle;
+use tokio::{sync::Mutex, task::JoinHandle};
 
 /// Users to read, each with its orphans in the rooms that this node is the home of.
 type DueUsers = BTreeMap<UserId, Vec<Orphan>>;
+
+/// The node of each gateway that has synced. A lease takes a request to every partition, so the reads of one round share them.
+type SyncedOn = Arc<Mutex<BTreeMap<GatewayId, Option<NodeInstance>>>>;
 
 impl Rooms {
     /// Updates the members whose users have changed. Call it on every tick.
@@ -63,9 +66,10 @@ impl Rooms {
         let mut reads: BTreeMap<PartitionId, JoinHandle<()>> = BTreeMap::new();
         loop {
             aligned_sleep(Duration::from_millis(GRACE_CHECK_MS)).await;
+            let synced_on = SyncedOn::default();
             for (partition, users) in self.due_users().await {
                 if reads.get(&partition).is_none_or(JoinHandle::is_finished) {
-                    reads.insert(partition, tokio::spawn(self.clone().refresh(users)));
+                    reads.insert(partition, tokio::spawn(self.clone().refresh(users, synced_on.clone())));
                 } else {
                     users.keys().for_each(|user| self.registry.tracked.mark_outdated(user));
                 }
@@ -87,12 +91,12 @@ impl Rooms {
         due
     }
 
-    async fn refresh(self: Arc<Self>, due: DueUsers) {
+    async fn refresh(self: Arc<Self>, due: DueUsers, synced_on: SyncedOn) {
         let users: Vec<UserId> = due.keys().cloned().collect();
         let Ok(snapshots) = self.sync.track(&users).await else {
             return users.iter().for_each(|user| self.registry.tracked.mark_outdated(user));
         };
-        let mut synced_on = BTreeMap::new();
+        let mut synced_on = synced_on.lock().await;
         for (orphans, snapshot) in due.into_values().zip(snapshots) {
             for orphan in orphans {
                 for gateway in snapshot.sessions.iter().filter_map(|session| session.id.gateway()) {
