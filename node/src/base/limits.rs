@@ -267,6 +267,8 @@ pub const OCCUPANCY_BATCH_MS: u64 = 20;
 pub const OCCUPANCY_CHECK_MS: u64 = 1_000;
 /// The time between two reads of the users whose exits wait for a gateway, ms per user: 500 reads a second in a partition.
 pub const HELD_EXIT_READ_MS: u64 = 2;
+/// How often such a read is tried before it waits for the next: enough to outlast an election.
+pub const HELD_EXIT_READ_ATTEMPTS: usize = 3;
 /// Leaves that a home remembers of a gateway that has not synced: a few hundred KiB. The exits of further ones may wait for `synced`.
 pub const GATEWAY_LEAVES_KEPT: usize = 4_096;
 /// How long a node waits to learn whether its connections were replaced, ms. An unavailable home of a user must not hold up rooms.

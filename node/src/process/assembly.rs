@@ -162,7 +162,7 @@ fn spawn_tasks(node: &Arc<Node>, reporter: &Arc<Reporter>, on_fatal: &OnFatal) -
     let sync = rooms.sync.clone();
     let recording = Arc::new(Recording {
         partitions: node.homes.partitions().len() as u16,
-        read_users: Box::new(move |users| {
+        read_users: Arc::new(move |users| {
             let sync = sync.clone();
             Box::pin(async move { sync.track(&users).await.ok() })
         }),

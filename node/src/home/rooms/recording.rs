@@ -4,7 +4,7 @@
 
 use super::recorder::OccupancyRecorder;
 use crate::{
-    base::limits::{OCCUPANCY_BATCH_MS, OCCUPANCY_CHECK_MS, ROOM_WEBHOOK_UNUSED_MS},
+    base::limits::{HELD_EXIT_READ_ATTEMPTS, OCCUPANCY_BATCH_MS, OCCUPANCY_CHECK_MS, ROOM_WEBHOOK_UNUSED_MS},
     home::partition::HomePartition,
     wire::user_state::UserSnapshot,
 };
@@ -22,7 +22,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(OCCUPANCY_CHECK_MS);
 const BATCH_INTERVAL: Duration = Duration::from_millis(OCCUPANCY_BATCH_MS);
 
 /// Reads users of one partition at their home.
-type ReadUsers = Box<dyn Fn(Vec<UserId>) -> BoxFuture<'static, Option<Vec<UserSnapshot>>> + Send + Sync>;
+type ReadUsers = Arc<dyn Fn(Vec<UserId>) -> BoxFuture<'static, Option<Vec<UserSnapshot>>> + Send + Sync>;
 
 /// Records the occupants of rooms.
 pub(crate) struct Recording {
@@ -91,11 +91,18 @@ impl Recording {
             by_partition.entry(partition_of(&exit.user, self.partitions)).or_default().push(exit);
         }
         for exits in by_partition.into_values() {
-            let reading = (self.read_users)(exits.iter().map(|exit| exit.user.clone()).collect());
-            let mailbox = home.mailbox.clone();
+            let (read_users, mailbox) = (self.read_users.clone(), home.mailbox.clone());
             tokio::spawn(async move {
-                let read = exits.into_iter().zip(reading.await?);
-                mailbox.ask(|state, _| read.for_each(|(exit, user)| state.rooms.review_exit(exit, &user))).await.ok()
+                for _ in 0..HELD_EXIT_READ_ATTEMPTS {
+                    if let Some(users) = read_users(exits.iter().map(|exit| exit.user.clone()).collect()).await {
+                        let read = exits.into_iter().zip(users);
+                        let _ = mailbox
+                            .ask(|state, _| read.for_each(|(exit, user)| state.rooms.review_exit(exit, &user)))
+                            .await;
+                        return;
+                    }
+                    sleep(CHECK_INTERVAL).await;
+                }
             });
         }
     }
