@@ -16,7 +16,9 @@ const RETRY_PERCENT: u64 = 80;
 /// The percentage of resumes after which a gateway is slow to join its rooms again, as a large one is.
 const SLOW_PERCENT: u64 = 40;
 /// How long it then takes, ms: longer than a home waits for the members of sockets.
-const SLOW_REJOIN_MS: Range<u64> = GRACE_MS..4 * GRACE_MS;
+const SLOW_REJOIN_MS: Range<u64> = GRACE_MS..3 * GRACE_MS;
+/// The same with a room webhook. Exits are also held during the pause of grace periods after a cluster start.
+const SLOWEST_REJOIN_MS: Range<u64> = 5 * GRACE_MS..7 * GRACE_MS;
 
 /// When a gateway that has just resumed begins to join its rooms again, µs.
 pub(super) fn draw_rejoin(workload: &Workload) -> u64 {
@@ -25,7 +27,8 @@ pub(super) fn draw_rejoin(workload: &Workload) -> u64 {
         return 0;
     }
     workload.count("slow_rejoins");
-    let at = world.now() + world.rng.within(SLOW_REJOIN_MS) * 1_000;
+    let takes_ms = if world.room_receiver.is_some() { SLOWEST_REJOIN_MS } else { SLOW_REJOIN_MS };
+    let at = world.now() + world.rng.within(takes_ms) * 1_000;
     world.note(format_args!("the gateway joins again at {at} µs"));
     workload.last_rejoin.fetch_max(at, Ordering::SeqCst);
     at
