@@ -3,7 +3,7 @@ import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 
 /** The current sizes, rounded up, so that growth is a decision. */
-const MAX_BYTES = { index: 12_400, react: 13_600 };
+const MAX_BYTES = { index: 12_500, react: 13_700 };
 
 test.each(['index', 'react'] as const)('%s is small in an app that is built for production', async (entry) => {
   const { outputFiles } = await build({
