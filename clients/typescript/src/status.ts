@@ -11,6 +11,8 @@ const RETRY_MS = 1_000;
 interface Pending {
   status: MyStatus;
   body: object;
+  /** An unconfirmed `invisible` that it has replaced, and that is sent if this status is invalid. */
+  fallback: Pending | undefined;
   resolve: (done: void | Promise<void>) => void;
   reject: (error: RollcallError) => void;
 }
@@ -30,10 +32,11 @@ export class ManualStatus {
 
   set(status: MyStatus, body: object): Promise<void> {
     const earlier = this.#pending;
+    const fallback = earlier?.status.status === 'invisible' ? earlier : earlier?.fallback;
     const done = new Promise<void>((resolve, reject) => {
-      this.#pending = this.#newest = { status, body, resolve, reject };
+      this.#pending = this.#newest = { status, body, fallback, resolve, reject };
     });
-    earlier?.resolve(done);
+    if (earlier !== fallback) earlier?.resolve(done);
     if (status.status === 'invisible') this.#connection.hold();
     this.send();
     return done;
@@ -54,12 +57,13 @@ export class ManualStatus {
       if (pending !== this.#pending) return;
       if (response.type === 'error' && response.after_ms !== null)
         return void setTimeout(() => this.send(), response.after_ms);
-      this.#pending = undefined;
-      this.#connection.release();
+      this.#pending = response.type === 'error' ? pending.fallback : undefined;
+      if (this.#pending) this.send();
+      else this.#connection.release();
       if (response.type === 'error') return pending.reject(new RollcallError(response.code, response.detail));
       // The `setting` frame may come later, and older servers send none.
       if (this.value === before) this.receive(pending.status);
-      pending.resolve();
+      for (let each: Pending | undefined = pending; each; each = each.fallback) each.resolve();
     });
   }
 
@@ -67,18 +71,23 @@ export class ManualStatus {
   flush(): void {
     const token = this.#connection.tokens.current;
     if (!token) return;
-    this.#pending?.resolve(this.#overHttp(this.#pending, token));
+    const [newest, deadline] = [this.#newest, Date.now() + FLUSH_MAX_MS];
+    let done: Promise<void> | undefined;
+    for (let each = this.#pending; each; each = each.fallback) {
+      const { body } = each;
+      const send = () => this.#overHttp(body, newest, token, deadline);
+      each.resolve((done = done?.catch(send) ?? send()));
+    }
     this.#pending = undefined;
   }
 
   onClosed(): void {
-    this.#pending?.reject(closed());
+    for (let each = this.#pending; each; each = each.fallback) each.reject(closed());
     this.#pending = undefined;
     this.#connection.release();
   }
 
-  async #overHttp(pending: Pending, token: string): Promise<void> {
-    const deadline = Date.now() + FLUSH_MAX_MS;
+  async #overHttp(status: object, newest: Pending | undefined, token: string, deadline: number): Promise<void> {
     let cause;
     for (let failures = 0; Date.now() < deadline; failures++) {
       const abort = new AbortController();
@@ -90,8 +99,8 @@ export class ManualStatus {
         await put('sessions/deletion-check', {}).catch((error: unknown) => {
           if ((error as RollcallError).code !== 'unknown_session') throw error;
         });
-        if (pending !== this.#newest) break;
-        await put('status', pending.body);
+        if (newest !== this.#newest) break;
+        await put('status', status);
         return;
       } catch (error) {
         if (!['unreachable', 'unavailable', 'rate_limited'].includes((error as RollcallError).code)) throw error;

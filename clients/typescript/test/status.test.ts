@@ -118,6 +118,37 @@ test('nothing that others see overtakes a rejected invisible', async () => {
   expect(visible()).toHaveLength(2);
 });
 
+test('an invalid status does not replace an unconfirmed invisible', async () => {
+  const { rollcall } = await connected(server);
+  const busy = { code: 'rate_limited', detail: 'wait', after_ms: 3_000 };
+  server.rejects.status = [busy, { code: 'invalid_request', detail: 'too long' }, busy];
+  const results = Promise.allSettled([rollcall.setStatus('invisible'), rollcall.setStatus('dnd')]);
+  rollcall.room('table');
+  await pass(2_999);
+  expect(server.session.sent('join')).toEqual([]);
+  await pass(2);
+  expect(await results).toMatchObject([{ status: 'fulfilled' }, { status: 'rejected' }]);
+  expect(server.setting.status).toBe('invisible');
+  expect(server.session.sent('join')).toHaveLength(1);
+});
+
+test('an invalid status does not replace an invisible at close', async () => {
+  const bodies: string[] = [];
+  vi.stubGlobal('fetch', (_: string, { body }: { body: string }) => {
+    bodies.push(body);
+    return Promise.resolve({
+      ok: !body.includes('dnd'),
+      json: () => ({ code: 'invalid_request', detail: 'too long' }),
+    });
+  });
+  const { rollcall } = await connected(server);
+  server.silent = true;
+  const results = Promise.allSettled([rollcall.setStatus('invisible'), rollcall.setStatus('dnd')]);
+  rollcall.close();
+  expect(await results).toMatchObject([{ status: 'fulfilled' }, { status: 'rejected' }]);
+  expect(bodies.at(-1)).toContain('invisible');
+});
+
 test('the answer to an earlier status does not end a later one', async () => {
   const { rollcall } = await connected(server);
   server.rejects.status = [
