@@ -47,6 +47,7 @@ class Relay:
         self.sent: list[str] = []
         # The next frame of each of these types fails with `unavailable`.
         self.rejects: set[str] = set()
+        self.drops_resume = False
         self.arrival = asyncio.Event()
 
     @asynccontextmanager
@@ -62,7 +63,7 @@ class Relay:
     async def _serve(self, client: ServerConnection) -> None:
         assert client.request
         self.client = client
-        url = self.target + client.request.path
+        url = self.target + ("/v1/gateway" if self.drops_resume else client.request.path)
         upstream = await connect(url, additional_headers={"authorization": client.request.headers["authorization"]})
 
         async def respond() -> None:
@@ -249,3 +250,79 @@ async def test_the_first_connection_fails_over_but_a_rejected_token_is_final(ser
         url = f"http://127.0.0.1:{broken.sockets[0].getsockname()[1]}"
         await fails(Gateway(AsyncRollcall(url, key=KEY, retries=0)).__aenter__(), "unreachable")
         await fails(Gateway(AsyncRollcall([url, server.url], key="x" * 32)).__aenter__(), "unauthenticated")
+
+
+async def is_invisible(backend: AsyncRollcall, stream: Stream) -> bool:
+    return (await backend.status.get(stream.user))["setting"]["status"] == "invisible"
+
+
+@pytest.mark.parametrize("closes", [False, True])
+@with_deadline
+async def test_the_newest_status_wins_across_streams(
+    backend: AsyncRollcall, closes: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if closes:
+        # The streams stay unopened, as in an outage.
+        monkeypatch.setattr("rollcall_sdk.gateway._multiplexer.MAX_OPENS", 0)
+    async with Gateway(backend) as gateway:
+        first = gateway.open(someone("alice"))
+        second = gateway.open(first.user)
+        # This delays the older status.
+        delays = [] if closes else [second.unwatch(["bob"]), second.update(activity="idle")]
+        closings = [first.close(), second.close()] if closes else []
+        await asyncio.gather(*delays, second.set_status("dnd"), first.set_status("invisible"), *closings)
+    assert await is_invisible(backend, first)
+
+
+@with_deadline
+async def test_an_invalid_status_does_not_replace_an_invisible_at_a_close(backend: AsyncRollcall) -> None:
+    async with Gateway(backend) as gateway:
+        stream = gateway.open(someone("alice"))
+        invalid = fails(stream.set_status("dnd", text="x" * 600), "invalid_request")
+        await asyncio.gather(stream.set_status("invisible"), invalid, stream.close())
+    assert await is_invisible(backend, stream)
+
+
+@with_deadline
+async def test_other_streams_wait_for_the_invisible_of_a_closed_one(
+    server: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    relay, http_works = Relay(server.url), asyncio.Event()
+    monkeypatch.setattr("rollcall_sdk.gateway._status_flush.StatusFlush._call", lambda *_: http_works.wait())
+    monkeypatch.setattr("rollcall_sdk.gateway._status_flush.ATTEMPT_MAX_S", 0)
+    async with relay.gateway() as gateway:
+        user = someone("alice")
+        closing, other, bob = gateway.open(user), gateway.open(user), gateway.open(someone("bob"))
+        await other.wait_opened()
+        hidden = asyncio.gather(closing.set_status("invisible"), closing.close())
+        await sessions(AsyncRollcall(server.url, key=KEY), closing, 1)
+        relay.sent.clear()
+        later = asyncio.gather(gateway.open(user).wait_opened(), other.update(meta={"secret": 1}))
+        for _ in range(2):
+            await bob.unwatch(["carol"])
+        http_works.set()
+        assert not {"open", "activity"} & set(relay.sent)
+        await asyncio.gather(hidden, later)
+
+
+@with_deadline
+async def test_an_invalid_update_does_not_keep_a_new_session_from_being_restored(
+    server: Server, backend: AsyncRollcall
+) -> None:
+    relay = Relay(server.url)
+    async with relay.gateway() as gateway:
+        stream = gateway.open(someone("alice"))
+        await stream.update(meta={"game": "go"})
+        relay.drops_resume = True
+        relay.client.transport.abort()
+        await fails(stream.update(meta={"game": "x" * 20_000}), "invalid_request")
+        await stream.unwatch(["bob"])
+        assert [each["meta"] for each in await backend.sessions.list(stream.user)] == [{"game": "go"}] * 2
+
+
+@with_deadline
+async def test_superseded_joins_count_toward_the_limit_of_pending_calls(backend: AsyncRollcall) -> None:
+    async with Gateway(backend) as gateway:
+        stream = gateway.open(someone("alice"), rooms=["a"])
+        pairs = [call("a") for _ in range(100) for call in (stream.join, stream.leave)]
+        await asyncio.gather(*pairs, fails(stream.join("a"), "limit_exceeded"))

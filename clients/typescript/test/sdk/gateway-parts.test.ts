@@ -55,6 +55,13 @@ test('waiting calls are superseded, except for the first invisible', () => {
   expect(requests.takeAll().map(({ frame }) => frame)).toEqual(expected);
 });
 
+test('superseded joins count toward the limit of pending calls', () => {
+  const requests = new Requests();
+  for (let pair = 0; pair < 100; pair++)
+    for (const type of ['join', 'leave'] as const) void requests.add({ type, room: 'a' });
+  expect(() => requests.add({ type: 'join', room: 'a' })).toThrow('too many');
+});
+
 test('the time between moves doubles', async () => {
   const now = vi.spyOn(performance, 'now');
   onTestFinished(() => now.mockRestore());

@@ -1,7 +1,9 @@
 // Tests gateways against a real server.
 import { readFile } from 'node:fs/promises';
-import { afterAll, expect, onTestFinished, test } from 'vitest';
+import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
+import { Deferred } from '../../src/server/gateway/requests.js';
 import { Rollcall, type GatewayOptions, type Options, type Stream, type StreamEvent } from '../../src/server/index.js';
+import { Transport } from '../../src/server/transport.js';
 import { startRelay, type Sent } from '../support/relay.js';
 import { KEY, problem, script, until } from '../support/scripted.js';
 import { Server, someone } from '../support/server.js';
@@ -177,4 +179,67 @@ test('the first connection fails over, but a rejected token is final', async () 
   await connect({ url: [busy.url, server.url] });
   await expect(connect({ url: busy.url, retries: 0 })).rejects.toMatchObject({ code: 'unavailable' });
   await expect(connect({ key: KEY })).rejects.toMatchObject({ code: 'unauthenticated', status: 401 });
+});
+
+const manualStatus = async (user: string) => (await rollcall.status.get(user)).setting.status;
+
+test.each([false, true])('the newest status wins across streams (closing: %s)', async (closes) => {
+  const [gateway, user] = [await connect(), someone('alice')];
+  const [first, second] = [gateway.open(user), gateway.open(user)];
+  // This delays the older status.
+  const delays = closes ? [] : [second.unwatch(['bob']), second.update({ activity: 'idle' })];
+  await Promise.all([...delays, second.setStatus('dnd'), first.setStatus('invisible'), closes && gateway.close()]);
+  expect(await manualStatus(user)).toBe('invisible');
+});
+
+test('a status waits for one that another stream is sending', async () => {
+  const relay = await startRelay(server.url);
+  const [gateway, user] = [await connect({ url: relay.url }), someone('alice')];
+  const [first, second] = [gateway.open(user), gateway.open(user)];
+  await Promise.all([first.opened, second.opened]);
+  relay.intercept.set('send', () => ({ type: 'deliver', frames: [] }));
+  const calls = Promise.all([first.clearStatus(), second.setStatus('invisible')]);
+  await until(() => relay.sent).toContain('clear_status');
+  const sent = [...relay.sent];
+  relay.cut();
+  await calls;
+  expect(sent).not.toContain('status');
+  expect(await manualStatus(user)).toBe('invisible');
+});
+
+test('an invalid status does not replace an invisible at a close', async () => {
+  const stream = (await connect()).open(someone('alice'));
+  await stream.opened;
+  const calls = [stream.setStatus('invisible'), stream.setStatus('dnd', { text: 'x'.repeat(600) }), stream.close()];
+  expect(await Promise.allSettled(calls)).toMatchObject([{ status: 'fulfilled' }, { status: 'rejected' }, {}]);
+  expect(await manualStatus(stream.user)).toBe('invisible');
+});
+
+test('other streams wait for the invisible of a closed one', async () => {
+  const [relay, http] = [await startRelay(server.url), new Deferred()];
+  const [gateway, user] = [await connect({ url: relay.url }), someone('alice')];
+  const [other, bob] = [gateway.open(user), gateway.open(someone('bob'))];
+  await other.opened;
+  const call = vi.spyOn(Transport.prototype, 'call').mockReturnValue(http.promise);
+  onTestFinished(() => call.mockRestore());
+  relay.sent.length = 0;
+  const closing = gateway.open(user);
+  const calls = [closing.setStatus('invisible'), closing.close({ grace: true })];
+  calls.push(gateway.open(user).opened, other.update({ meta: { secret: 1 } }));
+  await bob.unwatch(['carol']);
+  const early = relay.sent.filter((type) => type === 'open' || type === 'activity');
+  http.resolve();
+  await Promise.all(calls);
+  expect(early).toEqual([]);
+});
+
+test('an invalid update does not keep a new session from being restored', async () => {
+  const relay = await startRelay(server.url);
+  const stream = (await connect({ url: relay.url })).open(someone('alice'));
+  await stream.update({ meta: { game: 'go' } });
+  relay.dropsResume = true;
+  relay.cut();
+  await expect(stream.update({ meta: { game: 'x'.repeat(20_000) } })).rejects.toThrow();
+  await stream.unwatch(['bob']);
+  expect((await rollcall.sessions.list(stream.user)).map(({ meta }) => meta)).toEqual([{ game: 'go' }, { game: 'go' }]);
 });

@@ -6,12 +6,14 @@ from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
 from functools import partial
 from typing import cast
+from weakref import WeakValueDictionary
 
 from .._errors import RollcallError
 from .._retries import logger, retry_delay
 from ._frames import BATCH_BYTES, MAX_ENTRIES, RETRYABLE, Frame, GatewayWelcome, Outgoing, encode, frame_error
 from ._pacer import Pacer
 from ._status_flush import CLOSE_MAX_S, StatusFlush
+from ._status_order import StatusOrder
 from ._stream_state import StreamState
 
 # The server's limit for unanswered `open` frames.
@@ -45,6 +47,7 @@ class Multiplexer:
         self.rejection = asyncio.Event()
         self.pacer = Pacer()
         self._status_flush = status_flush
+        self._status_orders: WeakValueDictionary[str, StatusOrder] = WeakValueDictionary()
         self.streams: dict[int, StreamState] = {}
         self._resume_window = resume_window
         self._on_connect = on_connect
@@ -90,8 +93,8 @@ class Multiplexer:
             self._rejected.add(stream.id)
             self._after(REJOIN_MAX_S, partial(self.on_restored, stream))
 
-    def on_status_chosen(self, user: str) -> None:
-        self._status_flush.cancel(user)
+    def status_order(self, user: str) -> StatusOrder:
+        return self._status_orders.setdefault(str(user), StatusOrder())
 
     def close(self, stream: StreamState, grace: bool, error: Exception | None = None) -> list[Awaitable[None]]:
         """Returns what the app's call has to wait for."""
@@ -186,9 +189,11 @@ class Multiplexer:
                 return Outgoing(frame, partial(self._on_closed, closing))
         is_retry = bool(self._to_retry) and not self._is_retrying
         if (is_retry or self._to_open) and self._opens < MAX_OPENS:
+            batch = _take_batch(self._to_retry, MAX_RETRIED_STREAMS) if is_retry else _take_batch(self._to_open)
+            if not batch:
+                return self.next_frame()
             self._opens += 1
             self._is_retrying |= is_retry
-            batch = _take_batch(self._to_retry, MAX_RETRIED_STREAMS) if is_retry else _take_batch(self._to_open)
             frame = {"type": "open", "streams": list(batch.values())}
             return Outgoing(frame, partial(self._on_opened, batch, is_retry))
         if self._sync_is_due and not self._restoring and not self._has_ended:
@@ -263,12 +268,15 @@ class Multiplexer:
 
 def _take_batch(queue: Queue, limit: int = MAX_ENTRIES) -> dict[StreamState, Frame]:
     """Removes as many streams from the queue as fit into a frame, and returns them with their entries."""
-    batch, size = {}, 0
+    batch, postponed, size = {}, [], 0
     for stream in queue:
+        if stream.postpone_open():
+            postponed.append(stream)
+            continue
         batch[stream] = stream.take()
         size += len(encode(batch[stream]))
         if len(batch) == limit or size > BATCH_BYTES:
             break
-    for stream in batch:
+    for stream in (*batch, *postponed):
         del queue[stream]
     return batch

@@ -27,6 +27,10 @@ class Request:
     calls: list[Call] = field(default_factory=list)
     failures: int = 0
     retry_at: float = 0
+    # Its position among the calls on all of the user's streams.
+    number: int = 0
+    # Whether it has superseded values that were to restore the session.
+    replaces_restore: bool = False
 
     @property
     def is_status(self) -> bool:
@@ -35,6 +39,11 @@ class Request:
     @property
     def hides(self) -> bool:
         return self.is_status and self.frame.get("status") == "invisible"
+
+    @property
+    def is_exempt(self) -> bool:
+        """Superseding already limits the number of these."""
+        return self.is_status or self.frame["type"] == "activity"
 
     @property
     def is_urgent(self) -> bool:
@@ -63,13 +72,16 @@ class Requests:
     def is_rejoining(self) -> bool:
         return any(each.frame["type"] == "join" and not each.calls for each in self._all)
 
-    def add(self, frame: Frame) -> Call:
-        request = Request(frame)
-        # Superseding already limits the number of these.
-        is_exempt = request.is_status or frame["type"] == "activity"
+    @property
+    def _pending_calls(self) -> int:
+        return sum(min(len(each.calls), 1) if each.is_exempt else len(each.calls) for each in self._all)
+
+    def add(self, frame: Frame, number: int = 0) -> Call:
+        request = Request(frame, number=number)
+        is_exempt = request.is_exempt
         for earlier in list(self._all):
             is_exempt |= earlier is not self.current and self._supersede(earlier, request)
-        if not is_exempt and sum(1 for each in self._all if each.calls) >= MAX_REQUESTS:
+        if not is_exempt and self._pending_calls >= MAX_REQUESTS:
             raise RollcallError("limit_exceeded", "The stream has too many pending calls. Await the earlier ones.")
         self._all.append(request)
         request.calls = request.calls or [asyncio.Future()]
@@ -104,19 +116,26 @@ class Requests:
         self._apply_later(request)
 
     def restore(self, frames: list[Frame]) -> None:
-        """Puts the frames that restore a reopened stream before all calls but `invisible`."""
-        pending, restoring = [each for each in self._all if each.calls], list(map(Request, frames))
-        for request in pending:
+        """Starts over with the frames that restore a reopened stream."""
+        self._all = [each for each in self._all if each.calls]
+        for request in self._all:
             request.retry_at = 0
+        self.prepend(frames)
+
+    def prepend(self, frames: list[Frame]) -> None:
+        """Puts restoring frames before all calls but `invisible`."""
+        pending, restoring = self._all, list(map(Request, frames))
         self._all = sorted(restoring + pending, key=lambda each: not each.hides)
         for request in restoring if pending else ():
             self._apply_later(request)
 
-    def take_status(self) -> Request | None:
-        """Removes all changes of the manual status. Returns the newest, with the calls of all."""
-        statuses = [each for each in self._all if each.is_status]
+    def take_statuses(self) -> list[Request]:
+        """Removes all changes of the manual status, and returns them with the newest first."""
+        statuses = [each for each in reversed(self._all) if each.is_status]
         self._all = [each for each in self._all if not each.is_status]
-        return Request(statuses[-1].frame, [call for each in statuses for call in each.calls]) if statuses else None
+        if self.current in statuses:
+            self.current = None
+        return statuses
 
     def take_all(self) -> list[Request]:
         requests, self._all, self.current = self._all, [], None
@@ -145,6 +164,8 @@ class Requests:
             return False
         if (rest := _remainder(earlier, later)) == earlier.frame:
             return False
+        if later.frame["type"] == "activity":
+            later.replaces_restore |= earlier.replaces_restore or not earlier.calls
         if rest:
             earlier.frame = rest
         else:

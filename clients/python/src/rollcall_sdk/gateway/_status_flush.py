@@ -2,6 +2,7 @@
 
 import asyncio
 import itertools
+from contextlib import suppress
 
 from .._async.transport import AsyncTransport
 from .._errors import RollcallError, is_transient
@@ -20,12 +21,16 @@ RETRY_DELAY_MAX_S = 1
 MAX_HTTP_REQUESTS = 64
 
 
+def _settle(request: Request, failure: Exception | None) -> None:
+    request.settle(failure)
+    if failure:
+        logger.warning("cannot set the status of a closed stream: %s", failure)
+
+
 class StatusFlush:
     def __init__(self, transport: AsyncTransport) -> None:
         self.running: set[asyncio.Task[None]] = set()
         self._transport = transport
-        # The status that may still be retried for each user.
-        self._newest: dict[str, Request] = {}
         self._unsent: dict[int, Frame] = {}
         self._replies: dict[int, asyncio.Future[bool]] = {}
         # Negative, so that a new stream with the same ID does not take the reply for its own.
@@ -34,21 +39,17 @@ class StatusFlush:
 
     def start(self, stream: StreamState) -> asyncio.Task[None] | None:
         """Takes over the pending status of a stream that is about to close, if any."""
-        if not (request := stream.requests.take_status()):
+        if not (requests := stream.requests.take_statuses()):
             return None
-        user, number = stream.entry["user"], next(self._ids)
-        self._newest[user] = request
+        order, newest, number = stream.order, requests[0], next(self._ids)
+        order.hiding += any(each.hides for each in requests)
         # Opening the stream for this could create a session, and show the user online.
-        if stream.phase != "waiting":
-            self._unsent[number] = {"stream": stream.id, "frame": request.frame | {"id": number}}
+        if stream.phase != "waiting" and not order.is_outdated(newest.number) and order.acquire(stream):
+            self._unsent[number] = {"stream": stream.id, "frame": newest.frame | {"id": number}}
             self._replies[number] = asyncio.Future()
-        self.running.add(task := asyncio.create_task(self._flush(user, request, number)))
+        self.running.add(task := asyncio.create_task(self._flush(stream, requests, number)))
         task.add_done_callback(self.running.discard)
         return task
-
-    def cancel(self, user: str) -> None:
-        """The user has chosen a newer status, which a retry must not overwrite."""
-        self._newest.pop(user, None)
 
     def next_frame(self) -> Outgoing | None:
         """These frames have to precede their streams' `close`."""
@@ -69,23 +70,25 @@ class StatusFlush:
         if (reply := self._replies.get(number)) and not reply.done():
             reply.set_result(is_stored)
 
-    async def _flush(self, user: str, request: Request, number: int) -> None:
-        detail = f"The stream of {user} was closed, and its last status is not confirmed."
-        failure: Exception | None = RollcallError("closed", detail)
+    async def _flush(self, stream: StreamState, requests: list[Request], number: int) -> None:
+        """Sends the newest status. If that fails, an earlier one takes its place."""
+        unsettled = list(requests)
         try:
-            async with asyncio.timeout(CLOSE_MAX_S):
-                if await self._over_stream(number) or await self._over_http(user, request):
-                    failure = None
-        except TimeoutError:
-            pass
-        except Exception as error:
-            failure = error
+            with suppress(TimeoutError):
+                async with asyncio.timeout(CLOSE_MAX_S):
+                    if await self._over_stream(number):
+                        stream.order.on_stored(requests[0].number)
+                        unsettled.pop(0).settle(None)
+                    stream.order.release(stream)
+                    while unsettled:
+                        failure = await self._over_http(stream, unsettled[0])
+                        _settle(unsettled.pop(0), failure)
         finally:
-            if self._newest.get(user) is request:
-                self.cancel(user)
-            request.settle(failure)
-            if failure:
-                logger.warning("cannot set the status of a closed stream: %s", failure)
+            stream.order.hiding -= any(each.hides for each in requests)
+            stream.order.release(stream)
+            detail = f"The stream of {stream.entry['user']} was closed, and its last status is not confirmed."
+            for request in unsettled:
+                _settle(request, RollcallError("closed", detail))
 
     async def _over_stream(self, number: int) -> bool:
         if number not in self._replies:
@@ -94,20 +97,27 @@ class StatusFlush:
         self._on_reply(number, False)
         return self._replies.pop(number).result()
 
-    async def _over_http(self, user: str, request: Request) -> bool:
-        failures = 0
-        while True:
+    async def _over_http(self, stream: StreamState, request: Request) -> Exception | None:
+        """Returns the error, if it fails permanently."""
+        failures, cause = 0, None
+        while not stream.order.is_outdated(request.number):
             try:
                 async with self._http_requests:
-                    return await self._write(user, request)
-            except RollcallError as error:
-                if not is_transient(error):
-                    raise
-                await asyncio.sleep(min(retry_delay(failures, error), RETRY_DELAY_MAX_S))
-                failures += 1
+                    if await self._write(stream, request):
+                        break
+            except Exception as error:
+                if not (isinstance(error, RollcallError) and is_transient(error)):
+                    return error
+                cause = error
+            finally:
+                stream.order.release(stream)
+            await asyncio.sleep(min(retry_delay(failures, cause), RETRY_DELAY_MAX_S))
+            failures += 1
+        return None
 
-    async def _write(self, user: str, request: Request) -> bool:
-        """Returns False if the status is outdated."""
+    async def _write(self, stream: StreamState, request: Request) -> bool:
+        """Returns False if another stream is sending a status."""
+        user, order = stream.entry["user"], stream.order
         try:
             # A status would create a deleted user again. A heartbeat for an unknown session reveals the deletion.
             await self._call("PUT", session_path(user, "deletion-check"), None)
@@ -116,11 +126,14 @@ class StatusFlush:
                 raise RollcallError("revoked", f"The status was not set, because {user} was deleted.") from None
             if error.code != "unknown_session":
                 raise
-        if self._newest.get(user) is not request:
+        if order.is_outdated(request.number):
+            return True
+        if not order.acquire(stream):
             return False
         body = dict(request.frame)
         method = "PUT" if body.pop("type") == "status" else "DELETE"
         await self._call(method, f"{user_path(user)}/status", body or None)
+        order.on_stored(request.number)
         return True
 
     async def _call(self, method: str, path: str, body: Frame | None) -> None:

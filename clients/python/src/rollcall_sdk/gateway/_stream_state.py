@@ -13,6 +13,7 @@ from ._frames import MAX_ENTRIES, RETRYABLE, Frame, checked_copy, frame_error
 from ._inbox import Inbox
 from ._pacer import Pacer
 from ._requests import Call, Requests
+from ._status_order import StatusOrder
 
 # Limits the memory of events that cannot be merged.
 MAX_EVENTS = 10_000
@@ -24,7 +25,7 @@ class StreamOwner(Protocol):
     def schedule(self, stream: "StreamState") -> None: ...
     def on_restored(self, stream: "StreamState") -> None: ...
     def on_rejected(self, stream: "StreamState") -> None: ...
-    def on_status_chosen(self, user: str) -> None: ...
+    def status_order(self, user: str) -> StatusOrder: ...
     def close(self, stream: "StreamState", grace: bool, error: Exception | None = None) -> list[Awaitable[None]]: ...
 
 
@@ -35,6 +36,7 @@ class StreamState:
         # Whether there may be a session that an early `synced` would end.
         self.has_session = has_session
         self.owner = owner
+        self.order = owner.status_order(entry["user"])
         self.phase: Literal["waiting", "opening", "open", "closed"] = "waiting"
         self.error: Exception | None = None
         self.events = Inbox()
@@ -42,6 +44,7 @@ class StreamState:
         self._changed = asyncio.Event()
         self._last_id = 0
         self._in_flight = False
+        self._is_open_postponed = False
         self._failures = 0
         self._timer: asyncio.TimerHandle | None = None
         self._values: Frame = {}
@@ -71,11 +74,16 @@ class StreamState:
     def request(self, kind: str, **fields: object) -> Call:
         if self.phase == "closed":
             raise self.closed_error()
-        call = self.requests.add(checked_copy(fields | {"type": kind}))
-        if kind in ("status", "clear_status"):
-            self.owner.on_status_chosen(self.entry["user"])
+        call = self.requests.add(checked_copy(fields | {"type": kind}), self.order.next_number())
         self._advance()
         return call
+
+    def postpone_open(self) -> bool:
+        """Returns whether its `open` has to wait for a closed stream's `invisible`. It then schedules itself again."""
+        self._is_open_postponed = self.phase == "waiting" and self.order.hiding > 0
+        if self._is_open_postponed:
+            self.order.after_release(self._wake)
+        return self._is_open_postponed
 
     def take(self) -> Frame:
         """Returns the stream's entry for the next `open` frame, or for the next `send` frame once it is open."""
@@ -105,7 +113,8 @@ class StreamState:
         """The stream has to be opened again."""
         if self._timer:
             self._timer.cancel()
-        phase, self.phase, self._in_flight = self.phase, "waiting", False
+        phase, self.phase, self._is_open_postponed = self.phase, "waiting", False
+        self._end_attempt()
         self.requests.put_back()
         if phase == "open":
             self._emit({"type": "stale"})
@@ -119,7 +128,8 @@ class StreamState:
     def on_closed(self, error: Exception | None) -> None:
         if self._timer:
             self._timer.cancel()
-        self.phase, self.error = "closed", error
+        self.phase, self.error, self._is_open_postponed = "closed", error, False
+        self._end_attempt()
         for request in self.requests.take_all():
             request.settle(self.closed_error())
         self.events = Inbox()
@@ -144,8 +154,20 @@ class StreamState:
         if frame["type"] != "ok":
             self._emit(frame)
 
-    def _finish(self, error: RollcallError | None) -> None:
+    def _wake(self) -> None:
+        if self._is_open_postponed:
+            self._is_open_postponed = False
+            self.owner.schedule(self)
+        else:
+            self._advance()
+
+    def _end_attempt(self) -> None:
         self._in_flight = False
+        if self.requests.current and self.requests.current.is_status:
+            self.order.release(self)
+
+    def _finish(self, error: RollcallError | None) -> None:
+        self._end_attempt()
         if error and error.code in RETRYABLE:
             self.requests.put_back(error)
             if error.code == "unavailable":
@@ -153,6 +175,11 @@ class StreamState:
             self._advance()
             return
         request = self.requests.finish()
+        if not error and request.is_status:
+            self.order.on_stored(request.number)
+        if error and request.replaces_restore:
+            self.lacks_values = True
+            self.requests.prepend([{"type": "activity", **self._values}])
         self._advance()
         if not error:
             self._remember(request.frame)
@@ -171,11 +198,22 @@ class StreamState:
         if self._timer:
             self._timer.cancel()
         if (wait := self.requests.select()) == 0:
-            self.owner.schedule(self)
+            self._start_attempt()
         elif wait:
             self._timer = asyncio.get_running_loop().call_later(wait, self._advance)
         if not self.requests.is_rejoining:
             self.owner.on_restored(self)
+
+    def _start_attempt(self) -> None:
+        request = self.requests.current
+        assert request
+        if request.is_status and self.order.is_outdated(request.number):
+            self._finish(None)
+        elif self.order.hiding or (request.is_status and not self.order.acquire(self)):
+            self.requests.put_back()
+            self.order.after_release(self._wake)
+        else:
+            self.owner.schedule(self)
 
     def _remember(self, frame: Frame) -> None:
         """Applies a confirmed request, or an event."""

@@ -10,6 +10,7 @@ import { BATCH_BYTES, checkedCopy, frameError, isRetryable, MAX_ENTRIES } from '
 import type { GatewayWelcome, Notice, Outgoing, Reply } from './frames.js';
 import { Deferred } from './requests.js';
 import { CLOSE_MAX_MS, StatusFlush } from './status-flush.js';
+import { StatusOrder } from './status-order.js';
 import { StreamState, type StreamOwner } from './stream-state.js';
 import { Stream, type CloseOptions } from './stream.js';
 
@@ -64,6 +65,7 @@ export class Gateway {
   readonly #connection: Connection;
   readonly #statusFlush: StatusFlush;
   readonly #streams = new Map<number, StreamState>();
+  readonly #statusOrders = new Map<string, StatusOrder>();
   readonly #toOpen = new Set<StreamState>();
   /** Failed streams get frames of their own, because `opened` waits for the slowest stream. */
   readonly #toRetry = new Set<StreamState>();
@@ -93,7 +95,6 @@ export class Gateway {
       if (this.#restoring.delete(stream)) this.#connection.flush();
     },
     rejected: (stream) => this.#onRejected(stream),
-    statusChosen: (user) => this.#statusFlush.cancel(user),
     close: (stream, grace, error) => this.#closeStream(stream, grace, error),
     report: (error) => this.#transport.report(error),
   };
@@ -149,7 +150,10 @@ export class Gateway {
       throw new RangeError('id must be an integer from 0 to 2^53 - 1 that no open stream has.');
     const options = { device, activity, watch, setting, rooms: rooms && toArray(rooms, 'rooms') };
     const entry = checkedCopy({ stream, user: userId(user), ...options });
-    const state = new StreamState(entry, id !== undefined, this.#owner);
+    const order = this.#statusOrders.get(entry.user) ?? new StatusOrder();
+    order.streams++;
+    this.#statusOrders.set(entry.user, order);
+    const state = new StreamState(entry, id !== undefined, this.#owner, order);
     this.#streams.set(stream, state);
     this.#enqueue(state);
     return new Stream(state);
@@ -178,8 +182,11 @@ export class Gateway {
     }
   }
 
-  #remove(stream: StreamState, error?: Error): void {
+  #remove(stream: StreamState, error?: Error, flushed = Promise.resolve()): void {
     this.#streams.delete(stream.entry.stream);
+    void flushed.then(() => {
+      if (--stream.order.streams === 0) this.#statusOrders.delete(stream.entry.user);
+    });
     for (const queue of [this.#toOpen, this.#toRetry, this.#toSend, this.#restoring]) queue.delete(stream);
     this.#connection.flush();
     if (!stream.onClosed(error) && error && !this.#isClosed) this.#transport.report(error);
@@ -189,7 +196,7 @@ export class Gateway {
     // A listener that closes other streams must not take their sessions from the next process.
     if (stream.phase === 'closed' || this.#isClosed) return;
     const flushed = this.#statusFlush.start(stream);
-    this.#remove(stream, error);
+    this.#remove(stream, error, flushed);
     await Promise.all([flushed, this.#endSession(stream, grace)]);
   }
 
@@ -267,9 +274,10 @@ export class Gateway {
   #nextOpen(): Outgoing | undefined {
     const isRetry = this.#toRetry.size > 0 && !this.#isRetrying;
     if (!(isRetry || this.#toOpen.size) || this.#opens >= MAX_OPENS) return;
+    const batch = isRetry ? takeBatch(this.#toRetry, MAX_RETRIED_STREAMS) : takeBatch(this.#toOpen);
+    if (!batch.size) return this.#nextOpen();
     this.#opens++;
     this.#isRetrying ||= isRetry;
-    const batch = isRetry ? takeBatch(this.#toRetry, MAX_RETRIED_STREAMS) : takeBatch(this.#toOpen);
     const onReply = (reply: Reply) => {
       if (isRetry) this.#isRetrying = false;
       this.#onOpened(batch.keys(), reply);
@@ -343,8 +351,9 @@ function takeBatch(queue: Set<StreamState>, max = MAX_ENTRIES): Map<StreamState,
   const batch = new Map<StreamState, object>();
   let bytes = 0;
   for (const stream of queue) {
-    const entry = stream.take();
     queue.delete(stream);
+    if (stream.postponeOpen()) continue;
+    const entry = stream.take();
     batch.set(stream, entry);
     bytes += Buffer.byteLength(JSON.stringify(entry));
     if (batch.size === max || bytes > BATCH_BYTES) break;

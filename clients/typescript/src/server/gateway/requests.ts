@@ -29,8 +29,14 @@ export class Request {
   calls: Deferred[] = [];
   failures = 0;
   retryAt = 0;
+  /** Whether it has superseded values that were to restore the session. */
+  replacesRestore = false;
 
-  constructor(public frame: RequestFrame) {}
+  constructor(
+    public frame: RequestFrame,
+    /** Its position among the calls on all of the user's streams. */
+    readonly number = 0,
+  ) {}
 
   get isStatus(): boolean {
     return this.frame.type === 'status' || this.frame.type === 'clear_status';
@@ -38,6 +44,11 @@ export class Request {
 
   get hides(): boolean {
     return this.frame.type === 'status' && this.frame.status === 'invisible';
+  }
+
+  /** Superseding already limits the number of these. */
+  get isExempt(): boolean {
+    return this.isStatus || this.frame.type === 'activity';
   }
 
   /** A full node accepts these, and the user's privacy can depend on them. */
@@ -68,12 +79,18 @@ export class Requests {
     return this.#all.some(({ frame, calls }) => frame.type === 'join' && !calls.length);
   }
 
-  add(frame: RequestFrame): Promise<void> {
-    const request = new Request(frame);
-    // Superseding already limits the number of these.
-    let isExempt = request.isStatus || frame.type === 'activity';
+  get #pendingCalls(): number {
+    return this.#all.reduce(
+      (sum, { isExempt, calls }) => sum + (isExempt ? Math.min(calls.length, 1) : calls.length),
+      0,
+    );
+  }
+
+  add(frame: RequestFrame, number = 0): Promise<void> {
+    const request = new Request(frame, number);
+    let { isExempt } = request;
     for (const earlier of this.#all) if (earlier !== this.current && this.#supersede(earlier, request)) isExempt = true;
-    if (!isExempt && this.#all.filter(({ calls }) => calls.length).length >= MAX_REQUESTS)
+    if (!isExempt && this.#pendingCalls >= MAX_REQUESTS)
       throw new RollcallError('limit_exceeded', 'The stream has too many pending calls. Await the earlier ones.');
     this.#all.push(request);
     const [call = new Deferred()] = request.calls;
@@ -108,22 +125,27 @@ export class Requests {
     this.#applyLater(request);
   }
 
-  /** Puts the frames that restore a reopened stream before all calls but `invisible`. */
+  /** Starts over with the frames that restore a reopened stream. */
   restore(frames: RequestFrame[]): void {
-    const pending = this.#all.filter(({ calls }) => calls.length);
-    for (const request of pending) request.retryAt = 0;
+    this.#all = this.#all.filter(({ calls }) => calls.length);
+    for (const request of this.#all) request.retryAt = 0;
+    this.prepend(frames);
+  }
+
+  /** Puts restoring frames before all calls but `invisible`. */
+  prepend(frames: RequestFrame[]): void {
+    const pending = this.#all;
     const restoring = frames.map((frame) => new Request(frame));
     this.#all = [...pending.filter(({ hides }) => hides), ...restoring, ...pending.filter(({ hides }) => !hides)];
     if (pending.length) for (const request of restoring) this.#applyLater(request);
   }
 
-  /** Removes all changes of the manual status. Returns the newest, with the calls of all. */
-  takeStatus(): Request | undefined {
+  /** Removes all changes of the manual status, and returns them with the newest first. */
+  takeStatuses(): Request[] {
     const statuses = this.#all.filter(({ isStatus }) => isStatus);
-    const newest = statuses.at(-1);
-    if (newest) newest.calls = statuses.flatMap(({ calls }) => calls);
     this.#all = this.#all.filter(({ isStatus }) => !isStatus);
-    return newest;
+    if (this.current?.isStatus) this.current = undefined;
+    return statuses.reverse();
   }
 
   takeAll(): Request[] {
@@ -153,6 +175,7 @@ export class Requests {
     if (earlier.hides && earlier === this.#all.find(({ hides }) => hides)) return false;
     const rest = remainder(earlier, later);
     if (rest === earlier.frame) return false;
+    if (later.frame.type === 'activity') later.replacesRestore ||= earlier.replacesRestore || !earlier.calls.length;
     if (rest) earlier.frame = rest;
     else {
       this.#all = this.#all.filter((request) => request !== earlier);

@@ -8,6 +8,7 @@ import { retryDelay } from '../transport.js';
 import type { Dispatcher } from './dispatcher.js';
 import { checkedCopy, frameError, isRetryable, MAX_ENTRIES, type StreamEvent, type StreamFrame } from './frames.js';
 import { Deferred, Requests, type Join, type RequestFrame } from './requests.js';
+import type { StatusOrder } from './status-order.js';
 
 export interface StreamOwner {
   readonly dispatcher: Dispatcher;
@@ -16,7 +17,6 @@ export interface StreamOwner {
   restored(stream: StreamState): void;
   /** The server has responded with `unavailable`. */
   rejected(stream: StreamState): void;
-  statusChosen(user: string): void;
   close(stream: StreamState, grace: boolean, error?: Error): Promise<void>;
   report(error: Error): void;
 }
@@ -31,6 +31,7 @@ export class StreamState {
 
   #lastId = 0;
   #inFlight = false;
+  #isOpenPostponed = false;
   #failures = 0;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #values: Heartbeat = {};
@@ -43,6 +44,7 @@ export class StreamState {
     /** Whether there may be a session that an early `synced` would end. */
     public hasSession: boolean,
     readonly owner: StreamOwner,
+    readonly order: StatusOrder,
   ) {
     // The app need not await it: the `close` event has the same error.
     this.opened.promise.catch(() => {});
@@ -54,10 +56,16 @@ export class StreamState {
 
   async request(frame: RequestFrame): Promise<void> {
     if (this.phase === 'closed') throw closed();
-    const done = this.requests.add(checkedCopy(frame));
-    if (frame.type === 'status' || frame.type === 'clear_status') this.owner.statusChosen(this.entry.user);
+    const done = this.requests.add(checkedCopy(frame), this.order.nextNumber());
     this.#advance();
     return done;
+  }
+
+  /** Returns whether its `open` has to wait for a closed stream's `invisible`. It then schedules itself again. */
+  postponeOpen(): boolean {
+    this.#isOpenPostponed = this.phase === 'waiting' && this.order.hiding > 0;
+    if (this.#isOpenPostponed) this.order.afterRelease(this.#wake);
+    return this.#isOpenPostponed;
   }
 
   /** Returns the stream's entry for the next `open` frame, or for the next `send` frame once it is open. */
@@ -91,7 +99,8 @@ export class StreamState {
     const { phase } = this;
     clearTimeout(this.#timer);
     this.phase = 'waiting';
-    this.#inFlight = false;
+    this.#isOpenPostponed = false;
+    this.#endAttempt();
     this.requests.putBack();
     if (phase === 'open') this.#emit({ type: 'stale' });
   }
@@ -106,6 +115,8 @@ export class StreamState {
     clearTimeout(this.#timer);
     if (this.phase !== 'open') this.opened.reject(error ?? closed());
     this.phase = 'closed';
+    this.#isOpenPostponed = false;
+    this.#endAttempt();
     for (const request of this.requests.takeAll()) request.settle(error ?? closed());
     return call(this.listeners.get('close'), error);
   }
@@ -130,16 +141,32 @@ export class StreamState {
     if (this.phase !== 'closed') call(this.listeners.get('event'), event);
   }
 
+  readonly #wake = (): void => {
+    if (!this.#isOpenPostponed) return this.#advance();
+    this.#isOpenPostponed = false;
+    this.owner.schedule(this);
+  };
+
+  #endAttempt(): void {
+    this.#inFlight = false;
+    if (this.requests.current?.isStatus) this.order.release(this);
+  }
+
   #finish(error?: RollcallError, response?: StreamEvent): void {
     const request = this.requests.current;
     if (!request) return;
-    this.#inFlight = false;
+    this.#endAttempt();
     if (error && isRetryable(error)) {
       this.requests.putBack(error);
       if (error.code === 'unavailable') this.owner.rejected(this);
       return this.#advance();
     }
     this.requests.finish();
+    if (!error && request.isStatus) this.order.onStored(request.number);
+    if (error && request.replacesRestore) {
+      this.lacksValues = true;
+      this.requests.prepend([{ type: 'activity', ...this.#values }]);
+    }
     this.#advance();
     if (!error) this.#remember(request.frame);
     else if (!request.calls.length) this.#onRestoreFailed(request.frame, error);
@@ -152,9 +179,18 @@ export class StreamState {
     if (this.phase !== 'open' || this.requests.current) return;
     clearTimeout(this.#timer);
     const wait = this.requests.select();
-    if (!wait) this.owner.schedule(this);
+    if (!wait) this.#startAttempt();
     else if (wait < Infinity) this.#timer = setTimeout(() => this.#advance(), wait);
     if (!this.requests.isRejoining) this.owner.restored(this);
+  }
+
+  #startAttempt(): void {
+    const request = this.requests.current;
+    if (request?.isStatus && this.order.isOutdated(request.number)) this.#finish();
+    else if (this.order.hiding || (request?.isStatus && !this.order.acquire(this))) {
+      this.requests.putBack();
+      this.order.afterRelease(this.#wake);
+    } else this.owner.schedule(this);
   }
 
   #remember(frame: RequestFrame): void {
