@@ -1,5 +1,6 @@
 // What an app has set last takes effect, also during an outage and just before a close.
 import assert from 'node:assert/strict';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { scenariosFor, type Context } from '../src/scenario.js';
 import { until } from '../src/wait.js';
 import { open, values, VALUES } from './gateway-steps.js';
@@ -76,4 +77,70 @@ client('sends the last status if it closes during a reconnect', async (t) => {
   await t.call('set_status', { status: 'invisible', text: 'hidden' });
   await t.call('close');
   await until(() => manualStatus(t), 'invisible');
+});
+
+const INVALID = { status: 'dnd', text: 'x'.repeat(600) };
+
+for (const closes of [false, true]) {
+  const when = closes ? 'at a close' : 'after a reconnect';
+
+  client([`keeps invisible ${when} if the next status is invalid`, 'status_order'], async (t) => {
+    await connect(t);
+    await disconnect(t);
+    await t.call('set_status', { status: 'invisible', text: 'hidden' });
+    await t.call('set_status', INVALID);
+    if (closes) await t.call('close');
+    else t.proxy.fault = () => undefined;
+    await until(() => manualStatus(t), 'invisible');
+  });
+
+  gateway([`keeps the newest status of a user's streams ${when}`, 'status_order'], async (t) => {
+    const [first, second] = [{ user: t.alice }, { user: t.alice, label: 'second' }];
+    await open(t);
+    await t.call('stream_open', { ...second, rooms: [] });
+    await disconnect(t);
+    await t.call('stream_queue_status', { ...second, status: 'dnd' });
+    await t.call('stream_queue_status', { ...first, status: 'invisible' });
+    if (!closes) t.proxy.fault = () => undefined;
+    for (const stream of [first, second])
+      await t.call(closes ? 'stream_close' : 'stream_update', { ...stream, ...VALUES });
+    assert.equal(await manualStatus(t), 'invisible');
+    assert.doesNotMatch(JSON.stringify(t.proxy.link.sent), /"dnd"/);
+  });
+}
+
+gateway(['keeps invisible at a close if the next status is invalid', 'status_order'], async (t) => {
+  await open(t);
+  await disconnect(t);
+  await t.call('stream_queue_status', { user: t.alice, status: 'invisible' });
+  const last = t.call('stream_status', { user: t.alice, ...INVALID, close: 'stream' });
+  await assert.rejects(last, { message: 'invalid_request' });
+  assert.equal(await manualStatus(t), 'invisible');
+});
+
+gateway(['opens no stream before the last invisible of its user', 'status_order'], async (t) => {
+  await open(t);
+  const { link, attempts } = t.proxy;
+  t.proxy.failing.add('status');
+  t.proxy.fault = () => ({ status: 503, code: 'unavailable' });
+  const hidden = hideAndClose(t).catch(String);
+  await until(() => link.sentOf('close').length > 0);
+  const opened = t.call('stream_open', { user: t.alice, label: 'second', rooms: [] }).catch(String);
+  const earlier = attempts.length;
+  await until(() => attempts.length > earlier + 1);
+  assert.equal(link.sentOf('open').length, 1);
+  t.proxy.fault = () => undefined;
+  assert.deepEqual(await Promise.all([hidden, opened]), [null, null]);
+});
+
+gateway(['keeps the backoff of an update that it replaces', 'status_order'], async (t) => {
+  await open(t);
+  t.proxy.failing.add('activity');
+  const started = performance.now();
+  for (let clock = 0; clock < 50; clock++) {
+    await t.call('stream_updates', { user: t.alice, updates: [{ meta: { clock } }] });
+    await sleep(5);
+  }
+  // Each rejection asks for 100 ms, so a slow machine only raises the bound.
+  assert.ok(t.proxy.link.sentOf('activity').length <= 2 + (performance.now() - started) / 100);
 });

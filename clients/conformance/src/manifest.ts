@@ -15,6 +15,7 @@ const CAPABILITIES = [
   'webhooks',
   'feed',
   'gateway',
+  'status_order',
 ] as const;
 export type Capability = (typeof CAPABILITIES)[number];
 
