@@ -4,7 +4,7 @@ use crate::request::{Outcome, Request, error_code};
 use futures::FutureExt as _;
 use rollcall_client::{
     Client, ClientError, Event, Everybody, EverybodyEvent, Gateway, GatewayError, GatewayOptions, PresenceUpdate,
-    Stream, StreamOptions, Update,
+    Setting, Stream, StreamOptions, Update,
 };
 use serde::Serialize;
 use serde_json::{Map, Value, json};
@@ -63,7 +63,9 @@ pub(crate) async fn serve(mut requests: UnboundedReceiver<Request>) {
 impl Backend {
     async fn handle(&self, request: &Request) -> Outcome {
         let ((first, others), tokens) = (self.options.servers()?, self.options.tokens());
-        let stream = self.streams.lock().await.get(&request.user).cloned();
+        let key = format!("{}{}", request.user, request.label);
+        let setting = Setting { text: request.text.as_deref(), ..request.status.into() };
+        let stream = self.streams.lock().await.get(&key).cloned();
         match (request.op.as_str(), stream) {
             ("feed", _) => {
                 let others: Result<Vec<_>, _> =
@@ -82,7 +84,7 @@ impl Backend {
                 let opening = self.gateway.lock().await.as_ref().ok_or("closed")?.open(options);
                 let (stream, view) = (Arc::new(opening.await?), SharedView::default());
                 self.readers.lock().await.spawn(read_stream(stream.clone(), view.clone()));
-                self.streams.lock().await.insert(request.user.clone(), (stream, view));
+                self.streams.lock().await.insert(key, (stream, view));
             }
             ("stream_update", Some((stream, _))) => stream.update(request.session_update()).await?,
             ("stream_watch", Some((stream, _))) => stream.watch(request.users.clone()).await?,
@@ -101,8 +103,9 @@ impl Backend {
                 // The first poll queues a call.
                 request.updates.iter().for_each(|update| drop(stream.update(update.session_update()).now_or_never()));
             }
+            ("stream_queue_status", Some((stream, _))) => drop(stream.set_status(&setting)),
             ("stream_status", Some((stream, _))) => {
-                let call = stream.set_status(&request.status.into());
+                let call = stream.set_status(&setting);
                 match request.close.as_deref() {
                     Some("stream") => drop(stream.close()),
                     Some(_) => drop(self.gateway.lock().await.take().map(Gateway::close)),

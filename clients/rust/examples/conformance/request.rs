@@ -25,6 +25,7 @@ pub(crate) struct Request {
     pub(crate) state: Map<String, Value>,
     pub(crate) group: String,
     pub(crate) user: String,
+    pub(crate) label: String,
     pub(crate) users: Vec<String>,
     pub(crate) close: Option<String>,
     pub(crate) updates: Vec<Request>,

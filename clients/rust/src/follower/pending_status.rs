@@ -9,6 +9,9 @@ pub(super) const FIRST_STATUS_ID: u64 = 1 << 48;
 pub(super) struct PendingStatus {
     pub(super) setting: Value,
     pub(super) frame: String,
+    /// An unconfirmed `invisible` that it has replaced, and that is set if this one is rejected.
+    pub(super) fallback: Option<Value>,
+    /// Whether it or its fallback is `invisible`.
     pub(super) hides: bool,
     /// `None` while it is in flight.
     pub(super) due: Option<Instant>,

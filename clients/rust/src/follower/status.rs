@@ -2,25 +2,28 @@
 
 use super::{Follower, FollowerState, pending_status::PendingStatus};
 use crate::{
-    Answer, Choice, Client, ClientError, Event, Frame, Setting, SocketEvent, command,
+    Answer, Client, ClientError, Event, Frame, Setting, SocketEvent,
     last_status::{self, ATTEMPT_TIMEOUT, FLUSH_TIMEOUT},
 };
 use futures::future::BoxFuture;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 
 impl Follower {
     /// Sets the user's manual status. The newest one is repeated until the server confirms it, or rejects it with [`Event::Refused`].
     /// Joins, room states and session updates wait until [`recv`](Self::recv) has received the confirmation of `Invisible`.
     pub fn set_status(&mut self, setting: &Setting<'_>) -> BoxFuture<'_, ()> {
-        self.status_id += 1;
-        self.status = Some(PendingStatus {
-            setting: json!(setting),
-            frame: command::set_status(self.status_id, setting),
-            hides: setting.status == Choice::Invisible,
-            due: Some(Instant::now()),
-        });
+        let hiding = self.status.take().filter(|earlier| earlier.hides);
+        self.queue_status(json!(setting), hiding.map(|earlier| earlier.fallback.unwrap_or(earlier.setting)));
         Box::pin(self.send_due())
+    }
+
+    fn queue_status(&mut self, setting: Value, fallback: Option<Value>) {
+        self.status_id += 1;
+        let (mut frame, hides) = (setting.clone(), fallback.is_some() || setting["status"] == "invisible");
+        (frame["type"], frame["id"]) = ("status".into(), self.status_id.into());
+        self.status =
+            Some(PendingStatus { setting, frame: frame.to_string(), fallback, hides, due: Some(Instant::now()) });
     }
 
     /// Ends the session. A pending [`set_status`](Self::set_status) is sent first, for up to 10 s and over HTTP if necessary.
@@ -44,7 +47,12 @@ impl Follower {
         let identity = identity.ok_or_else(last_status::unconfirmed)?;
         // The source may already return the next user's token.
         let clients = self.following.servers.iter().map(|server| Client::new(server.clone(), identity.token.clone()));
-        last_status::write(&clients.collect::<Result<Vec<_>, _>>()?, &identity.user, &status.setting).await
+        let clients = clients.collect::<Result<Vec<_>, _>>()?;
+        let result = last_status::write(&clients, &identity.user, &status.setting).await;
+        if let (Err(_), Some(invisible)) = (&result, &status.fallback) {
+            last_status::write(&clients, &identity.user, invisible).await?;
+        }
+        result
     }
 
     async fn is_status_accepted(&mut self) -> bool {
@@ -71,8 +79,11 @@ impl Follower {
             status.due = Instant::now().checked_add(delay);
             return;
         }
-        self.status = None;
+        let fallback = self.status.take().and_then(|status| status.fallback);
         if let Some(code) = frame.code {
+            if let Some(invisible) = fallback {
+                self.queue_status(invisible, None);
+            }
             self.view.push(Event::Refused(code, frame.detail.unwrap_or_default()));
         }
     }

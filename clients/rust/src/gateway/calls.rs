@@ -21,9 +21,16 @@ pub(super) struct ManualStatus {
     pub(super) setting: Value,
     /// Its position among the statuses of all streams.
     pub(super) order: u64,
+    /// The user's `invisible` that was pending before it. A flush sets that if this one is rejected.
+    pub(super) fallback: Option<Value>,
 }
 
 impl ManualStatus {
+    /// The `invisible` that a newer status falls back to.
+    pub(super) fn invisible(&self) -> Option<&Value> {
+        self.fallback.as_ref().or((self.setting["status"] == "invisible").then_some(&self.setting))
+    }
+
     pub(super) fn frame(&self, id: u64) -> String {
         let mut frame = self.setting.clone();
         (frame["type"], frame["id"]) = ("status".into(), id.into());
@@ -72,6 +79,14 @@ impl Request {
     }
 }
 
+/// The newest status of a closed stream, and the calls that wait for it.
+pub(super) struct LastStatus {
+    pub(super) status: ManualStatus,
+    pub(super) replies: Vec<Reply>,
+    /// Those of an earlier `invisible`, which get the result of the fallback if that is used.
+    pub(super) fallback_replies: Vec<Reply>,
+}
+
 pub(super) struct Call {
     pub(super) request: Request,
     /// Includes those of the calls that it has replaced. Without any, it restores what was confirmed before.
@@ -99,7 +114,14 @@ impl Calls {
             let stays = earlier.request.hides() && !mem::replace(&mut is_hiding, true);
             !stays && !earlier.is_in_flight && call.request.replace(&mut earlier.request)
         });
-        call.replies.extend(obsolete.flat_map(|earlier| earlier.replies).filter(|reply| !reply.is_closed()));
+        for earlier in obsolete {
+            call.replies.extend(earlier.replies.into_iter().filter(|reply| !reply.is_closed()));
+            // Frequent updates must not bypass the backoff.
+            if !call.request.is_urgent() {
+                call.failures = call.failures.max(earlier.failures);
+                call.retry_at = call.retry_at.max(earlier.retry_at);
+            }
+        }
         // Most streams have one call at most.
         self.0.reserve_exact(1);
         self.0.push(call);
@@ -161,15 +183,23 @@ impl Calls {
     }
 
     /// Ends all calls but the statuses. Returns the newest of those, with the replies of all.
-    pub(super) fn take_last_status(&mut self) -> Option<(ManualStatus, Vec<Reply>)> {
-        let (mut newest, mut replies) = (None, Vec::new());
-        for call in mem::take(&mut self.0) {
-            if let Request::Status(status) = call.request {
-                newest = Some(status);
-                replies.extend(call.replies);
-            }
+    pub(super) fn take_last_status(&mut self) -> Option<LastStatus> {
+        let mut calls = mem::take(&mut self.0);
+        calls.retain(|call| matches!(call.request, Request::Status(_)));
+        let Call { request: Request::Status(status), mut replies, .. } = calls.pop()? else { return None };
+        let mut fallback_replies = Vec::new();
+        for call in calls {
+            if call.request.hides() { fallback_replies.extend(call.replies) } else { replies.extend(call.replies) }
         }
-        Some((newest?, replies))
+        Some(LastStatus { status, replies, fallback_replies })
+    }
+
+    /// The setting of the first pending `invisible`.
+    pub(super) fn invisible(&self) -> Option<&Value> {
+        self.0.iter().find_map(|call| match &call.request {
+            Request::Status(status) if call.request.hides() => Some(&status.setting),
+            _ => None,
+        })
     }
 
     pub(super) fn any(&self, matches: impl Fn(&Request) -> bool) -> bool {

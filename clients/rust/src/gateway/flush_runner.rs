@@ -1,7 +1,7 @@
 //! Runs the flushes of closed streams: waits for the connection's response, and falls back to HTTP.
 
 use super::{
-    calls::{ManualStatus, complete},
+    calls::{LastStatus, complete},
     error::GatewayError,
     flush::Flush,
     table::Shared,
@@ -10,11 +10,12 @@ use crate::{
     Client, ClientError, Server, TokenSource,
     last_status::{self, ATTEMPT_TIMEOUT, FLUSH_TIMEOUT},
 };
-use futures::{StreamExt as _, stream::poll_fn};
+use futures::{FutureExt as _, StreamExt as _, stream::poll_fn};
+use serde_json::Value;
 use std::sync::{Arc, OnceLock};
 use tokio::{
     sync::{Semaphore, mpsc},
-    time::timeout,
+    time::{Instant, timeout, timeout_at},
 };
 
 /// Flushes that use HTTP at a time. Each takes a connection.
@@ -38,30 +39,40 @@ struct Runner {
 }
 
 impl Runner {
-    async fn run(&self, Flush { number, user, status, replies, response, superseded }: Flush) {
-        let result = timeout(FLUSH_TIMEOUT, async {
-            if let Ok(Ok(result)) = timeout(ATTEMPT_TIMEOUT, response).await {
-                return result;
+    async fn run(&self, Flush { number, user, last, response, superseded }: Flush) {
+        let LastStatus { status, replies, fallback_replies } = last;
+        let (deadline, superseded) = (Instant::now() + FLUSH_TIMEOUT, superseded.shared());
+        let write = |setting| {
+            let (stop, writing) = (timeout_at(deadline, superseded.clone()), Box::pin(self.write(&user, setting)));
+            async move {
+                tokio::select! {
+                    biased;
+                    _ = stop => Err(GatewayError::closed()),
+                    result = writing => result,
+                }
             }
+        };
+        let result = if let Ok(Ok(result)) = timeout(ATTEMPT_TIMEOUT, response).await {
+            result
+        } else {
             self.shared.lock().flushes.respond(number, None);
-            tokio::select! {
-                biased;
-                _ = superseded => Err(GatewayError::closed()),
-                result = Box::pin(self.write(&user, &status)) => result,
-            }
-        });
-        complete(replies, &result.await.unwrap_or_else(|_| Err(GatewayError::closed())));
-        let by_user = &mut self.shared.lock().flushes.by_user;
-        if by_user.get(&user).is_some_and(|(order, _)| *order == status.order) {
-            by_user.remove(&user);
-        }
+            write(&status.setting).await
+        };
+        let fallback_result = match (&result, &status.fallback) {
+            (Err(GatewayError::Rejected { .. }), Some(invisible)) => write(invisible).await,
+            _ => result.clone(),
+        };
+        self.shared.lock().finish_flush(&user, status.order);
+        self.shared.writable.notify_one();
+        complete(fallback_replies, &fallback_result);
+        complete(replies, &result);
     }
 
-    async fn write(&self, user: &str, status: &ManualStatus) -> Result<(), GatewayError> {
+    async fn write(&self, user: &str, setting: &Value) -> Result<(), GatewayError> {
         let _permit = self.permits.acquire().await;
         let client = |server: &Server| Client::with_source(server.clone(), self.tokens.clone()).ok();
         let clients = self.clients.get_or_init(|| self.servers.iter().filter_map(client).collect());
-        last_status::write(clients, user, &status.setting).await.map_err(|error| match error {
+        last_status::write(clients, user, setting).await.map_err(|error| match error {
             ClientError::Refused { code, .. } if code == "revoked" => GatewayError::Closed(code),
             ClientError::Refused { code, detail, .. } => GatewayError::Rejected { code, detail },
             ClientError::Unauthenticated { detail } => {

@@ -1,7 +1,7 @@
 //! The handle of one user on a gateway.
 
 use super::{
-    calls::{ManualStatus, Reply, Request},
+    calls::{Reply, Request},
     error::GatewayError,
     options::StreamOptions,
     state::{Phase, StreamState, Topic},
@@ -112,9 +112,7 @@ impl Stream {
             return Box::pin(ready(Err(error)));
         }
         let table = &mut *self.shared.lock();
-        let open = table.streams.get(&self.number).filter(|state| state.ended.is_none());
-        let order = open.map_or(0, |state| table.flushes.supersede(state.user()));
-        let request = Request::Status(ManualStatus { setting, order });
+        let request = table.choose_status(self.number, setting);
         Box::pin(self.wait(self.enqueue(table, |state, reply| state.call(request, reply))))
     }
 

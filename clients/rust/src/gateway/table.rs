@@ -1,7 +1,7 @@
 //! The streams of a gateway: batches their frames, and routes the server's frames to them. It does no I/O.
 
 use super::{
-    calls::{Reply, send_entry},
+    calls::{ManualStatus, Reply, Request, send_entry},
     error::GatewayError,
     flush::Flushes,
     restoring::Restoring,
@@ -13,12 +13,15 @@ use crate::{
 };
 use rollcall_presence::limits::GATEWAY_FRAME_MAX_ENTRIES;
 use serde::Deserialize;
-use serde_json::{json, value::RawValue};
+use serde_json::{Value, json, value::RawValue};
 use std::{
     collections::{BTreeSet, HashMap, VecDeque},
     sync::{Mutex, MutexGuard, PoisonError},
 };
-use tokio::{sync::Notify, time::Instant};
+use tokio::{
+    sync::{Notify, oneshot},
+    time::Instant,
+};
 
 /// The server's limit on unanswered `open` frames.
 const OPEN_FRAMES_MAX: usize = 4;
@@ -90,6 +93,8 @@ pub(super) struct Table {
     pub(super) resume: Option<String>,
     pub(super) restoring: Restoring,
     pub(super) flushes: Flushes,
+    /// The streams that have set a status, by user.
+    status_setters: BTreeSet<(String, u64)>,
     is_connected: bool,
     /// Streams that may have a frame to send.
     pub(super) dirty: BTreeSet<u64>,
@@ -152,18 +157,54 @@ impl Table {
         }
     }
 
+    /// Returns the request for a stream's new status. Streams are not ordered among each other, so it also queues a copy on
+    /// each of the user's other streams that has an older one pending.
+    pub(super) fn choose_status(&mut self, number: u64, setting: Value) -> Request {
+        let Some(state) = self.streams.get(&number).filter(|state| state.ended.is_none()) else {
+            return Request::Status(ManualStatus { setting, order: 0, fallback: None });
+        };
+        let user = state.user().to_owned();
+        self.status_setters.insert((user.clone(), number));
+        let setters = self.status_setters.range((user.clone(), 0)..=(user.clone(), ID_MAX)).map(|(_, number)| *number);
+        let pending = setters.clone().find_map(|setter| self.streams.get(&setter)?.calls.invisible());
+        let fallback = self.flushes.invisible(&user).or(pending).cloned();
+        let mut request = || {
+            let order = self.flushes.supersede(&user);
+            Request::Status(ManualStatus { setting: setting.clone(), order, fallback: fallback.clone() })
+        };
+        for other in setters.filter(|setter| *setter != number) {
+            if let Some(state) = self.streams.get_mut(&other)
+                && state.calls.any(|request| matches!(request, Request::Status(_)))
+            {
+                state.call(request(), oneshot::channel().0);
+                self.dirty.insert(other);
+            }
+        }
+        request()
+    }
+
+    pub(super) fn finish_flush(&mut self, user: &str, order: u64) {
+        for number in self.flushes.finish(user, order).unwrap_or_default() {
+            self.dirty.insert(number);
+            if self.streams.get(&number).is_some_and(|state| state.phase == Phase::Queued) {
+                self.to_open.insert((true, number));
+            }
+        }
+    }
+
     /// Takes over the pending status of a stream that is about to close.
     pub(super) fn flush(&mut self, number: u64, done: Option<Reply>) {
         let Some(state) = self.streams.get_mut(&number) else { return };
-        let Some((status, mut replies)) = state.calls.take_last_status() else { return };
-        replies.extend(done);
+        let Some(mut last) = state.calls.take_last_status() else { return };
+        last.replies.extend(done);
         let is_open = self.is_connected && !matches!(state.phase, Phase::Queued | Phase::Waiting);
-        self.flushes.start(number, state.user(), status, replies, is_open);
+        self.flushes.start(number, state.user(), last, is_open);
     }
 
     pub(super) fn close(&mut self, number: u64, grace: bool, done: Option<Reply>) {
         let Some(state) = self.streams.remove(&number) else { return };
         state.readable.notify_waiters();
+        self.status_setters.remove(&(state.user().to_owned(), number));
         self.unreleased.insert(number);
         self.to_open.remove(&(true, number));
         self.restoring.remove(number);
@@ -253,7 +294,9 @@ impl Table {
         send_frame(|| {
             loop {
                 let number = *self.dirty.first()?;
-                if let Some(state) = self.streams.get_mut(&number) {
+                if let Some(state) = self.streams.get_mut(&number)
+                    && !self.flushes.hold(state.user(), number)
+                {
                     if let Some(frame) = state.next_frame(now) {
                         return Some(send_entry(number, &frame));
                     }
@@ -288,6 +331,7 @@ impl Table {
                 let number = next(self)?;
                 if let Some(state @ StreamState { phase: Phase::Queued, ended: None, .. }) =
                     self.streams.get_mut(&number)
+                    && !self.flushes.hold(state.user(), number)
                 {
                     state.phase = Phase::Opening;
                     numbers.push(number);
@@ -388,7 +432,7 @@ mod tests {
     use crate::gateway::restoring::UNAVAILABLE_MAX;
 
     fn open(table: &mut Table, id: Option<u64>) -> Option<u64> {
-        table.insert(id, StreamState::new("alice".into(), tokio::sync::oneshot::channel().0)).ok()
+        table.insert(id, StreamState::new("alice".into(), oneshot::channel().0)).ok()
     }
 
     fn acknowledge_close(table: &mut Table) {
