@@ -47,14 +47,15 @@ type Gateway struct {
 	httpFlushes chan struct{} // a semaphore
 
 	// mu also guards the state of the connection and of all streams. It is not held during network I/O.
-	mu      sync.Mutex
-	conn    *connection // nil while reconnecting
-	streams map[int64]*Stream
-	closes  []*closeBatch
-	lastID  int64
-	calls   int64
-	flushes map[string]flush // by user
-	checks  checkSchedule
+	mu            sync.Mutex
+	conn          *connection // nil while reconnecting
+	streams       map[int64]*Stream
+	closes        []*closeBatch
+	lastID        int64
+	lastOrder     int64
+	statusSetters map[string][]*Stream // the streams that have set a status, by user
+	flushes       map[string]flush     // by user
+	checks        checkSchedule
 	// The number of streams that the synced frame waits for, because it ends whatever was not named again.
 	restoring int
 	err       error // why the gateway has ended

@@ -4,6 +4,7 @@ package rollcall
 // the user online or recreate a deleted one.
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -27,25 +28,41 @@ var (
 
 // flush is the newest status of a user that is being flushed.
 type flush struct {
-	order  int64
-	cancel context.CancelCauseFunc
+	order     int64
+	cancel    context.CancelCauseFunc
+	invisible *streamFrame
+	held      map[*Stream]struct{} // the user's streams that wait for invisible
 }
 
 // startFlush takes over the stream's pending status. It returns nil if there is none, and requires the lock.
 func (g *Gateway) startFlush(s *Stream) *result {
-	r := s.requests.takeStatus()
+	r, hiding := s.requests.takeStatus()
 	if r == nil {
 		return nil
 	}
-	if !g.cancelFlush(s.User(), r.order) {
+	conn, reply := g.conn, make(chan error, 1)
+	isOpen := conn != nil && s.phase != phaseWaiting
+	// Even if another stream flushes it: an older status may be in flight on this one.
+	if isOpen {
+		conn.toFlush = append(conn.toFlush, s.sendEntry(r.frame, flushID))
+	}
+	other, ok := g.flushes[s.User()]
+	if other.order > r.order {
+		hiding.complete(errNewerStatus)
 		r.complete(errNewerStatus)
 		return nil
+	} else if ok {
+		other.cancel(errNewerStatus)
+	}
+	invisible := cmp.Or(other.invisible, r.fallback)
+	if invisible == nil && r.hides() {
+		invisible = &r.frame
 	}
 	ctx, cancel := context.WithCancelCause(context.Background())
-	put(&g.flushes, s.User(), flush{r.order, cancel})
-	conn, reply := g.conn, make(chan error, 1)
-	if conn != nil && s.phase != phaseWaiting {
-		conn.toFlush = append(conn.toFlush, s.sendEntry(r.frame, flushID))
+	put(&g.flushes, s.User(), flush{r.order, cancel, invisible, other.held})
+	flushed := &result{done: make(chan struct{})}
+	r.results = append(r.results, flushed)
+	if isOpen {
 		put(&conn.flushReplies, s.ID(), reply)
 	} else {
 		reply <- errNoReply
@@ -58,26 +75,27 @@ func (g *Gateway) startFlush(s *Stream) *result {
 		if isTransient(err) {
 			err = g.flushOverHTTP(ctx, s.User(), r.frame)
 		}
+		hidingErr := err
+		if err != nil && err != errRevoked && r.fallback != nil {
+			hidingErr = g.flushOverHTTP(ctx, s.User(), *r.fallback)
+		}
 		if err != nil && err != errNewerStatus {
 			g.c.log.Warn("cannot set the status of a closed stream", "user", s.User(), "error", err)
 		}
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		if g.flushes[s.User()].order == r.order {
+		if f := g.flushes[s.User()]; f.order == r.order {
 			delete(g.flushes, s.User())
+			for held := range f.held {
+				if held.phase == phaseWaiting || held.phase == phaseOpen {
+					held.schedule()
+				}
+			}
 		}
+		hiding.complete(hidingErr)
 		r.complete(err)
 	})
-	return r.results[0]
-}
-
-// cancelFlush stops the retries of a user's older status. It returns false if a newer one is being flushed.
-func (g *Gateway) cancelFlush(user string, order int64) bool {
-	other, ok := g.flushes[user]
-	if ok && other.order < order {
-		other.cancel(errNewerStatus)
-	}
-	return other.order < order
+	return flushed
 }
 
 func (g *Gateway) awaitFlushReply(conn *connection, stream int64, reply chan error) error {

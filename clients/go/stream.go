@@ -182,6 +182,11 @@ func (s *Stream) call(ctx context.Context, frames ...streamFrame) (err error) {
 	s.g.mu.Lock()
 	results, err := s.enqueue(frames)
 	s.g.mu.Unlock()
+	defer func() {
+		for _, r := range results {
+			r.waiters.Add(-1)
+		}
+	}()
 	for _, r := range results {
 		if err := wait(ctx, r.done); err != nil {
 			return err

@@ -3,24 +3,30 @@ package rollcall
 // This file orders a stream's requests. A later request replaces what it makes obsolete, and passes those that the
 // server keeps rejecting. Only one is in flight, so that a retry never undoes a later request.
 
-import "slices"
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+)
 
 // This limits the memory that one user can take up during an outage.
 const maxRequests = 100
 
 // result is what one or more calls wait for.
 type result struct {
-	done chan struct{}
-	err  error
+	done    chan struct{}
+	err     error
+	waiters atomic.Int32
 }
 
 type request struct {
-	frame      streamFrame
-	results    []*result // including those of the requests that it has replaced
-	restores   bool      // it repeats what the stream had before it was reopened
-	order      int64     // its position among all calls of the gateway
-	failures   int
-	backingOff bool
+	frame    streamFrame
+	results  []*result // including those of the requests that it has replaced
+	restores bool      // it repeats what the stream had before it was reopened
+	order    int64     // its position among the statuses of all streams
+	failures int
+	retryAt  time.Time
+	fallback *streamFrame // the user's invisible that was pending before this status, for a flush that is rejected
 }
 
 func (r *request) complete(err error) {
@@ -104,8 +110,16 @@ func (q *requestQueue) add(r *request) {
 			return false
 		}
 		r.results = append(earlier.results, r.results...)
+		// Frequent updates must not bypass the backoff.
+		if !r.isUrgent() {
+			r.failures = max(r.failures, earlier.failures)
+			if earlier.retryAt.After(r.retryAt) {
+				r.retryAt = earlier.retryAt
+			}
+		}
 		return true
 	}), r)
+	r.results = slices.DeleteFunc(r.results, func(result *result) bool { return result.waiters.Load() == 0 })
 }
 
 // requeue ends the flight, adds requests at the front, and removes what is obsolete now.
@@ -145,21 +159,24 @@ func (q *requestQueue) next() (best *request) {
 	for i, r := range q.all {
 		isBetter := best == nil || (r.isUrgent() && !best.isUrgent()) ||
 			(r.isUrgent() == best.isUrgent() && r.failures < best.failures)
-		if isBetter && !r.backingOff && !slices.ContainsFunc(q.all[:i], r.waitsFor) {
+		if isBetter && time.Until(r.retryAt) <= 0 && !slices.ContainsFunc(q.all[:i], r.waitsFor) {
 			best = r
 		}
 	}
 	return best
 }
 
-// takeStatus removes all statuses, and returns the newest with the results of all, or nil.
-func (q *requestQueue) takeStatus() (newest *request) {
+// takeStatus removes all statuses. It returns the newest, or nil, and the results of an invisible before it.
+// The newest gets the results of the others.
+func (q *requestQueue) takeStatus() (newest *request, hiding request) {
 	for r := q.find((*request).isStatus); r != nil; r = q.find((*request).isStatus) {
 		q.remove(r)
-		if newest != nil {
+		if newest != nil && newest.hides() {
+			hiding.results = append(hiding.results, newest.results...)
+		} else if newest != nil {
 			r.results = append(r.results, newest.results...)
 		}
 		newest = r
 	}
-	return newest
+	return newest, hiding
 }

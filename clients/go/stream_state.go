@@ -71,16 +71,16 @@ func (s *Stream) enqueue(frames []streamFrame) (results []*result, err error) {
 		return nil, &Error{Code: ErrLimitExceeded, Detail: "the stream has too many pending calls: wait for the earlier ones, or name fewer users"}
 	}
 	for _, frame := range frames {
-		s.g.calls++
-		r := &request{frame: frame, order: s.g.calls}
+		r := &request{frame: frame}
+		if r.isStatus() {
+			s.g.chooseStatus(s, r)
+		}
 		s.requests.add(r)
-		if r.results == nil {
+		if len(r.results) == 0 {
 			r.results = []*result{{done: make(chan struct{})}}
 		}
+		r.results[0].waiters.Add(1)
 		results = append(results, r.results[0])
-		if r.isStatus() {
-			s.g.cancelFlush(s.User(), r.order)
-		}
 	}
 	s.advance()
 	return results, nil
@@ -105,6 +105,9 @@ func (s *Stream) schedule() {
 // take returns the stream's entry for that frame, or nil.
 func (s *Stream) take() json.RawMessage {
 	s.queued = false
+	if s.g.hold(s) {
+		return nil
+	}
 	if s.phase == phaseWaiting {
 		s.phase = phaseOpening
 		return encode(s.entry)
@@ -158,7 +161,7 @@ func (s *Stream) interrupt() {
 	s.phase, s.queued = phaseWaiting, false
 	s.requests.all = slices.DeleteFunc(s.requests.all, func(r *request) bool { return r.restores })
 	for _, r := range s.requests.all {
-		r.backingOff = false
+		r.retryAt = time.Time{}
 	}
 	s.requests.requeue()
 	s.epoch++
@@ -197,6 +200,7 @@ func (s *Stream) limitRestoring() {
 
 func (s *Stream) end(err error) {
 	delete(s.g.streams, s.ID())
+	s.g.forgetStatusSetter(s)
 	for _, r := range s.requests.all {
 		r.complete(err)
 	}
@@ -278,11 +282,9 @@ func (s *Stream) retry(r *request, err error) {
 	if errors.Is(err, ErrUnavailable) {
 		s.limitRestoring()
 	}
-	s.after(retryDelay(r.failures, err), func() {
-		r.backingOff = false
-		s.advance()
-	})
-	r.backingOff = true
+	delay := retryDelay(r.failures, err)
+	r.retryAt = time.Now().Add(delay)
+	s.after(delay, s.advance)
 	r.failures++
 	s.requests.requeue()
 }

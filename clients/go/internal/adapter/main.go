@@ -17,7 +17,7 @@ import (
 type request struct {
 	ID                                                     int
 	Client, Op, User, Text, Key, Body, Secret, Group, Room string
-	Close                                                  string
+	Close, Label                                           string
 	Updates                                                []rollcall.SessionUpdate
 	TokenFile                                              string `json:"token_file"`
 	URLs, Rooms, Users                                     []string
@@ -66,7 +66,7 @@ type instance struct {
 	client  atomic.Pointer[rollcall.Client]
 	gateway atomic.Pointer[rollcall.Gateway]
 	feed    view
-	streams sync.Map // by user
+	streams sync.Map // by user and label
 }
 
 func (in *instance) handle(r request) (any, error) {
@@ -119,11 +119,11 @@ func (in *instance) handle(r request) (any, error) {
 			return nil, err
 		}
 		s := &stream{Stream: opened, gateway: in.gateway.Load()}
-		in.streams.Store(r.User, s)
+		in.streams.Store(r.User+r.Label, s)
 		go s.read(ctx)
 		return nil, s.WaitOpened(ctx)
 	default:
-		if s, ok := in.streams.Load(r.User); ok {
+		if s, ok := in.streams.Load(r.User + r.Label); ok {
 			return s.(*stream).handle(ctx, r)
 		}
 		return nil, fmt.Errorf("unknown op %q, or no stream for %q", r.Op, r.User)
@@ -179,8 +179,13 @@ func (s *stream) handle(ctx context.Context, r request) (any, error) {
 			start(ctx, func(ctx context.Context) error { return s.Update(ctx, update) })
 		}
 		return nil, nil
-	case "stream_status":
-		result := start(ctx, func(ctx context.Context) error { return s.SetStatus(ctx, rollcall.StatusUpdate{Status: r.Status}) })
+	case "stream_status", "stream_queue_status":
+		result := start(ctx, func(ctx context.Context) error {
+			return s.SetStatus(ctx, rollcall.StatusUpdate{Status: r.Status, Text: r.Text})
+		})
+		if r.Op == "stream_queue_status" {
+			return nil, nil
+		}
 		switch r.Close {
 		case "stream":
 			go s.Close(ctx)

@@ -1,0 +1,31 @@
+package rollcall
+
+import (
+	"context"
+	"testing"
+	"time"
+)
+
+func TestUpdateInheritsBackoff(t *testing.T) {
+	var q requestQueue
+	frame := activityFrame(SessionUpdate{Activity: ActivityIdle})
+	q.add(&request{frame: frame, failures: 1, retryAt: time.Now().Add(time.Hour)})
+	q.add(&request{frame: frame})
+	if q.next() != nil {
+		t.Error("the update bypasses the backoff of the one that it has replaced")
+	}
+}
+
+func TestAbandonedCallsDoNotPileUp(t *testing.T) {
+	s := &Stream{g: &Gateway{}}
+	for range 20 {
+		for _, kind := range []string{"join", "leave"} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			s.call(ctx, streamFrame{Type: kind, Room: "r"})
+			cancel()
+		}
+	}
+	if r := s.requests.find(func(r *request) bool { return len(r.results) > 1 }); r != nil {
+		t.Errorf("%d results remain", len(r.results))
+	}
+}
