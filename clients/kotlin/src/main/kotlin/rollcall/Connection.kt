@@ -133,7 +133,7 @@ internal class Connection(
     suspend fun withLink(block: suspend (Link) -> Unit) = channelFlow { onEachLink { send(block(it)) } }.first()
 
     /** Ends a subscription of the current connection. A retry is skipped once it [isWantedAgain]. */
-    fun unsubscribe(frame: JsonObject, isWantedAgain: () -> Boolean) {
+    fun unsubscribe(frame: JsonObject, isWantedAgain: suspend () -> Boolean) {
         val current = link.value ?: return
         scope.launch {
             withLink { failureOf { retryTransient { if (it === current && !isWantedAgain()) it.socket.request(frame) } } }

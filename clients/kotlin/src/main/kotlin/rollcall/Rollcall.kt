@@ -235,7 +235,10 @@ public class Rollcall(
 
     private fun leave(id: String, membership: Membership) {
         membership.cancel()
-        connection.unsubscribe(frame("leave") { put("room", id) }) { id in rooms.ids }
+        connection.unsubscribe(frame("leave") { put("room", id) }) {
+            statusWriter.awaitInvisible()
+            id in rooms.ids
+        }
     }
 
     private fun unfollow(id: String, group: Group) {

@@ -30,6 +30,9 @@ private val FLUSH_RETRY_DELAY = 0.5.seconds
 internal class StatusWriter(private val connection: Connection, private val closedError: () -> RollcallException) {
     private class Write(val value: ManualStatus, val expiresIn: Duration?) {
         val result = CompletableDeferred<RollcallException?>()
+        val hides = value.status == Status.INVISIBLE
+
+        @Volatile var isAwaited = true
         val request = frame("status") {
             put("status", value.status.name.lowercase())
             put("text", value.text)
@@ -44,19 +47,26 @@ internal class StatusWriter(private val connection: Connection, private val clos
     /** Oldest first, or null once the client is closed. Callers add to it on their own thread, so that [close] misses none. */
     private val pending = MutableStateFlow<List<Write>?>(emptyList())
 
+    /** Canceling it does not withdraw the status: an app's scope often ends just before [close]. */
     suspend fun set(value: ManualStatus, expiresIn: Duration?) {
         val write = Write(value, expiresIn)
-        pending.updateAndGet { it?.plus(write) } ?: throw closedError()
+        pending.updateAndGet { it?.withoutAbandoned()?.plus(write) } ?: throw closedError()
         try {
             write.result.await()?.let { throw it }
         } finally {
-            pending.update { it?.minus(write) }
+            write.isAwaited = false
         }
+    }
+
+    /** Keeps the first `invisible`, because the newer status may be rejected. */
+    private fun List<Write>.withoutAbandoned(): List<Write> {
+        val hiding = find { it.hides }
+        return filter { it.isAwaited || it === hiding }
     }
 
     /** Holds back what others would see until a pending `invisible` is confirmed. */
     suspend fun awaitInvisible() {
-        pending.filterNotNull().first { writes -> writes.none { it.value.status == Status.INVISIBLE } }
+        pending.filterNotNull().first { writes -> writes.none { it.hides } }
     }
 
     suspend fun run() = connection.onEachLink { link ->
@@ -92,11 +102,21 @@ internal class StatusWriter(private val connection: Connection, private val clos
         // An older status may be in flight on the socket, and must not take effect last.
         failureOf { connection.link.value?.socket?.send(request) }
         (connection.scope + Job()).launch {
-            val error = failureOf { withTimeoutOrNull(FLUSH_TIMEOUT) { flush(JsonObject(request - "type")) } ?: notFlushed() }
-            error?.let { Logger.getLogger("rollcall").warning("Cannot set the last status. ${it.code}: ${it.message}") }
-            complete(writes, error)
+            val error = failureOf { withTimeoutOrNull(FLUSH_TIMEOUT) { flushNewestValid(writes) } ?: notFlushed() }
+            complete(writes, error?.also(::logFailure))
         }
     }
+
+    /** Falls back to an earlier `invisible` if the newest is rejected. */
+    private suspend fun flushNewestValid(writes: List<Write>) {
+        val error = failureOf { flush(JsonObject(writes.last().request - "type")) } ?: return
+        val earlier = writes.dropLast(1).dropLastWhile { !it.hides }.ifEmpty { throw error }
+        complete(writes.drop(earlier.size), error.also(::logFailure))
+        flushNewestValid(earlier)
+    }
+
+    private fun logFailure(error: RollcallException) =
+        Logger.getLogger("rollcall").warning("Cannot set the last status. ${error.code}: ${error.message}")
 
     private suspend fun flush(body: JsonObject) {
         // The app's callback may already return the next user's token.

@@ -1,8 +1,10 @@
 package rollcall
 
+import kotlinx.coroutines.Job
 import kotlinx.coroutines.async
 import kotlinx.coroutines.awaitCancellation
 import kotlinx.coroutines.launch
+import kotlinx.coroutines.plus
 import kotlinx.serialization.json.buildJsonObject
 import kotlinx.serialization.json.put
 import java.io.IOException
@@ -72,6 +74,31 @@ class ConnectionTest {
         expect("join")
         expect("activity")
         assertTrue(earlier.isCompleted)
+    }
+
+    @Test
+    fun `a canceled invisible is still sent`() = scripted {
+        val call = scope.launch { client.setStatus(Status.INVISIBLE) }
+        advance()
+        call.cancel()
+        welcome()
+        expect("status", "'status':'invisible'").accept()
+    }
+
+    @Test
+    fun `a leave waits for invisible`() = scripted {
+        welcome()
+        val screen = Job()
+        client.join("a", scope + screen)
+        expect("join")
+        scope.launch { client.setStatus(Status.INVISIBLE) }
+        val status = expect("status")
+        screen.cancel()
+        advance(6.seconds)
+        val early = take("leave")
+        status.accept()
+        assertEquals(emptyList(), early)
+        expect("leave")
     }
 
     @Test
