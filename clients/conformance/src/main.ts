@@ -9,6 +9,8 @@ import { Context, scenarios, type Scenario } from './scenario.js';
 
 /** Spreads the scenarios' first writes and handshakes. */
 const STAGGER_MS = 100;
+/** On a busy machine, more scenarios at once queue up until the clients' own deadlines expire. */
+const RUNNING_MAX = 12;
 /** How much traffic a failure prints. */
 const TRAFFIC_LINES = 40;
 const TRAFFIC_COLUMNS = 260;
@@ -38,12 +40,14 @@ async function runAll(selected: Scenario[], adapter: Adapter): Promise<number> {
       process.kill(cluster.nodes[2].pid, 'SIGKILL');
       for (const resume of waiting) resume();
     });
-  const results = selected.map(async (scenario, index) => {
-    await sleep(index * STAGGER_MS);
-    const passed = await runOne(scenario, new Context(`c${String(index)}`, adapter, cluster, () => release(scenario)));
-    void release(scenario);
-    return passed;
-  });
+  const results: Promise<boolean>[] = [];
+  for (const [index, scenario] of selected.entries()) {
+    // Those that wait for the kill do not count.
+    while (needAllNodes.size - (selected.length - index) >= RUNNING_MAX) await sleep(STAGGER_MS);
+    const context = new Context(`c${String(index)}`, adapter, cluster, () => release(scenario));
+    results.push(runOne(scenario, context).finally(() => void release(scenario)));
+    await sleep(STAGGER_MS);
+  }
   return (await Promise.all(results)).filter((passed) => !passed).length;
 }
 
