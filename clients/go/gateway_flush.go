@@ -142,17 +142,20 @@ func (g *Gateway) flushOverHTTP(ctx context.Context, user string, frame streamFr
 }
 
 func (g *Gateway) writeStatus(ctx context.Context, base string, user route, key string, frame streamFrame) error {
-	ctx, cancel := context.WithTimeout(ctx, flushAttempt)
-	defer cancel()
+	send := func(method, url, key string, body []byte) error {
+		ctx, cancel := context.WithTimeout(ctx, flushAttempt)
+		defer cancel()
+		return g.c.send(ctx, method, url, key, body, nil)
+	}
 	// The heartbeat of an unknown session changes nothing, and reports whether the user was deleted.
-	err := g.c.send(ctx, http.MethodPut, user.item("session", "deletion-check").url(base), "", nil, nil)
+	err := send(http.MethodPut, user.item("session", "deletion-check").url(base), "", nil)
 	switch e, _ := errors.AsType[*Error](err); {
 	case e != nil && e.UserDeleted:
 		return errRevoked
 	case err != nil && !errors.Is(err, ErrUnknownSession):
 		return err
 	case frame.Type == "clear_status":
-		return g.c.send(ctx, http.MethodDelete, user.join("status").url(base), key, nil, nil)
+		return send(http.MethodDelete, user.join("status").url(base), key, nil)
 	}
-	return g.c.send(ctx, http.MethodPut, user.join("status").url(base), key, encode(frame.statusFields), nil)
+	return send(http.MethodPut, user.join("status").url(base), key, encode(frame.statusFields))
 }

@@ -7,15 +7,15 @@ use tokio::time::{sleep, timeout};
 
 /// How long a close waits for the server: long enough for a failover, and short enough for a shutdown.
 pub(crate) const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
-/// The limit of one attempt, which leaves time to try other nodes.
+/// The limit of one request, which leaves time to try other nodes.
 pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Tries the nodes in turn until the outcome is final, so the caller must set a deadline. Fails with `revoked` for a deleted user.
 pub(crate) async fn write(clients: &[Client], user: &str, setting: &Value) -> Result<(), ClientError> {
     for client in clients.iter().cycle() {
-        match timeout(ATTEMPT_TIMEOUT, attempt(client, user, setting)).await {
-            Ok(result) if result.as_ref().err().is_none_or(is_final) => return result,
+        match attempt(client, user, setting).await {
+            result if result.as_ref().err().is_none_or(is_final) => return result,
             _ => sleep(RETRY_DELAY).await,
         }
     }
@@ -28,14 +28,18 @@ pub(crate) fn unconfirmed() -> ClientError {
 }
 
 async fn attempt(client: &Client, user: &str, setting: &Value) -> Result<(), ClientError> {
-    if client.is_deleted(user).await? {
+    if bounded(client.is_deleted(user)).await? {
         return Err(ClientError::Refused {
             status: 404,
             code: "revoked".into(),
             detail: "the user was deleted".into(),
         });
     }
-    client.put(&format!("/v1/users/{user}/status"), setting).await.map(drop)
+    bounded(client.put(&format!("/v1/users/{user}/status"), setting)).await.map(drop)
+}
+
+async fn bounded<T>(request: impl Future<Output = Result<T, ClientError>>) -> Result<T, ClientError> {
+    timeout(ATTEMPT_TIMEOUT, request).await.unwrap_or_else(|_| Err(unconfirmed()))
 }
 
 fn is_final(error: &ClientError) -> bool {

@@ -90,10 +90,13 @@ export class ManualStatus {
   async #overHttp(status: object, newest: Pending | undefined, token: string, deadline: number): Promise<void> {
     let cause;
     for (let failures = 0; Date.now() < deadline; failures++) {
-      const abort = new AbortController();
-      const timer = setTimeout(() => abort.abort(), Math.min(ATTEMPT_MAX_MS, deadline - Date.now()));
-      const put = (path: string, body: object) =>
-        this.#connection.fetch(`/v1/users/me/${path}`, { method: 'PUT', body }, token, abort.signal, failures);
+      const put = (path: string, body: object) => {
+        const abort = new AbortController();
+        const timer = setTimeout(() => abort.abort(), Math.min(ATTEMPT_MAX_MS, deadline - Date.now()));
+        return this.#connection
+          .fetch(`/v1/users/me/${path}`, { method: 'PUT', body }, token, abort.signal, failures)
+          .finally(() => clearTimeout(timer));
+      };
       try {
         // A status would create a deleted user again. For such a user, a heartbeat fails with `revoked`.
         await put('sessions/deletion-check', {}).catch((error: unknown) => {
@@ -105,8 +108,6 @@ export class ManualStatus {
       } catch (error) {
         if (!['unreachable', 'unavailable', 'rate_limited'].includes((error as RollcallError).code)) throw error;
         cause = error;
-      } finally {
-        clearTimeout(timer);
       }
       await new Promise((resolve) => setTimeout(resolve, Math.min(RETRY_MS, deadline - Date.now())));
     }

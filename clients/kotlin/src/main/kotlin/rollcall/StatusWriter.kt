@@ -122,17 +122,19 @@ internal class StatusWriter(private val connection: Connection, private val clos
         // The app's callback may already return the next user's token.
         val token = connection.tokens.held ?: notFlushed()
         while (true) {
-            val error = failureOf { if (withTimeoutOrNull(FLUSH_ATTEMPT_TIMEOUT) { write(token, body) } != null) return }
-            if (error != null && error.code !in setOf("unreachable", "unavailable", "rate_limited")) throw error
+            val error = failureOf { write(token, body) } ?: return
+            if (error.code !in setOf("unreachable", "unavailable", "rate_limited")) throw error
             connection.failOver()
             delay(FLUSH_RETRY_DELAY)
         }
     }
 
     private suspend fun write(token: String, body: JsonObject) {
-        suspend fun put(path: String, content: JsonObject) = connection.call("PUT", content, token) {
-            addPathSegments("v1/users").addPathSegment(connection.tokens.user ?: "me").addPathSegments(path)
-        }
+        suspend fun put(path: String, content: JsonObject) = withTimeoutOrNull(FLUSH_ATTEMPT_TIMEOUT) {
+            connection.call("PUT", content, token) {
+                addPathSegments("v1/users").addPathSegment(connection.tokens.user ?: "me").addPathSegments(path)
+            }
+        } ?: throw RollcallException("unreachable", "The server did not respond in time.")
         // The heartbeat of an unknown session changes nothing, and fails with `revoked` if the user was deleted.
         failureOf { put("sessions/deletion-check", EMPTY) }?.let { if (it.code != "unknown_session") throw it }
         put("status", body)
