@@ -171,7 +171,7 @@ impl Rooms {
         }
     }
 
-    /// Handles an error frame. Returns whether the frame will be retried, in which case the error is not reported.
+    /// Handles an error frame. Returns whether the frame will be retried or is obsolete, in which case the error is not reported.
     pub(crate) fn handle_error(&mut self, request: u64, after: Option<Duration>) -> bool {
         if let Some(((_, due), after)) = self.leaving.values_mut().find(|(id, _)| *id == request).zip(after) {
             *due = Instant::now().checked_add(after);
@@ -189,7 +189,8 @@ impl Rooms {
             return false;
         }
         let Some((room, joined)) = self.joined.iter_mut().find(|(_, joined)| joined.request == request) else {
-            return false;
+            // A later join, state or leave has replaced the frame.
+            return after.is_some() && (FIRST_ID..self.next_request).contains(&request);
         };
         if let Some(after) = after {
             joined.retry_at = Instant::now().checked_add(after);
@@ -351,5 +352,15 @@ mod tests {
         assert_eq!(rooms.next_retry(), None);
         assert!(!rooms.handle_error(FIRST_ID, None));
         assert!(rooms.get("r").is_none() && !rooms.handle_error(FIRST_ID, None));
+    }
+
+    #[test]
+    fn a_transient_error_of_a_withdrawn_join_is_not_reported() {
+        let (mut rooms, after) = (Rooms::new(true), Some(Duration::from_millis(100)));
+        rooms.join("a", None);
+        rooms.leave("a");
+        assert!(rooms.handle_error(FIRST_ID, after));
+        assert_eq!(rooms.next_retry(), None);
+        assert!(!rooms.handle_error(1, after), "the caller's own frame");
     }
 }
