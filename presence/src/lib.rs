@@ -106,6 +106,9 @@ pub const PROTOCOL_WITH_EVENTS: u16 = 5;
 /// The first protocol version in which a drain can be canceled.
 pub const PROTOCOL_WITH_UNDRAIN: u16 = 5;
 
+/// The first protocol version in which a partition can have five voters, and the replication factor can change.
+pub const PROTOCOL_WITH_FIVE_REPLICAS: u16 = 7;
+
 /// The first protocol version that supports groups.
 pub const PROTOCOL_WITH_GROUPS: u16 = 5;
 /// The first protocol version that supports gateways.

@@ -11,7 +11,7 @@ use super::{
     state::{Placement, majority},
 };
 use crate::{
-    PROTOCOL_WITH_UNDRAIN, PROTOCOL_WITH_ZONES,
+    PROTOCOL_WITH_FIVE_REPLICAS, PROTOCOL_WITH_UNDRAIN, PROTOCOL_WITH_ZONES,
     id::{NodeName, ZoneName},
     limits::{ADDRESS_MAX_BYTES, CLUSTER_ID_MAX_BYTES, MEMBERS_MAX, PARTITIONS_MAX, VERSION_MAX_BYTES},
     ring::PartitionId,
@@ -61,6 +61,7 @@ pub fn apply_placement(placement: &mut Placement, command: &PlacementCommand) ->
         C::Fence { raft_ids } => Ok(fence(placement, raft_ids)),
         C::Repair { previous, restart, partitions } => Ok(repair(placement, *previous, *restart, partitions)),
         C::RaiseProtocol { version } => Ok(raise_protocol(placement, *version)),
+        C::SetReplication { replication } => set_replication(placement, *replication),
     }?;
     if applied == Applied::Changed {
         placement.epoch += 1;
@@ -88,7 +89,7 @@ fn bootstrap(
     }
     let is_in_range =
         (1..=CLUSTER_ID_MAX_BYTES).contains(&cluster_id.len()) && (1..=PARTITIONS_MAX).contains(&partitions);
-    if !is_in_range || !matches!(replication, 1 | 3) {
+    if !is_in_range || !is_voter_count(replication.into(), first.protocol_version) {
         return Err(Rejection::BadCluster);
     }
     validate_node(first)?;
@@ -132,6 +133,26 @@ fn set_zone(placement: &mut Placement, name: &NodeName, zone: Option<&ZoneName>)
         Some(zone) => placement.zones.insert(name.clone(), zone.clone()),
         None => placement.zones.remove(name),
     };
+    Ok(Applied::Changed)
+}
+
+/// Whether a partition may have `count` voters under this protocol version.
+const fn is_voter_count(count: usize, protocol_version: u16) -> bool {
+    matches!((count, protocol_version), (1 | 3, _) | (5, PROTOCOL_WITH_FIVE_REPLICAS..))
+}
+
+fn set_replication(placement: &mut Placement, replication: u8) -> ApplyResult {
+    let ours = placement.protocol_version;
+    if ours < PROTOCOL_WITH_FIVE_REPLICAS {
+        return Err(Rejection::IncompatibleProtocol { ours, offered: PROTOCOL_WITH_FIVE_REPLICAS });
+    }
+    if !is_voter_count(replication.into(), ours) {
+        return Err(Rejection::BadCluster);
+    }
+    if placement.replication == replication {
+        return Ok(Applied::Unchanged);
+    }
+    placement.replication = replication;
     Ok(Applied::Changed)
 }
 
@@ -322,10 +343,12 @@ fn replace_gone(placement: &mut Placement, name: &NodeName, generation: u64) -> 
         MemberState::Down(_) => {}
         _ => return Err(Rejection::InvalidState(name.clone())),
     }
-    // Two of three replicas are safer than one of one. Without a substitute, the absent node keeps its place.
+    // Two of three replicas are safer than one of one, and four of five than three of three. Without a substitute, the absent node
+    // keeps its place.
     let remaining =
         placement.members.iter().filter(|(other, member)| *other != name && member.keeps_replicas()).count();
-    if gone.keeps_replicas() && remaining < usize::from(placement.replication) {
+    let needed = placement.voters_wanted().max(3).min(usize::from(placement.replication));
+    if gone.keeps_replicas() && remaining < needed {
         return Err(Rejection::TooFewRemain(name.clone()));
     }
     set_state(placement, name, MemberState::Down(MemberPhase::Gone))
@@ -353,9 +376,10 @@ fn begin(placement: &mut Placement, partition: PartitionId, voters: &[NodeName],
     let is_repeated = |nodes: &[NodeName]| nodes.windows(2).any(|pair| pair[0] == pair[1]);
     let is_both = voters.iter().any(|voter| learners.contains(voter));
     let kept = voters.iter().filter(|voter| at.voters.contains(voter)).count();
-    // Two of three voters must stay, so that every old majority overlaps every new one.
-    let is_too_far = at.voters.len() == 3 && voters.len() == 3 && kept < 2;
-    if !matches!(voters.len(), 1 | 3) || learners.len() > 1 || is_both || is_repeated(&voters) || is_too_far {
+    // Voters are replaced one at a time.
+    let is_too_far = at.voters.len() == voters.len() && kept + 1 < voters.len();
+    let has_valid_size = is_voter_count(voters.len(), placement.protocol_version) && learners.len() <= 1;
+    if !has_valid_size || is_both || is_repeated(&voters) || is_too_far {
         return Err(Rejection::BadTarget(partition));
     }
     for node in voters.iter().chain(&learners) {

@@ -14,7 +14,7 @@ pub struct TargetReplicas {
     /// The epoch in which the change was requested. Reports name it, so that a report from before a cancellation is
     /// ignored. A group always follows the newest change it knows, never an older one.
     pub change: u64,
-    /// The wanted voters, one or three, sorted.
+    /// The wanted voters, one, three or five, sorted.
     pub voters: Vec<NodeName>,
     /// The wanted learners, sorted.
     pub learners: Vec<NodeName>,

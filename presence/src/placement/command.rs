@@ -40,7 +40,7 @@ pub enum PlacementCommand {
         cluster_id: String,
         /// The number of partitions. It never changes.
         partitions: u16,
-        /// Replicas wanted: 1 or 3.
+        /// Replicas wanted: 1, 3 or 5.
         replication: u8,
         /// The first member.
         first: JoiningNode,
@@ -93,7 +93,7 @@ pub enum PlacementCommand {
     Begin {
         /// Which partition.
         partition: PartitionId,
-        /// The wanted voters, one or three.
+        /// The wanted voters, one, three or five.
         voters: Vec<NodeName>,
         /// The wanted learners.
         learners: Vec<NodeName>,
@@ -162,6 +162,11 @@ pub enum PlacementCommand {
         /// The new version.
         version: u16,
     },
+    /// Changes the replication factor. Since [`PROTOCOL_WITH_FIVE_REPLICAS`](crate::PROTOCOL_WITH_FIVE_REPLICAS).
+    SetReplication {
+        /// Replicas wanted.
+        replication: u8,
+    },
 }
 
 /// Why a command was rejected. A rejected command changes nothing.
@@ -173,10 +178,10 @@ pub enum PlacementRejection {
     /// A cluster exists already.
     #[error("the cluster is already bootstrapped with id {0}")]
     AlreadyBootstrapped(String),
-    /// A field of the new cluster is out of range.
+    /// A field of the cluster is out of range.
     #[error(
         "the cluster id must be 1 to {CLUSTER_ID_MAX_BYTES} bytes, partitions 1 to {PARTITIONS_MAX}, and \
-         replication 1 or 3"
+         replication 1, 3 or 5"
     )]
     BadCluster,
     /// Another node has this name. It may be the same machine before its data was wiped.

@@ -154,6 +154,7 @@ fn drafts_of(placement: &Placement, command: &PlacementCommand) -> Vec<Draft> {
         | C::Reached { .. }
         | C::PreferLeader { .. }
         | C::SetZone { .. }
+        | C::SetReplication { .. }
         | C::RaiseProtocol { .. } => Vec::new(),
     }
 }

@@ -1,7 +1,7 @@
 //! Balances the voters: a node that has at least two more votes than another gives one to it.
 //!
-//! Once votes are within one of even, leaderships can be too. Proof: if each of a partition's three voters led a third
-//! of it, every node would lead a third of its votes; a choice of whole leaderships exists within the same bounds. Each
+//! Once votes are within one of even, leaderships can be too. Proof: if each of a partition's n voters led 1/n
+//! of it, every node would lead 1/n of its votes; a choice of whole leaderships exists within the same bounds. Each
 //! move lowers the sum of squares, so this ends.
 
 use super::replica_plan::{ChangeStart, ReplicaPlan};

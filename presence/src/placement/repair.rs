@@ -1,4 +1,4 @@
-//! Plans replacements for missing replicas, and for those on nodes that leave.
+//! Plans replacements for missing replicas, and for those on nodes that leave. Drops those beyond the replication factor.
 //!
 //! New replicas go to nodes that have less than their share, in the order of the ring. A partition that cannot be
 //! improved with the nodes that are alive stays unchanged, so that planning again adds nothing.
@@ -6,6 +6,7 @@
 use super::replica_plan::{ChangeStart, ReplicaPlan, Replicas};
 use crate::ring::PartitionId;
 use alloc::{vec, vec::Vec};
+use core::cmp::Ordering;
 
 impl ReplicaPlan<'_> {
     /// Begins to replace missing replicas. Returns `false` if some replacements have to wait for a later plan.
@@ -29,36 +30,52 @@ impl ReplicaPlan<'_> {
     /// improved.
     fn repaired(&self, partition: usize) -> Option<Replicas> {
         let has = &self.partitions[partition].wanted;
-        let choose_three_voters =
-            if self.placement.voters_wanted() == 3 { self.choose_three_voters(partition) } else { None };
-        let wanted = choose_three_voters.or_else(|| self.choose_single_voter(partition))?;
-        let wanted = wanted.sorted();
+        let mut counts = [5, 3].into_iter().filter(|count| *count <= self.placement.voters_wanted());
+        let wanted = counts.find_map(|count| self.choose_voters(partition, count));
+        let wanted = wanted.or_else(|| self.choose_single_voter(partition))?.sorted();
         (wanted != *has).then_some(wanted)
     }
 
-    /// Chooses three voters. If there are three already, at most one is replaced. `None` when there are fewer and too
+    /// Chooses `count` voters. If there are that many already, at most one is replaced. `None` when there are fewer and too
     /// few nodes to add.
-    fn choose_three_voters(&self, partition: usize) -> Option<Replicas> {
-        let has = &self.partitions[partition].wanted;
-        let mut voters = has.voters.clone();
-        if voters.len() == 3 {
-            let leaving = voters.iter().copied().filter(|voter| !self.nodes[*voter].keeps_replicas);
-            if let Some(leaving) = leaving.min_by_key(|voter| (self.nodes[*voter].present, *voter))
-                && let Some(new) = self.pick(partition, &voters)
-            {
-                voters.retain(|voter| *voter != leaving);
-                voters.push(new);
+    fn choose_voters(&self, partition: usize, count: usize) -> Option<Replicas> {
+        let mut voters = self.partitions[partition].wanted.voters.clone();
+        match voters.len().cmp(&count) {
+            Ordering::Equal => {
+                let leaving = voters.iter().copied().filter(|voter| !self.nodes[*voter].keeps_replicas);
+                if let Some(leaving) = leaving.min_by_key(|voter| (self.nodes[*voter].present, *voter))
+                    && let Some(new) = self.pick(partition, &voters)
+                {
+                    voters.retain(|voter| *voter != leaving);
+                    voters.push(new);
+                }
             }
-        } else {
-            voters.retain(|voter| self.nodes[*voter].keeps_replicas);
-            while voters.len() < 3 {
-                voters.push(self.pick(partition, &voters)?);
+            Ordering::Less => {
+                voters.retain(|voter| self.nodes[*voter].keeps_replicas);
+                while voters.len() < count {
+                    voters.push(self.pick(partition, &voters)?);
+                }
+            }
+            Ordering::Greater => {
+                while voters.len() > count {
+                    let surplus = self.least_needed(partition, &voters)?;
+                    voters.retain(|voter| *voter != surplus);
+                }
             }
         }
         Some(Replicas { voters, learners: Vec::new() })
     }
 
-    /// Chooses one voter, and one learner if three replicas are wanted. `None` when no node can be the voter.
+    /// The voter to drop first. Absent ones come first, so that the rest are alive. Then come those that leave, share a zone, are
+    /// drained, do not lead, and have the most votes.
+    fn least_needed(&self, partition: usize, voters: &[usize]) -> Option<usize> {
+        voters.iter().copied().max_by_key(|voter| {
+            let (node, leads) = (&self.nodes[*voter], self.partitions[partition].leader == Some(*voter));
+            (!node.present, !node.keeps_replicas, self.count_in_zone(voters, *voter), !node.eligible, !leads, node.load)
+        })
+    }
+
+    /// Chooses one voter, and one learner if more replicas are wanted. `None` when no node can be the voter.
     fn choose_single_voter(&self, partition: usize) -> Option<Replicas> {
         let has = &self.partitions[partition].wanted;
         let held = || has.voters.iter().copied();

@@ -249,7 +249,7 @@ impl<'a> ReplicaPlan<'a> {
     /// Begins to change `partition` to `wanted`, if the limits allow it.
     pub(super) fn begin(&mut self, partition: usize, wanted: &Replicas) -> ChangeStart {
         let planned = &self.partitions[partition];
-        // Only live nodes become voters, so a majority before the change implies one after it.
+        // Only live nodes become voters, and absent ones are dropped first, so a majority before the change implies one after it.
         if !self.has_majority(&planned.reached.voters) {
             return ChangeStart::Stalled;
         }

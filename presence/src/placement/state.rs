@@ -30,7 +30,7 @@ pub struct Placement {
     pub epoch: u64,
     /// The cluster's id; empty before the cluster was created.
     pub cluster_id: String,
-    /// Replicas wanted: 1 or 3.
+    /// Replicas wanted: 1, 3 or 5.
     pub replication: u8,
     /// The newest protocol version that every member supports. Proposals use it. It never decreases.
     pub protocol_version: u16,
@@ -122,11 +122,20 @@ impl Placement {
         })
     }
 
-    /// How many voters each partition should have: three once three members keep replicas, one before that.
+    /// How many voters each partition should have, with the members that keep replicas.
     #[must_use]
     pub fn voters_wanted(&self) -> usize {
-        let keeping = self.members.values().filter(|member| member.keeps_replicas()).count();
-        if self.replication >= 3 && keeping >= 3 { 3 } else { 1 }
+        self.voters_among(self.members.values().filter(|member| member.keeps_replicas()).count())
+    }
+
+    /// How many voters a partition has among this many nodes. An even number would tolerate no more failures than one voter fewer.
+    #[must_use]
+    pub fn voters_among(&self, nodes: usize) -> usize {
+        match nodes.min(usize::from(self.replication)) {
+            5.. => 5,
+            3 | 4 => 3,
+            _ => 1,
+        }
     }
 
     /// Whether `node` is a member and not down.

@@ -26,6 +26,7 @@ mod placement_world;
 mod public_presence;
 mod random_bytes;
 mod replicas;
+mod replication;
 mod restored_bytes;
 mod restoring;
 mod step;

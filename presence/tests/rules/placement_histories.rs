@@ -11,8 +11,7 @@ fn any_history() -> impl Strategy<Value = Vec<Event>> {
 }
 
 /// A cluster after `history`. Every invariant is checked after each event.
-fn after(history: &[Event], partitions: u16, replication: u8) -> Cluster {
-    let mut cluster = Cluster::new(partitions, replication);
+fn after(history: &[Event], mut cluster: Cluster) -> Cluster {
     for event in history {
         cluster.act(event);
         check_replicas(&cluster);
@@ -34,7 +33,7 @@ fn check_replicas(cluster: &Cluster) {
 /// The committed placement must follow its own rules.
 fn check_shape(cluster: &Cluster) {
     for at in &cluster.placement.partitions {
-        assert!(matches!(at.voters.len(), 1 | 3), "{at:?}");
+        assert!(matches!(at.voters.len(), 1 | 3 | 5), "{at:?}");
         assert!(at.leader.as_ref().is_none_or(|leader| at.voters.contains(leader)), "{at:?}");
         assert!(at.hosts().all(|host| cluster.placement.members.contains_key(host)), "{at:?}");
         assert!(at.departing.is_empty() || at.target.is_some(), "{at:?}");
@@ -57,7 +56,7 @@ fn check_plan(cluster: &Cluster) {
                 assert!(at.target.is_none(), "one change at a time: {at:?}");
                 assert!(has_majority(&at.voters, &present) && has_majority(voters, &present), "{at:?} to {voters:?}");
                 let kept = voters.iter().filter(|voter| at.voters.contains(voter)).count();
-                assert!(at.voters.len() == 1 || voters.len() == 1 || kept >= 2, "{at:?} to {voters:?}");
+                assert!(at.voters.len() != voters.len() || kept + 1 >= voters.len(), "{at:?} to {voters:?}");
                 let hands_to = moves.iter().find_map(|step| match step {
                     Move::Lead { partition: of, node } if of == partition => Some(node),
                     _ => None,
@@ -96,9 +95,17 @@ fn check_rest(cluster: &Cluster) {
         assert!(group.joint.is_none() && group.voters.iter().eq(&at.voters) && group.learners.iter().eq(&at.learners));
         let spare = able.iter().filter(|name| !at.voters.contains(name)).count();
         let kept = at.voters.iter().filter(|voter| keeps(voter)).count();
-        match (placement.voters_wanted(), at.voters.len()) {
-            (3, 3) => assert!(kept == 3 || spare == 0, "{at:?} still has a node that leaves; able: {able:?}"),
-            (3, voters) => {
+        let wanted = placement.voters_wanted();
+        assert!(
+            wanted < 5 || at.voters.len() == 5 || kept + spare < 5,
+            "{at:?} could have five voters; able: {able:?}"
+        );
+        match (wanted, at.voters.len()) {
+            (3, 5) => panic!("{at:?} should have three voters"),
+            (3 | 5, voters @ (3 | 5)) => {
+                assert!(kept == voters || spare == 0, "{at:?} still has a node that leaves; able: {able:?}")
+            }
+            (3 | 5, voters) => {
                 assert!(kept + spare < 3, "{at:?} could have three voters; able: {able:?}");
                 let follows = at.learners.iter().any(|learner| able.contains(learner));
                 assert!(voters > 1 || spare == 0 || follows, "{at:?} has one living copy; able: {able:?}");
@@ -106,7 +113,7 @@ fn check_rest(cluster: &Cluster) {
             (_, 1) => {
                 assert!(able.is_empty() || able.contains(&at.voters[0]), "{at:?} rests on a node that leaves");
                 let others = able.iter().filter(|name| *name != &at.voters[0]).count();
-                let follows = if placement.replication == 3 { others.min(1) } else { 0 };
+                let follows = if placement.replication >= 3 { others.min(1) } else { 0 };
                 // If no node can take over the vote of a leaving node, everything stays as it is.
                 let is_settled = keeps(&at.voters[0]) || !able.is_empty();
                 let follow_well = at.learners.len() >= follows && at.learners.iter().all(keeps);
@@ -136,6 +143,15 @@ fn check_rest(cluster: &Cluster) {
     }
 }
 
+fn check_converges(mut cluster: Cluster) {
+    cluster.on_the_way.clear();
+    cluster.declare_all();
+    cluster.settle();
+    check_replicas(&cluster);
+    check_rest(&cluster);
+    assert!(cluster.plan().is_empty());
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 150, max_shrink_iters: 20_000, ..ProptestConfig::default() })]
 
@@ -145,13 +161,37 @@ proptest! {
         partitions in 1..14u16,
         replication in prop_oneof![1 => Just(1u8), 4 => Just(3u8)],
     ) {
-        let mut cluster = after(&history, partitions, replication);
-        cluster.on_the_way.clear();
-        cluster.declare_all();
-        cluster.settle();
-        check_replicas(&cluster);
-        check_rest(&cluster);
-        prop_assert!(cluster.plan().is_empty());
+        check_converges(after(&history, Cluster::new(partitions, replication)));
+    }
+
+    #[test]
+    fn placement_converges_while_the_replication_factor_changes(
+        history in any_history(),
+        nodes in 3..8usize,
+        partitions in 1..10u16,
+        replication in prop_oneof![Just(1u8), Just(3u8), Just(5u8)],
+    ) {
+        check_converges(after(&history, Cluster::formed(nodes, partitions, replication)));
+    }
+
+    #[test]
+    fn a_group_of_five_never_loses_its_majority_while_two_nodes_at_a_time_are_down(
+        history in any_history(),
+        nodes in 5..8usize,
+    ) {
+        let mut cluster = Cluster::formed(nodes, 5, 5);
+        for event in &history {
+            let members = &cluster.placement.members;
+            match event {
+                Event::Die(_) if members.keys().filter(|name| !cluster.live.contains(*name)).count() >= 2 => continue,
+                Event::Remove(_) if members.values().filter(|member| member.keeps_replicas()).count() <= 5 => continue,
+                Event::SetReplication(_) => continue,
+                _ => cluster.act(event),
+            }
+            for (group, at) in cluster.groups.iter().zip(&cluster.placement.partitions) {
+                prop_assert!(group.has_quorum(&cluster.live), "after {:?}: {:?} of {:?}", event, group, at);
+            }
+        }
     }
 
     #[test]

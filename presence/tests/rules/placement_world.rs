@@ -4,8 +4,8 @@
 
 use proptest::prelude::*;
 use rollcall_presence::{
-    Applied, JoiningNode, Member, MemberState, Move, NodeName, ObservedNodes, PartitionId, Placement, PlacementCommand,
-    PlacementRejection, apply_placement, plan_moves,
+    Applied, JoiningNode, Member, MemberState, Move, NodeName, ObservedNodes, PROTOCOL_VERSION, PartitionId, Placement,
+    PlacementCommand, PlacementRejection, apply_placement, plan_moves,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -69,6 +69,7 @@ pub(crate) enum Event {
     Drain(usize),
     Remove(usize),
     ReplaceGone(usize),
+    SetReplication(u8),
     /// The placement leader plans the next steps, and sends the commands for them.
     Plan,
     /// One of the sent commands is committed. If the flag is set, it may be committed again later.
@@ -93,6 +94,7 @@ pub(crate) fn any_event() -> impl Strategy<Value = Event> {
         1 => (0..NODES).prop_map(Event::Drain),
         2 => (0..NODES).prop_map(Event::Remove),
         2 => (0..NODES).prop_map(Event::ReplaceGone),
+        1 => prop_oneof![Just(3), Just(5)].prop_map(Event::SetReplication),
         8 => Just(Event::Plan),
         30 => (index(), prop::bool::weighted(0.1)).prop_map(|(at, again)| Event::Deliver(at, again)),
         1 => Just(Event::Crash),
@@ -113,9 +115,22 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) fn new(partitions: u16, replication: u8) -> Self {
+        Self::with_protocol(partitions, replication, 1)
+    }
+
+    /// A settled cluster of the current protocol version.
+    pub(crate) fn formed(nodes: usize, partitions: u16, replication: u8) -> Self {
+        let mut cluster = Self::with_protocol(partitions, replication, PROTOCOL_VERSION);
+        (1..nodes).for_each(|at| cluster.start(at));
+        cluster.declare_all();
+        cluster.settle();
+        cluster
+    }
+
+    fn with_protocol(partitions: u16, replication: u8, protocol_version: u16) -> Self {
+        let first = JoiningNode { protocol_version, ..newcomer(0, 1) };
         let mut placement = Placement::default();
-        let found =
-            PlacementCommand::Bootstrap { cluster_id: "c".into(), partitions, replication, first: newcomer(0, 1) };
+        let found = PlacementCommand::Bootstrap { cluster_id: "c".into(), partitions, replication, first };
         apply_placement(&mut placement, &found).unwrap();
         let group = Group { voters: [node(0)].into(), joint: None, learners: Names::new(), leader: Some(node(0)) };
         Self {
@@ -179,6 +194,9 @@ impl Cluster {
                 let generation = generation(self, *at);
                 let _ = self.commit(&PlacementCommand::ReplaceGone { name: node(*at), generation });
             }
+            Event::SetReplication(replication) => {
+                drop(self.commit(&PlacementCommand::SetReplication { replication: *replication }))
+            }
             Event::Plan => self.on_the_way.extend(self.plan().into_iter().map(PlacementCommand::from)),
             Event::Deliver(at, again) if !self.on_the_way.is_empty() => {
                 let at = at.index(self.on_the_way.len());
@@ -194,7 +212,7 @@ impl Cluster {
 
     /// Starts the node's process, which requests admission.
     pub(crate) fn start(&mut self, at: usize) {
-        self.start_with_rules(at, 1);
+        self.start_with_rules(at, self.placement.protocol_version);
     }
 
     /// Starts a process that knows these rules.

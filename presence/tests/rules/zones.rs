@@ -57,6 +57,23 @@ fn the_loss_of_any_of_three_zones_leaves_every_partition_its_majority() {
 }
 
 #[test]
+fn five_replicas_leave_no_zone_a_majority_and_shrink_to_one_in_each() {
+    for nodes in [5, 6, 9] {
+        let mut cluster = Cluster::formed(nodes, 16, 5);
+        set_zones(&mut cluster, &["a", "b", "c"].repeat(3)[..nodes]);
+        assert_eq!(most_in_one_zone(&cluster.placement), 2);
+        for (replication, most) in [(3, 1), (5, 2)] {
+            cluster.commit(&Command::SetReplication { replication }).unwrap();
+            while cluster.round() {
+                let mut changed = cluster.placement.clone();
+                changed.partitions.retain(|at| at.voters.len() == usize::from(replication));
+                assert_eq!(most_in_one_zone(&changed), most, "{nodes} nodes, {replication} replicas");
+            }
+        }
+    }
+}
+
+#[test]
 fn zones_of_different_size_are_used_as_evenly_as_they_allow() {
     let mut uneven = cluster(5);
     set_zones(&mut uneven, &["a", "b", "c", "c", "c"]);
