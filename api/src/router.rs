@@ -117,6 +117,7 @@ pub(crate) fn table() -> Vec<Route> {
         get("/v1/cluster/locate/{user}", cluster::locate, descriptions::locate),
         post("/v1/cluster/nodes/{name}/drain", cluster::drain, descriptions::drain),
         delete("/v1/cluster/nodes/{name}/drain", cluster::undrain, descriptions::undrain),
+        put("/v1/cluster/replication", cluster::set_replication, descriptions::set_replication),
         post("/v1/cluster/finalize", cluster::finalize, descriptions::finalize),
         delete("/v1/cluster/nodes/{name}", cluster::remove, descriptions::remove),
         post("/v1/cluster/repair", cluster::repair, descriptions::repair),

@@ -301,6 +301,9 @@ pub trait PresenceService: Send + Sync + 'static {
     /// Cancels the drain of a node. Does nothing if the node is not draining.
     async fn undrain(&self, node: &NodeName) -> Result<(), ServiceError>;
 
+    /// Changes the replication factor. The replicas move afterward.
+    async fn set_replication(&self, replication: u8) -> Result<(), ServiceError>;
+
     /// Raises the cluster to this binary's protocol version, and returns it.
     async fn finalize(&self) -> Result<u16, ServiceError>;
 

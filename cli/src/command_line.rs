@@ -6,7 +6,10 @@
 //!
 //! The `///` comments on commands and options are their help texts: `clap` prints them.
 
-use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
+use clap::{
+    ArgGroup, Args, Parser, Subcommand, ValueEnum,
+    builder::{PossibleValuesParser, TypedValueParser as _},
+};
 use clap_complete::Shell;
 use rollcall_node::process::commands::{
     compact::{CompactOptions, DowngradeOptions},
@@ -49,6 +52,8 @@ pub(crate) enum Command {
     Undrain(NodeOptions),
     /// Permanently remove a node, after rebuilding its replicas on other nodes
     Remove(RemoveOptions),
+    /// Change the number of replicas per partition in a running cluster
+    Replication(ReplicationOptions),
     /// Finalize an upgrade that cluster.auto_finalize = false holds back; nodes cannot be rolled back afterward
     #[command(after_help = "Examples:\n  rollcall finalize")]
     Finalize(ClientOptions),
@@ -253,13 +258,23 @@ pub(crate) struct RepairOptions {
 }
 
 #[derive(Debug, Args)]
+#[command(after_help = "Examples:\n  rollcall replication 5 && rollcall status --wait 10m")]
+pub(crate) struct ReplicationOptions {
+    /// Replicas per partition: 3 tolerate the loss of one node, and 5 the loss of two
+    #[arg(value_parser = PossibleValuesParser::new(["3", "5"]).try_map(|factor| factor.parse::<u8>()))]
+    pub(crate) factor: u8,
+    #[command(flatten)]
+    pub(crate) client: ClientOptions,
+}
+
+#[derive(Debug, Args)]
 pub(crate) struct RemoveOptions {
     #[command(flatten)]
     pub(crate) node: NodeOptions,
     /// Remove the node even if another node is unreachable; partitions may be left with one replica or none
     #[arg(long)]
     pub(crate) force: bool,
-    /// Skip the confirmation prompt that a terminal shows if fewer than three nodes would remain
+    /// Skip the confirmation prompt that a terminal shows if too few nodes would remain for all replicas
     #[arg(long)]
     pub(crate) yes: bool,
 }

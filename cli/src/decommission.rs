@@ -136,10 +136,8 @@ pub(crate) async fn remove(options: &RemoveOptions) -> Result<(), Failure> {
             missing.join(", ")
         )));
     }
-    let left = cluster.remaining_without(node);
-    if is_known && (1..3).contains(&left) {
-        let nodes = if left == 1 { "1 node" } else { "2 nodes" };
-        note(&format!("only {nodes} will remain: another node failure would cause an outage (no spare)"));
+    if is_known && let Some(risk) = removal_risk(cluster.remaining_without(node), cluster.ring.replication) {
+        note(&risk);
         // A prompt that the operator cannot see, or cannot respond to, would block a script.
         if !yes && io::stdin().is_terminal() && io::stderr().is_terminal() {
             confirm_removal(node, io::stdin().lock())?;
@@ -163,6 +161,16 @@ pub(crate) async fn remove(options: &RemoveOptions) -> Result<(), Failure> {
         ));
     }
     Ok(())
+}
+
+/// The fault tolerance that a cluster loses if only `left` nodes remain.
+fn removal_risk(left: usize, replication: u32) -> Option<String> {
+    let risk = match (left, replication) {
+        (1 | 2, _) => "another node failure would cause an outage (no spare)",
+        (3 | 4, 5) => "five replicas need five nodes, so two node failures would cause an outage",
+        _ => return None,
+    };
+    Some(format!("only {left} {} will remain: {risk}", if left == 1 { "node" } else { "nodes" }))
 }
 
 /// Prompts the operator, who responds on `terminal`.

@@ -21,6 +21,7 @@ mod manual;
 mod open_files;
 mod repair;
 mod replay;
+mod replication;
 mod restore;
 mod signing;
 mod status;
@@ -130,6 +131,7 @@ pub fn run() -> ExitCode {
         Some(Command::Events(options)) => run_async(events::run(&options)),
         Some(Command::Drain(options)) => run_async(decommission::drain(&options)),
         Some(Command::Undrain(options)) => run_async(decommission::undrain(&options)),
+        Some(Command::Replication(options)) => run_async(replication::run(&options)),
         Some(Command::Finalize(options)) => run_async(finalize::run(&options)),
         Some(Command::Remove(options)) => run_async(decommission::remove(&options)),
         Some(Command::Connect(options)) => run_async(connect::run(&options)),

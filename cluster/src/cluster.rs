@@ -237,6 +237,14 @@ impl Cluster {
         Box::pin(self.control.undrain(node))
     }
 
+    /// Changes the replication factor. The replicas move afterward.
+    ///
+    /// # Errors
+    /// [`AdminError`], also if fewer nodes are up.
+    pub fn set_replication(&self, replication: u8) -> BoxFuture<'_, Result<(), AdminError>> {
+        Box::pin(self.control.set_replication(replication))
+    }
+
     /// Raises the cluster to this binary's protocol version, and returns it. Earlier releases cannot rejoin afterward.
     ///
     /// # Errors

@@ -46,7 +46,7 @@ pub struct Options {
     pub join: Vec<String>,
     /// How long a node without data tries to join, ms.
     pub join_timeout_ms: u64,
-    /// The number of replicas of each partition, 1 or 3. Only the bootstrapping node's setting counts.
+    /// The number of replicas of each partition: 1, 3 or 5. Only the bootstrapping node's setting counts.
     pub replication: u8,
     /// The address on which this node listens for peers. With port 0 the system chooses a free port.
     pub peer_listen: SocketAddr,
@@ -120,8 +120,8 @@ impl Options {
         if self.writes_in_flight == 0 {
             return reject("limits.writes_in_flight (0) must be at least 1".into());
         }
-        if !matches!(self.replication, 1 | 3) {
-            return reject(format!("cluster.replication ({}) must be 1 or 3", self.replication));
+        if !matches!(self.replication, 1 | 3 | 5) {
+            return reject(format!("cluster.replication ({}) must be 1, 3 or 5", self.replication));
         }
         Ok(())
     }

@@ -30,6 +30,7 @@ const LOCAL: &[&str] = &[
     "peer.private_key",
     "peer.authorities",
     "cluster.join",
+    "cluster.replication", // only the node that creates the cluster uses it
     "cluster.auto_finalize",
     "cluster.key_file",
     "cluster.old_key_file",

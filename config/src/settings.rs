@@ -414,9 +414,9 @@ section! {
         partitions: u16 = 32, Constraint::Integer { min: 1, max: limits::PARTITIONS_MAX as u64, unit: "" },
             "Each partition adds idle cost, but the count limits how many nodes can lead one. 32 is enough for \
              ten nodes";
-        /// Replicas per partition, one or three.
-        replication: u8 = 3, Constraint::OneOfIntegers(&[1, 3]),
-            "Three replicas survive the loss of one node. Two would survive none";
+        /// Replicas per partition in a new cluster. `rollcall replication` changes an existing cluster, which ignores this setting.
+        replication: u8 = 3, Constraint::OneOfIntegers(&[1, 3, 5]),
+            "Three replicas survive the loss of one node, and five the loss of two. An even number adds no tolerance";
         /// Raft heartbeat interval, in milliseconds. An idle partition sends heartbeats at 1.5 times this interval.
         heartbeat_ms: u64 = 200, Constraint::Integer { min: 10, max: 10_000, unit: "ms" },
             "A longer interval lowers idle cost and slows failover";

@@ -319,7 +319,7 @@ mod tests {
     fn a_value_out_of_bounds_is_named_with_its_bound() {
         assert_eq!(rejection(|s| s.cluster.partitions = 1_025), "cluster.partitions (1025) must be 1 to 1024");
         assert_eq!(rejection(|s| s.cluster.partitions = 0), "cluster.partitions (0) must be 1 to 1024");
-        assert_eq!(rejection(|s| s.cluster.replication = 2), "cluster.replication (2) must be 1 or 3");
+        assert_eq!(rejection(|s| s.cluster.replication = 2), "cluster.replication (2) must be 1 or 3 or 5");
         assert_eq!(
             rejection(|s| s.presence.grace_ms = 3_600_001),
             "presence.grace_ms (3600001) must be 0 to 3600000 ms"
@@ -339,7 +339,7 @@ mod tests {
     fn every_broken_rule_is_named_at_once() {
         let rejection = rejection(|s| {
             s.limits.sessions = 0;
-            s.cluster.replication = 5;
+            s.cluster.replication = 4;
             s.log.filter = String::new();
         });
         assert_eq!(rejection.lines().count(), 3, "{rejection}");

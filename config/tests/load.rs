@@ -213,7 +213,7 @@ fn all_that_is_wrong_is_said_at_once() {
         "presence.session_ttl_ms (file",
         "expected 100 to 86400000 ms, such as \"20s\"",
         "unknown setting htpp (file",
-        "cluster.replication (2) must be 1 or 3",
+        "cluster.replication (2) must be 1 or 3 or 5",
         "log.format (file",
         "expected \"text\" or \"json\"",
         "limits.rooms (file",

@@ -27,6 +27,10 @@ impl Admin for OnlyNode {
         if *node == self.0 { Ok(()) } else { Err(AdminRejection::UnknownNode) }
     }
 
+    async fn set_replication(&self, _: u8) -> Result<(), AdminRejection> {
+        Err(AdminRejection::Rejected("this cluster has one node".into()))
+    }
+
     async fn finalize(&self) -> Result<u16, AdminRejection> {
         Ok(rollcall_presence::PROTOCOL_VERSION)
     }

@@ -415,6 +415,17 @@ pub(crate) fn remove() -> RouteDescription {
         .responses(202, "The node is being removed.", Json("Begun"))
 }
 
+pub(crate) fn set_replication() -> RouteDescription {
+    call(Admin, "cluster", "setReplication", "Change the replication factor")
+        .text(
+            "Replicas are added or dropped while the cluster serves. The request is safe to retry. It is rejected \
+             with 409 if fewer nodes are up than replicas are requested.",
+        )
+        .body("ReplicationRequest", true)
+        .fails_with(Code::Conflict)
+        .responses(202, "The new factor is stored.", Json("Begun"))
+}
+
 pub(crate) fn finalize() -> RouteDescription {
     call(Admin, "cluster", "finalizeUpgrade", "Finalize an upgrade")
         .text(

@@ -82,6 +82,11 @@ pub(crate) fn string_enum(text: &str, values: &[&str]) -> Shape {
     schema.description(Some(text)).into()
 }
 
+/// One of these integers.
+pub(crate) fn integer_enum(text: &str, values: &[u64]) -> Shape {
+    typed(Type::Integer).enum_values(Some(values.iter().copied())).description(Some(text)).into()
+}
+
 /// An integer from `min` to `max`.
 pub(crate) fn integer(min: u64, max: u64, text: &str) -> Shape {
     typed(Type::Integer).minimum(Some(min)).maximum(Some(max)).description(Some(text)).into()

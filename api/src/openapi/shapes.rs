@@ -4,8 +4,9 @@
 use super::{
     refs::TIME,
     schema::{
-        Shape, boolean, constant, example, free_form_object, integer, integer_or_null, list_of_at_most, map,
-        meta_or_null, named, named_or_null, nonempty_list, one_of, pattern, request, response, string, text_or_null,
+        Shape, boolean, constant, example, free_form_object, integer, integer_enum, integer_or_null, list_of_at_most,
+        map, meta_or_null, named, named_or_null, nonempty_list, one_of, pattern, request, response, string,
+        text_or_null,
     },
 };
 use crate::http::json_object::INTEGER_MAX;
@@ -168,6 +169,14 @@ fn cluster() -> Vec<(&'static str, Shape)> {
                 "The nodes that are permanently lost. At least one is required.",
                 &["lost"],
                 [("lost", nonempty_list(limits::MEMBERS_MAX, name)), ("dry_run", dry_run)],
+            ),
+        ),
+        (
+            "ReplicationRequest",
+            request(
+                "The new replication factor.",
+                &["replication"],
+                [("replication", integer_enum("Replicas per partition.", &[3, 5]))],
             ),
         ),
         ("AppliedIndexes", map(applied, "The applied index of each replica, keyed by node name.")),

@@ -94,6 +94,25 @@ pub(crate) async fn remove(State(api): State<Api>, request: Request) -> HandlerR
     json(StatusCode::ACCEPTED, &EmptyObject {})
 }
 
+/// `PUT /v1/cluster/replication`
+pub(crate) async fn set_replication(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Admin).await?;
+    let mut body = call.members()?;
+    let replication = body.integer("replication", 3, 5);
+    body.finish()?;
+    let replication = match replication {
+        Ok(Some(3)) => 3,
+        Ok(Some(5)) => 5,
+        _ => return Err(Problem::invalid("replication", "must be 3 or 5")),
+    };
+    if let Some(entry) = call.audit() {
+        entry.add_parameter("replication", replication);
+    }
+    call.charge(0)?;
+    call.service().set_replication(replication).await?;
+    json(StatusCode::ACCEPTED, &EmptyObject {})
+}
+
 /// `POST /v1/cluster/finalize`
 pub(crate) async fn finalize(State(api): State<Api>, request: Request) -> HandlerResult {
     let call = Call::write(api, request, Permission::Admin).await?;

@@ -1,4 +1,5 @@
-//! Admin requests, which any node accepts: drain, undrain and remove. Also the drain of this node before it stops.
+//! Admin requests, which any node accepts: drain, undrain, remove and the replication factor. Also the drain of this node before it
+//! stops.
 
 use super::{
     Controller,
@@ -10,10 +11,12 @@ use crate::{
     limits::{LEADER_REQUEST_TIMEOUT_MS, SWEEP_MS},
 };
 use openraft::async_runtime::watch::WatchReceiver;
-use rollcall_presence::{Member, NodeName, PartitionId, Placement, PlacementCommand, PlacementRejection};
+use rollcall_presence::{
+    Member, NodeName, PROTOCOL_WITH_FIVE_REPLICAS, PartitionId, Placement, PlacementCommand, PlacementRejection,
+};
 use std::{sync::atomic::Ordering, time::Duration};
 use thiserror::Error;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// Why an operator's request failed. Unless the variant says otherwise, nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -33,6 +36,9 @@ pub enum AdminError {
     /// The request may have taken effect, or may still do so.
     #[error("the outcome of the request is unknown; check `rollcall status` and retry")]
     OutcomeUnknown,
+    /// The request needs a newer protocol version than the cluster runs.
+    #[error("the upgrade of the cluster is not finalized")]
+    NotFinalized,
 }
 
 impl Controller {
@@ -61,6 +67,30 @@ impl Controller {
 
     pub(crate) async fn remove(&self, node: &NodeName) -> Result<(), AdminError> {
         self.submit(PlacementCommand::Remove { name: node.clone() }).await
+    }
+
+    pub(crate) async fn set_replication(&self, replication: u8) -> Result<(), AdminError> {
+        let current = self.current_placement();
+        // An older node could not decode the entry.
+        if current.protocol_version < PROTOCOL_WITH_FIVE_REPLICAS {
+            return Err(AdminError::NotFinalized);
+        }
+        // The links show a failure seconds before the node is declared dead.
+        let is_up = |(name, member): &(&NodeName, &Member)| {
+            member.accepts_replicas() && (*name == self.me() || self.context.link.reaches(name, member.raft_id))
+        };
+        let up = current.members.iter().filter(is_up).count();
+        if up < usize::from(replication) {
+            return Err(AdminError::Rejected(format!(
+                "{replication} replicas need {replication} nodes that are up, but this node sees {up}: add, start or undrain nodes first"
+            )));
+        }
+        self.submit(PlacementCommand::SetReplication { replication }).await?;
+        // The caller's next status request to this node should show the new target.
+        let mut placement = self.placement();
+        let applied = placement.wait_for(|placement| placement.replication == replication);
+        let _ = timeout(Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS), applied).await;
+        Ok(())
     }
 
     pub(super) async fn submit(&self, command: PlacementCommand) -> Result<(), AdminError> {

@@ -22,6 +22,9 @@ pub enum AdminRejection {
     /// The request was sent, but no response came.
     #[error("the outcome is unknown: the request may still take effect")]
     OutcomeUnknown,
+    /// The request needs a newer protocol version than the cluster runs.
+    #[error("the upgrade of the cluster is not finalized")]
+    NotFinalized,
 }
 
 impl From<AdminRejection> for ServiceError {
@@ -32,6 +35,10 @@ impl From<AdminRejection> for ServiceError {
             AdminRejection::LastReplica => Self::Conflict(AdminRejection::LastReplica.to_string()),
             AdminRejection::Rejected(reason) => Self::Conflict(reason),
             AdminRejection::NoLeader => Self::Unavailable { why: "a majority of the cluster is unreachable", after_ms },
+            AdminRejection::NotFinalized => Self::Unavailable {
+                why: "this call needs a newer protocol version: upgrade all nodes, and run `rollcall finalize`",
+                after_ms,
+            },
             AdminRejection::OutcomeUnknown => {
                 Self::Unavailable { why: "the outcome is unknown: the request may still take effect", after_ms }
             }
@@ -53,6 +60,12 @@ pub trait Admin: Send + Sync + 'static {
     /// # Errors
     /// [`AdminRejection`].
     async fn undrain(&self, node: &NodeName) -> Result<(), AdminRejection>;
+
+    /// Changes the replication factor. The replicas move afterward.
+    ///
+    /// # Errors
+    /// [`AdminRejection`].
+    async fn set_replication(&self, replication: u8) -> Result<(), AdminRejection>;
 
     /// Raises the cluster to this binary's protocol version, and returns it.
     ///

@@ -155,10 +155,9 @@ pub(crate) fn stats(node: &Node, started: Instant) -> NodeStats {
     stats
 }
 
-/// Whether a partition has fewer voters on live nodes than it should. That is three where the cluster has three nodes, also while one is
-/// down.
+/// Whether a partition has fewer voters on live nodes than it should. Nodes that are down do not lower that number.
 fn is_under_replicated(placement: &Placement, partition: PartitionId) -> bool {
-    let wanted = if placement.replication >= 3 && placement.members.len() >= 3 { 3 } else { 1 };
+    let wanted = placement.voters_among(placement.members.len());
     let is_live = |node: &NodeName| placement.members.get(node).is_some_and(|member| !member.is_down());
     let voters = placement.assignment(partition).map(|at| at.voters.iter().filter(|node| is_live(node)).count());
     voters.is_some_and(|live| live < wanted)

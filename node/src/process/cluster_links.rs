@@ -104,6 +104,7 @@ impl From<AdminError> for AdminRejection {
             AdminError::LastReplica => Self::LastReplica,
             AdminError::Rejected(reason) => Self::Rejected(reason),
             AdminError::NoLeader => Self::NoLeader,
+            AdminError::NotFinalized => Self::NotFinalized,
             AdminError::OutcomeUnknown => Self::OutcomeUnknown,
         }
     }
@@ -132,6 +133,10 @@ impl Admin for Cluster {
 
     async fn undrain(&self, node: &NodeName) -> Result<(), AdminRejection> {
         Ok(Self::undrain(self, node).await?)
+    }
+
+    async fn set_replication(&self, replication: u8) -> Result<(), AdminRejection> {
+        Ok(Self::set_replication(self, replication).await?)
     }
 
     async fn finalize(&self) -> Result<u16, AdminRejection> {

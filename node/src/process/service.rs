@@ -314,6 +314,10 @@ impl PresenceService for NodeService {
         Ok(self.admin.undrain(node).await?)
     }
 
+    async fn set_replication(&self, replication: u8) -> Result<(), ServiceError> {
+        Ok(self.admin.set_replication(replication).await?)
+    }
+
     async fn finalize(&self) -> Result<u16, ServiceError> {
         Ok(self.admin.finalize().await?)
     }

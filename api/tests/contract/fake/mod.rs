@@ -355,6 +355,10 @@ impl PresenceService for Fake {
         unreachable!("{NOT_REQUESTED}")
     }
 
+    async fn set_replication(&self, _: u8) -> Result<(), ServiceError> {
+        unreachable!("{NOT_REQUESTED}")
+    }
+
     async fn finalize(&self) -> Result<u16, ServiceError> {
         Ok(self.protocol_version())
     }
