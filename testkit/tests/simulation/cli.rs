@@ -1,11 +1,12 @@
 //! The command line of the simulation. Without options it is a test like others; with `--seeds N` or `--seed N` it runs these seeds.
 //! `--whole-nodes` selects whole nodes instead of the consensus layer, and `--gateways` skips the seeds without gateways.
+//! `--five-replicas` skips those that have only three.
 
 use super::{
     batch::{Variant, batch, regression_seeds, replay_command, run_in_subprocess, seed_base, temp_dir},
     history, nodes,
     run::run_here,
-    world::{Scope, has_gateways, has_groups, has_room_webhook},
+    world::{Scope, has_five_replicas, has_gateways, has_groups, has_room_webhook},
 };
 use rollcall_node::base::injected_bugs;
 use std::{path::PathBuf, process::ExitCode, time::Instant};
@@ -29,6 +30,7 @@ struct Args {
     bug: Option<String>,
     here: Option<PathBuf>,
     gateways: bool,
+    five_replicas: bool,
     verbose: bool,
 }
 
@@ -51,6 +53,7 @@ fn args() -> Result<Args, String> {
             "--here" => args.here = Some(value()?.into()),
             "--whole-nodes" => args.scope = Scope::WholeNodes,
             "--gateways" => (args.scope, args.gateways) = (Scope::WholeNodes, true),
+            "--five-replicas" => args.five_replicas = true,
             "--verbose" => args.verbose = true,
             // Ignores the options that cargo passes to every test binary.
             _ => {}
@@ -90,6 +93,7 @@ fn run_seeds(args: &Args) -> Result<bool, String> {
     };
     println!("{} regression seeds, and {count} seeds starting at {from}", seeds.len());
     let fresh = (0..).map(|n| from.wrapping_add(n)).filter(|seed| !args.gateways || has_gateways(*seed));
+    let fresh = fresh.filter(|seed| !args.five_replicas || has_five_replicas(*seed));
     seeds.extend(fresh.take(count as usize));
     many(args, &seeds)
 }
@@ -187,7 +191,9 @@ const TESTS: &[Test] = &[
 /// Runs the seeds that the command line selects, or else the tests. Their output has the form of cargo's own tests.
 pub(crate) fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
-    if words.iter().any(|word| word.starts_with("--seed") || word == "--whole-nodes" || word == "--gateways") {
+    if words.iter().any(|word| {
+        word.starts_with("--seed") || matches!(word.as_str(), "--whole-nodes" | "--gateways" | "--five-replicas")
+    }) {
         return program();
     }
     let filters: Vec<&String> = words.iter().filter(|word| !word.starts_with('-')).collect();

@@ -21,6 +21,7 @@ mod history;
 mod incarnation;
 mod nodes;
 mod repairs;
+mod replication;
 mod run;
 mod runtime;
 mod timeouts;

@@ -93,14 +93,17 @@ impl Scenario<'_> {
         }
     }
 
-    /// Chooses the nodes to lose, and lets one survivor fall behind. With `during_move`, that one is a learner in a group that loses two
-    /// voters, if a move begins.
+    /// Chooses the nodes to lose, and lets one survivor fall behind. With `during_move`, that one is a learner in a group that loses its
+    /// quorum, if a move begins.
     async fn choose_lost(&self, during_move: bool) -> Vec<u64> {
         let moving = if during_move && self.world.join() { self.await_learner().await } else { None };
         let all = self.world.all();
         let (behind, mut candidates, count) = moving.map_or_else(
             || (all[0], all.clone(), self.rng.within(1..all.len().max(2) as u64).max(2)),
-            |(learner, voters)| (learner, voters, 2),
+            |(learner, voters)| {
+                let majority = voters.len() as u64 / 2 + 1;
+                (learner, voters, majority)
+            },
         );
         let behind = if during_move { behind } else { self.rng.one(&all).unwrap_or(behind) };
         candidates.retain(|n| *n != behind);

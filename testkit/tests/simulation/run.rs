@@ -5,7 +5,7 @@ use super::{
     clients::{self, Client},
     cuts, faults,
     history::{self, WriteOutcome},
-    lock, nodes, repairs, runtime, timeouts,
+    lock, nodes, repairs, replication, runtime, timeouts,
     world::{Scope, World, name},
 };
 use rollcall_cluster::{Cluster, Role};
@@ -124,6 +124,12 @@ async fn run_consensus(world: &Arc<World>, seed: u64) -> RunStats {
     settle(world, &users).await;
     check_leaders(world).await;
     check_time(world, &users).await;
+    let loses_two = placement(world).voters_wanted() == 5;
+    if loses_two {
+        replication::lose_two_nodes(world).await;
+        check_leaders(world).await;
+        settle(world, &users).await;
+    }
     check_final_state(world, &users);
     if repairs::is_drawn(seed) {
         repairs::lose_and_repair(world, seed, &users).await;
@@ -136,6 +142,7 @@ async fn run_consensus(world: &Arc<World>, seed: u64) -> RunStats {
         ("acknowledged", writes(|outcome| matches!(outcome, WriteOutcome::Acknowledged(_)))),
         ("unknown", writes(|outcome| outcome == WriteOutcome::Unknown)),
         ("reads", seen.reads.values().flatten().count() as u64),
+        ("double_failures", u64::from(loses_two)),
         ("repairs", u64::from(repairs::is_drawn(seed))),
     ];
     RunStats { faults, healed_ms, counts: counts.into() }
@@ -143,7 +150,14 @@ async fn run_consensus(world: &Arc<World>, seed: u64) -> RunStats {
 
 /// Injects the faults of the seed, and waits until they are over. Returns how many took effect.
 pub(crate) async fn inject_faults(world: &Arc<World>) -> u64 {
-    if world.cuts_links { cuts::inject(world).await } else { faults::inject(world).await }
+    if world.cuts_links {
+        cuts::inject(world).await
+    } else if world.has_five_replicas {
+        let (faults, changes) = tokio::join!(faults::inject(world), replication::change_factor(world));
+        faults + changes
+    } else {
+        faults::inject(world).await
+    }
 }
 
 /// Waits until every replica is in its place, and all have the same content.
@@ -188,7 +202,7 @@ pub(crate) fn pending_changes(world: &World) -> Vec<String> {
         violations.push(format!("{:?} instead of {wanted:?}", placement.members));
     }
     // If only two members are left of more, each partition has a voter and a learner.
-    let replicas = members.len().min(3);
+    let replicas = members.len().min(3).max(placement.voters_wanted());
     for (id, at) in placement.assignments() {
         let is_whole = at.voters.len() == placement.voters_wanted() && at.voters.len() + at.learners.len() == replicas;
         if at.target.is_some() || !is_whole {

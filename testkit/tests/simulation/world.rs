@@ -70,6 +70,10 @@ pub(crate) struct World {
     pub(crate) nodes_at_first: u64,
     /// Whether the only faults of this run are cuts of single links and a dead node.
     pub(crate) cuts_links: bool,
+    /// Whether partitions have five replicas, from the start or after a change.
+    pub(crate) has_five_replicas: bool,
+    /// The setting `cluster.replication`.
+    pub(crate) replication_at_first: u8,
     /// Whether the faults of this run include suspended machines.
     pub(crate) suspends: bool,
     /// Whether the users of whole nodes are in groups.
@@ -99,7 +103,7 @@ pub(crate) struct World {
     next: AtomicU64,
 }
 
-/// The most nodes that a cluster has after others join.
+/// The most nodes that a cluster has after others join. With five replicas it has one more, so that replicas can move.
 const NODES_MAX: usize = 5;
 
 /// Whether a seed of whole nodes has groups. Seeds alternate in blocks of eight, because the remainder selects other variations. The
@@ -117,6 +121,11 @@ pub(crate) fn has_room_webhook(seed: u64) -> bool {
 /// Whether a seed of whole nodes has gateways.
 pub(crate) fn has_gateways(seed: u64) -> bool {
     seed % 7 < 3
+}
+
+/// Whether a seed has five replicas. The others draw no random number for that.
+pub(crate) fn has_five_replicas(seed: u64) -> bool {
+    matches!(seed % 11, 3 | 4)
 }
 
 pub(crate) fn name(n: u64) -> NodeName {
@@ -150,6 +159,9 @@ impl World {
             false if loses_quorums => NODES_MAX as u64,
             false => 3 + u64::from(rng.percent(20)),
         };
+        let has_five_replicas = has_five_replicas(seed);
+        let nodes_at_first = if has_five_replicas { nodes_at_first.max(5) } else { nodes_at_first };
+        let replication_at_first = if has_five_replicas && (cuts_links || rng.percent(50)) { 5 } else { 3 };
         let partitions = u16::try_from(rng.within(if loses_quorums { 3..6 } else { 1..5 })).unwrap_or(1);
         let snapshot_entries = rng.within(SNAPSHOT_ENTRIES);
         Arc::new(Self {
@@ -161,6 +173,8 @@ impl World {
             partitions,
             nodes_at_first,
             cuts_links,
+            has_five_replicas,
+            replication_at_first,
             suspends: seed.is_multiple_of(8),
             has_groups: has_groups(seed),
             has_overload: seed % 5 == 2,
@@ -238,7 +252,7 @@ impl World {
 
     /// Starts one more node, which joins the cluster. Returns `false` if the cluster has too many nodes already.
     pub(crate) fn join(self: &Arc<Self>) -> bool {
-        let is_room = self.all().len() < NODES_MAX;
+        let is_room = self.all().len() < NODES_MAX + usize::from(self.has_five_replicas);
         if is_room {
             self.start(self.next.fetch_add(1, Ordering::SeqCst));
         }
@@ -321,6 +335,7 @@ impl World {
     fn options(&self, n: u64, dir: &Path) -> Options {
         let mut options = Options::new(dir.to_owned(), name(n));
         options.partitions = self.partitions;
+        options.replication = self.replication_at_first;
         options.join = if n == 1 { Vec::new() } else { vec![address(1), address(2)] };
         options.resident_bytes = RESIDENT_BYTES[((self.seed / 3 + n) % 4) as usize];
         options.peer_advertise = Some(address(n));
