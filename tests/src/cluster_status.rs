@@ -14,7 +14,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How many replicas each partition has if there are enough nodes.
+/// The fewest replicas that a partition has if there are enough nodes.
 const REPLICATION: usize = 3;
 
 /// One answer, as JSON.
@@ -157,7 +157,7 @@ impl StatusAnswer {
         differing.map(|row| format!("{}: {} ", row["id"], row["applied"])).collect()
     }
 
-    /// Whether the cluster has reached its final shape: every partition is healthy and has three replicas on `members` (one or two if there
+    /// Whether the cluster has reached its final shape: every partition is healthy and has all its replicas on `members` (one or two if there
     /// are fewer than three nodes), leaders are spread evenly, and no replica is being moved.
     ///
     /// # Errors
@@ -168,8 +168,9 @@ impl StatusAnswer {
                 return Err(format!("{name} is {:?}", self.state(name)));
             }
         }
+        let target = if self.0["ring"]["replication"] == 5 { 5 } else { REPLICATION };
         // With two nodes a partition has one replica, or two if one of them has no vote.
-        let wanted = if members.len() >= REPLICATION { REPLICATION..=REPLICATION } else { 1..=members.len() };
+        let wanted = if members.len() >= REPLICATION { target..=target } else { 1..=members.len() };
         for partition in self.partitions() {
             let held: Vec<&str> = replicas(partition).collect();
             let outside = held.iter().find(|name| !members.contains(name));

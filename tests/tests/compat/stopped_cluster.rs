@@ -34,6 +34,8 @@ async fn one_node_holds_it_at_version_6_until_it_is_finalized() {
     .await;
     cluster.restart(2);
     await_protocol(&cluster, 6, true).await;
+    let change = cluster.admin(0).put("/v1/cluster/replication", json!({"replication": 3})).await;
+    assert!(change.problem(503, "unavailable").contains("`rollcall finalize`"));
 
     cluster.kill9(2);
     assert!(finalize(&cluster.admin(0)).await.problem(409, "conflict").contains("n3 is down"));
