@@ -20,6 +20,8 @@ INVALID = {
     "replicas=0": "replicas",
     "replicas=2": "3 or more",
     "replicaCount=3": "replicaCount",
+    "podDisruptionBudget.maxUnavailable=2,replicas=5": "evicting two pods",
+    "podDisruptionBudget.maxUnavailable=2,replicas=4,config.cluster.replication=5": "evicting two pods",
     "ingress.enabled=true": "set ingress.host",
     "config.http.listen=x": "the chart manages config.http.listen",
     "config.webhooks[0].name=crm": "secret_file",
@@ -55,6 +57,12 @@ def check_defaults() -> None:
         assert (template != spec["template"]) == restarts, f"{option} must restart {'all' if restarts else 'no'} pods"
 
 
+def check_disruption_budget() -> None:
+    five = "replicas=5,config.cluster.replication=5"
+    for options, expected in ((five, 1), (f"{five},podDisruptionBudget.maxUnavailable=2", 2)):
+        assert render("--set", options)["PodDisruptionBudget/rollcall"]["spec"]["maxUnavailable"] == expected, options
+
+
 def check_config(text: str, values: Any, work: Path) -> None:
     """The configuration file has the given values, and the server accepts it."""
     for section, settings in values.get("config", {}).items():
@@ -82,6 +90,7 @@ def chart() -> None:
     """The chart renders valid objects and settings, also for the manual's examples, and rejects invalid values."""
     offline_helm("lint", "--strict", CHART, KEYS, "--values", ALL_FEATURES)
     check_defaults()
+    check_disruption_budget()
     for option, expected in INVALID.items():
         error = offline_helm("template", "rollcall", CHART, KEYS, "--set", option, status=1)
         assert expected in error, f"{option}: {error}"

@@ -1,5 +1,5 @@
 # Generated from deploy/helm/rollcall by deploy/generate. To customize it, use kustomization.yaml.
-# Three replicas survive the loss of one.
+# Three replicas survive the loss of one, and five the loss of two.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -85,9 +85,10 @@ persistence:
 # Time for external load balancers to add a restarted pod. Catch-up does not depend on it: the readiness probe waits for that.
 minReadySeconds: 30
 
-# Three replicas survive the loss of one, so evictions take one pod at a time.
 podDisruptionBudget:
   enabled: true
+  # How many pods may be down before evictions wait. 2 needs five replicas per partition: docs/operations/kubernetes.md#five-replicas
+  maxUnavailable: 1
 
 service:
   type: ClusterIP

@@ -36,14 +36,14 @@ spec:
       targetPort: peer
 {{- if .Values.podDisruptionBudget.enabled }}
 ---
-# Three replicas survive the loss of one.
+# Three replicas survive the loss of one, and five the loss of two.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
   labels: {{- nindent 4 $selector }}
 spec:
-  maxUnavailable: 1
+  maxUnavailable: {{ .Values.podDisruptionBudget.maxUnavailable | default 1 }}
   selector:
     matchLabels: {{- nindent 6 $selector }}
 {{- end }}

@@ -7,6 +7,10 @@
 {{- if eq (int .Values.replicas) 2 }}
   {{- fail "two nodes tolerate no failure: set replicas to 1, or to 3 or more" }}
 {{- end }}
+{{- $replication := min .Values.replicas (get (.Values.config.cluster | default dict) "replication" | default 3) }}
+{{- if and (gt (int .Values.podDisruptionBudget.maxUnavailable) 1) (lt $replication 5) }}
+  {{- fail "evicting two pods would cause an outage: set podDisruptionBudget.maxUnavailable to 1, or run 5 or more pods with config.cluster.replication 5" }}
+{{- end }}
 {{- if hasKey .Values.podLabels "app.kubernetes.io/name" }}
   {{- fail "the Services select app.kubernetes.io/name: remove it from podLabels" }}
 {{- end }}
