@@ -253,12 +253,17 @@ impl Homes {
             if !matches!(attempt, Attempt::Responded(_)) {
                 self.missed.fetch_add(1, Ordering::Relaxed);
             }
+            let is_overdue = tries.began.elapsed() >= Duration::from_millis(wait_ms);
             match attempt {
+                // A home that is transferring its leadership confirms nothing, and its successor is about to.
+                Attempt::Responded(Ok(
+                    HomeReply::Presences { stale: true, .. } | HomeReply::Status { stale: true, .. },
+                )) if !is_overdue => {}
                 Attempt::Responded(reply) => return reply,
                 Attempt::NoResponse if !is_idempotent(&request) => return Err(HomeError::OutcomeUnknown),
                 Attempt::NoResponse | Attempt::NoLeader => {}
             }
-            if tries.began.elapsed() >= Duration::from_millis(wait_ms) {
+            if is_overdue {
                 return self.without_home(partition, request).await;
             }
             // Look again after a while: a way to the home may appear without a change of role.

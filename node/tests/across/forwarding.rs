@@ -125,6 +125,19 @@ async fn without_a_home_presences_are_stale_and_everything_else_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_read_waits_for_a_home_that_briefly_cannot_confirm_its_lease() {
+    let stage = Stage::new().await;
+    let user = Stage::user_at(0, 0);
+    stage.put(0, &user, "here").await;
+    stage.group(0, &user).confirms.store(false, Ordering::Relaxed);
+    let mut reading = Box::pin(stage.nodes[0].service.status(&user));
+    assert!(futures::poll!(&mut reading).is_pending());
+    stage.group(0, &user).confirms.store(true, Ordering::Relaxed);
+    assert!(!reading.await.unwrap().1.stale);
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_whose_answer_is_lost_is_not_sent_again() {
     let stage = Stage::new().await;
     let user = Stage::user_at(0, 0);
