@@ -63,7 +63,12 @@ async fn everything(service: &Client, user: &str) -> Value {
     for part in ["presence", "status", "contacts", "blocks", "privacy", "profile", "history", "groups"] {
         let list = matches!(part, "contacts" | "blocks" | "history" | "groups");
         let query = if list { "?limit=1000" } else { "" };
-        let answer = service.get(&format!("/v1/users/{encoded}/{part}{query}")).await.must(200);
+        // Leaders may still be moving after a restart.
+        let answer = eventually("a read that the home confirms", async || {
+            let answer = service.get(&format!("/v1/users/{encoded}/{part}{query}")).await.must(200);
+            (answer["stale"] != true && answer["presence"]["stale"] != true).then_some(answer)
+        })
+        .await;
         all[part] = if part == "history" { answer["entries"].clone() } else { answer };
     }
     all

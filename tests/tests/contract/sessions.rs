@@ -86,7 +86,8 @@ async fn heartbeats_keep_a_session_alive_while_silent_ones_end() {
 async fn a_silent_session_is_shown_offline_exactly_once() {
     let [alice, bob] = server().people(["alice", "bob"]);
     befriend(&alice, &bob).await;
-    let mut friend = bob.connect("").await;
+    // The socket answers no ping while the test waits for a write.
+    let mut friend = bob.connect("ping_ms=30000").await;
     let begun = now_ms();
     let session = alice.open("web", "active").await;
     let opened = now_ms();
