@@ -1,9 +1,10 @@
-//! Support for the tests of several crates: an in-memory network, a disk with injected faults, seeded random numbers, and skip reports.
+//! Support for the tests of several crates: an in-memory network, TCP proxies, a faulty disk, seeded random numbers, and skip reports.
 //!
 //! The deterministic simulation in `tests/simulation/` is built on these.
 
 pub mod disk;
 pub mod network;
+pub mod proxy;
 pub mod reach;
 pub mod rng;
 pub mod skip;

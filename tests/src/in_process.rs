@@ -7,7 +7,6 @@ use crate::{
     client::Client,
     cluster::{FORMING_MAX, take_turn},
     cluster_status::StatusAnswer,
-    links::{Cut, Links},
     ports::free_address,
     roll::Roll,
     token::now_ms,
@@ -15,6 +14,7 @@ use crate::{
 use rollcall_cluster::{Dial, Environment, WallClock};
 use rollcall_config::Settings;
 use rollcall_node::process::serve::{self, RunningNode};
+use rollcall_testkit::proxy::{Cut, Links};
 use std::{
     fs,
     sync::{

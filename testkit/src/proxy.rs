@@ -2,6 +2,7 @@
 //!
 //! A node connects to the proxy instead of its peer. Each connection carries both directions, and each direction is cut on all connections
 //! between the two nodes. [`Cut`] says what happens to bytes and to new connections meanwhile.
+#![allow(clippy::expect_used, reason = "a test that cannot go on may panic")]
 
 use std::{
     collections::HashMap,
@@ -174,10 +175,11 @@ async fn carry(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wait::DEADLINE;
     use std::time::Duration;
     use tokio::time::timeout;
 
+    /// The most that anything may take on a busy machine.
+    const DEADLINE: Duration = Duration::from_secs(30);
     /// How long to wait to see that nothing arrives. If this is too short, a test may miss a fault, but it never fails without one.
     const NOTHING: Duration = Duration::from_millis(150);
 
