@@ -2,6 +2,7 @@
 //!
 //! The deterministic simulation in `tests/simulation/` is built on these.
 
+pub mod bottleneck;
 pub mod disk;
 pub mod network;
 pub mod proxy;

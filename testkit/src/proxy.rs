@@ -1,9 +1,10 @@
-//! Links that a test can cut. There is a small TCP proxy for each ordered pair of nodes.
+//! Links that a test can cut or slow down. There is a small TCP proxy for each ordered pair of nodes.
 //!
 //! A node connects to the proxy instead of its peer. Each connection carries both directions, and each direction is cut on all connections
 //! between the two nodes. [`Cut`] says what happens to bytes and to new connections meanwhile.
 #![allow(clippy::expect_used, reason = "a test that cannot go on may panic")]
 
+use crate::bottleneck::Bottleneck;
 use std::{
     collections::HashMap,
     net::TcpListener as StdListener,
@@ -11,16 +12,29 @@ use std::{
         Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicU64, Ordering},
     },
+    time::Duration,
 };
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
     net::{TcpListener, TcpStream},
-    sync::watch,
+    sync::{mpsc, watch},
     task::JoinSet,
+    time::{Instant, sleep_until},
 };
 
 /// The most bytes that one read takes.
 const PIECE_BYTES: usize = 16 * 1_024;
+/// The most pieces that are in transit in one direction of a connection. Beyond that the sender has to wait.
+const IN_TRANSIT_MAX: usize = 1_024;
+
+/// The latency and the bandwidth of a link. The default adds no delay.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Shape {
+    /// The delay in each direction.
+    pub delay: Duration,
+    /// The bandwidth of each direction, which all its connections share.
+    pub bytes_per_s: Option<u64>,
+}
 
 /// What happens to bytes and to new connections during a cut.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,6 +52,8 @@ struct Way {
     cut: watch::Sender<Option<Cut>>,
     /// How many bytes were forwarded.
     bytes: AtomicU64,
+    shape: parking_lot::Mutex<Shape>,
+    bottleneck: Bottleneck,
 }
 
 type Direction = Arc<Way>;
@@ -91,10 +107,17 @@ impl Links {
         others.iter().for_each(|other| self.cut(alone, other, cut));
     }
 
+    /// Shapes both directions between two nodes, also on open connections.
+    pub fn shape(&self, one: &str, other: &str, shape: Shape) {
+        *self.direction(one, other).shape.lock() = shape;
+        *self.direction(other, one).shape.lock() = shape;
+    }
+
     /// Restores all links.
     pub fn heal(&self) {
         self.lock().directions.values().for_each(|direction| {
             direction.cut.send_replace(None);
+            *direction.shape.lock() = Shape::default();
         });
     }
 
@@ -145,12 +168,29 @@ async fn connect(near: TcpStream, address: String, there: Direction, back: Direc
 }
 
 /// Forwards one direction until it ends, or until the end of a cut that lost bytes.
-async fn carry(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin, way: &Way) {
+async fn carry(from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin, way: &Way) {
+    let (in_transit, mut arriving) = mpsc::channel::<(Instant, Vec<u8>)>(IN_TRANSIT_MAX);
+    let writing = async move {
+        while let Some((due, piece)) = arriving.recv().await {
+            if due > Instant::now() {
+                sleep_until(due).await;
+            }
+            if to.write_all(&piece).await.is_err() {
+                return;
+            }
+        }
+    };
+    tokio::join!(read_pieces(from, in_transit, way), writing);
+}
+
+/// Reads one direction, and passes on each piece with the time of its arrival.
+async fn read_pieces(mut from: impl AsyncRead + Unpin, in_transit: mpsc::Sender<(Instant, Vec<u8>)>, way: &Way) {
     let mut cuts = way.cut.subscribe();
     let mut piece = vec![0; PIECE_BYTES];
     loop {
         let cut = *cuts.borrow_and_update();
         tokio::select! {
+            () = in_transit.closed() => return,
             changed = cuts.changed() => {
                 let healed = changed.is_ok() && cuts.borrow().is_none();
                 if changed.is_err() || (cut == Some(Cut::Broken) && healed) {
@@ -161,7 +201,9 @@ async fn carry(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin
                 Ok(count) if count > 0 => {
                     if cut.is_none() {
                         way.bytes.fetch_add(count as u64, Ordering::Relaxed);
-                        if to.write_all(&piece[..count]).await.is_err() {
+                        let shape = *way.shape.lock();
+                        let due = way.bottleneck.enqueue(count, shape.bytes_per_s) + shape.delay;
+                        if in_transit.send((due, piece[..count].to_vec())).await.is_err() {
                             return;
                         }
                     }
@@ -175,7 +217,6 @@ async fn carry(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
     use tokio::time::timeout;
 
     /// The most that anything may take on a busy machine.

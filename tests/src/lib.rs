@@ -57,7 +57,7 @@ pub use raw::exchange;
 pub use reaper::Reaper;
 pub use receiver::{PostedRequest, Receiver};
 pub use roll::Roll;
-pub use rollcall_testkit::proxy::{Cut, Links};
+pub use rollcall_testkit::proxy::{Cut, Links, Shape};
 pub use room_judge::HeldRoom;
 pub use roster_checker::HeldRoster;
 pub use server::{FailedStart, Launch, Server};
