@@ -21,6 +21,7 @@ mod compat;
 mod config_check;
 mod conflation;
 mod cut_links;
+mod damaged_files;
 mod gateway_leases;
 mod gateways;
 mod grace_sessions;

@@ -2,6 +2,8 @@
 
 /// Bytes of state rows that a start checks; the scrub checks the rest. That is at most about 200,000 rows, or a second of work.
 pub(crate) const STARTUP_CHECK_BYTES: u64 = 8 * 1_024 * 1_024;
+/// The most that a start copies so that it can undo a failed recovery, bytes. Logs stay below it, and more would delay the start.
+pub(crate) const UNDO_MAX_BYTES: u64 = 1 << 30;
 /// How long a fatal exit waits for the marker that requests a full check, ms. The disk may hang.
 pub(crate) const FATAL_MARKER_TIMEOUT_MS: u64 = 1_000;
 

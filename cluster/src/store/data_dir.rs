@@ -9,8 +9,8 @@ use super::{
     checkpoint_row::CheckpointRow,
     checks::{self, ExpectedNode},
     disk::{Disk, Disks, OpenDisk, is_full},
-    key,
-    layout::{self, Engines, Layout, STATE_DIR, indexes},
+    fjall_disk, key,
+    layout::{self, Engines, Layout, STATE_DIR, TEMPORARY_DIR, indexes},
     lock::DirectoryLock,
     metadata::{BatchRow, MetadataRow, StateHeader, StoredIdentity, metadata_digest},
     page_cache::sync_and_evict,
@@ -18,6 +18,7 @@ use super::{
     sled_disk::SledDisk,
     space::RowTotals,
     start_error::{DUPLICATE, REMOVED, StartError},
+    undo::Undo,
     wal::CorruptWal,
     watermark::{Watermark, WatermarkError},
 };
@@ -42,7 +43,7 @@ const CHECK_REQUIRED: &str = "check-required";
 /// How long the phases of opening a directory took.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct OpenTimes {
-    /// Syncing the files.
+    /// Syncing and copying the files.
     pub sync: Duration,
     /// The recovery of both stores, and replaying the WAL.
     pub recovery: Duration,
@@ -114,9 +115,20 @@ pub(super) fn open_locked(
     expected: Option<&ExpectedNode>,
     budget: u64,
 ) -> Result<OpenedDir, StartError> {
-    let is_marked = path.join(CHECK_REQUIRED).exists();
-    let mut times = OpenTimes::default();
-    let (log, watermark, watermark_batch) = open_files(path, engines.log, &mut times)?;
+    let (is_marked, store, since) = (path.join(CHECK_REQUIRED).exists(), path.join("store"), Instant::now());
+    layout::remove_dir(&store.join(TEMPORARY_DIR)).map_err(|source| StartError::Io { path: store.clone(), source })?;
+    for kept in [path.join("watermark"), store.clone()] {
+        sync_and_evict(&kept).map_err(|source| StartError::Io { path: kept, source })?;
+    }
+    let mut undo = Undo::prepare(&store);
+    let mut undo_if_rejected = |error: &StartError| {
+        if let Some(undo) = undo.take_if(|_| matches!(error, StartError::Corrupt { .. } | StartError::Newer { .. })) {
+            undo.restore();
+        }
+    };
+    let mut times = OpenTimes { sync: since.elapsed(), ..OpenTimes::default() };
+    let (log, watermark, watermark_batch) =
+        open_files(path, engines.log, &mut times).inspect_err(&mut undo_if_rejected)?;
     let budget = if is_marked { u64::MAX } else { budget };
     let open_state = |recorded| open_state(path, engines.state, recorded).map_err(checks::StoreRejection::Other);
     let checked =
@@ -131,8 +143,8 @@ pub(super) fn open_locked(
             checks::StoreRejection::Newer(reason) => StartError::Newer { path: path.to_owned(), reason },
             checks::StoreRejection::Other(error) => error,
         });
-    let Checked { disks, layout, position, identity, groups, live } = checked.inspect_err(|_| log.close())?;
-    let store = path.join("store");
+    let Checked { disks, layout, position, identity, groups, live } =
+        checked.inspect_err(|_| log.close()).inspect_err(undo_if_rejected)?;
     let migration = layout::state_copy(&store, layout::copy_position(position.last_batch));
     layout::remove_unused(&store, layout, (layout == Layout::SingleStore).then_some(&migration));
     // A marker that stays only costs another full check. Offline commands leave it to the next start.
@@ -173,10 +185,6 @@ fn open_files(
     let corrupt = |reason: String| StartError::Corrupt { path: path.to_owned(), reason };
     let since = Instant::now();
     let (mark_path, store_path) = (path.join("watermark"), path.join("store"));
-    for kept in [&mark_path, &store_path] {
-        sync_and_evict(kept).map_err(io(kept))?;
-    }
-    times.sync = since.elapsed();
     let found = Watermark::open(&mark_path).map_err(|error| match error {
         WatermarkError::Unreadable => corrupt("the file `watermark` cannot be read".into()),
         WatermarkError::Io(source) => StartError::Io { path: mark_path.clone(), source },
@@ -204,7 +212,7 @@ fn open_files(
     if watermark_batch == 0 {
         sync_directories(path, &store_path).map_err(io(path))?;
     }
-    times.recovery = since.elapsed().saturating_sub(times.sync);
+    times.recovery = since.elapsed();
     Ok((disk, watermark, watermark_batch))
 }
 
@@ -221,6 +229,9 @@ fn open_state(path: &Path, open_disk: OpenDisk, recorded: CheckpointRow) -> Resu
             path: path.to_owned(),
             reason: format!("the directory store/{STATE_DIR} is missing"),
         });
+    } else if let Some(file) = fjall_disk::missing_file(&state).map_err(io)? {
+        let reason = format!("the file store/{STATE_DIR}/{file} is missing");
+        return Err(StartError::Corrupt { path: path.to_owned(), reason });
     }
     open_database(path, &state, open_disk)
 }

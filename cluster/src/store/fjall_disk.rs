@@ -12,6 +12,7 @@ use fjall::{
 use parking_lot::RwLock;
 use std::{
     error::Error,
+    fs::{self, File},
     io,
     path::Path,
     sync::atomic::{AtomicU64, Ordering::Relaxed},
@@ -53,6 +54,26 @@ fn options() -> KeyspaceCreateOptions {
         .filter_block_pinning_policy(PinningPolicy::all(true))
 }
 
+/// A file without which fjall would take the database under `path` for unfinished, and delete its tables or reuse sequence numbers. An empty
+/// directory has nothing to lose.
+pub(super) fn missing_file(path: &Path) -> io::Result<Option<String>> {
+    let names = |dir: &Path| -> io::Result<Vec<String>> {
+        fs::read_dir(dir)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
+    };
+    let found = names(path)?;
+    if found.is_empty() {
+        return Ok(None);
+    }
+    let keyspaces =
+        names(&path.join("keyspaces")).unwrap_or_default().into_iter().filter(|id| id.parse::<u64>().is_ok());
+    for file in keyspaces.chain(["0".into()]).map(|id| format!("keyspaces/{id}/current")).chain(["version".into()]) {
+        if !path.join(&file).try_exists()? {
+            return Ok(Some(file));
+        }
+    }
+    Ok((!found.iter().any(|name| name.ends_with(".jnl"))).then(|| "*.jnl".into()))
+}
+
 fn to_row(guard: fjall::Guard) -> Row {
     guard.into_inner().map(|(key, value)| (Bytes::from(&*key), Bytes::from(&*value))).map_err(io_error)
 }
@@ -63,6 +84,9 @@ impl FjallDisk {
     /// # Errors
     /// When it cannot be read, or another process has it open.
     pub fn open(path: &Path, cache_bytes: u64) -> io::Result<Self> {
+        // fjall creates this empty file only with a new database, and backup tools often skip it.
+        fs::create_dir_all(path)?;
+        File::options().append(true).create(true).open(path.join("lock"))?;
         catch_panic(|| {
             // With several workers, the first one spins while the others compact.
             let builder = Database::builder(path).worker_threads(1).manual_journal_persist(true);

@@ -19,8 +19,8 @@ use std::{
 pub(super) const STATE_DIR: &str = "state";
 /// The directory of the copy of sled's database.
 pub(super) const COPY_DIR: &str = "compacting";
-/// The directory of a [preview](super::preview). With this prefix, 0.2.0 also removes what a crash leaves of it.
-pub(super) const PREVIEW_DIR: &str = "state-copy-preview";
+/// The directory of a [preview](super::preview) or an [undo](super::undo). With this prefix, 0.2.0 also removes what a crash leaves of it.
+pub(super) const TEMPORARY_DIR: &str = "state-copy-preview";
 const STATE_COPY_PREFIX: &str = "state-copy-";
 
 /// Where the states are stored.

@@ -33,6 +33,7 @@ pub(crate) mod rewrite;
 pub(crate) mod sled_disk;
 pub(crate) mod space;
 pub(crate) mod start_error;
+mod undo;
 mod wal;
 mod wal_budget;
 pub(crate) mod wal_disk;

@@ -4,7 +4,7 @@ use super::{
     data_dir::create_private_dir,
     disk::Disk,
     fjall_disk::FjallDisk,
-    layout::{self, PREVIEW_DIR, STATE_DIR},
+    layout::{self, STATE_DIR, TEMPORARY_DIR},
     lock::DirectoryLock,
     page_cache::{files, is_table},
     space::FileSystemSpace,
@@ -24,7 +24,7 @@ use std::{
 pub(crate) fn with_states<T>(data_dir: &Path, read: impl FnOnce(&Arc<dyn Disk>) -> io::Result<T>) -> io::Result<T> {
     let _lock = DirectoryLock::acquire(&data_dir.join("lock"))?.ok_or(io::ErrorKind::WouldBlock)?;
     let store = data_dir.join("store");
-    let preview = store.join(PREVIEW_DIR);
+    let preview = store.join(TEMPORARY_DIR);
     layout::remove_dir(&preview)?;
     let result = open_copy(&store, &preview).and_then(|disk| {
         let result = read(&disk);

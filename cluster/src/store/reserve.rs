@@ -15,6 +15,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+pub(super) const RESERVE_FILE: &str = "reserve";
+
 /// The disk of a store.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct DiskState {
@@ -37,7 +39,7 @@ struct Reserve {
 
 impl Reserve {
     fn read(store: &Path) -> io::Result<Self> {
-        let (space, path) = (FileSystemSpace::of(store)?, store.join("reserve"));
+        let (space, path) = (FileSystemSpace::of(store)?, store.join(RESERVE_FILE));
         let threshold = DISK_FULL_MAX_BYTES.min(space.size_bytes / 100 * DISK_FULL_PERCENT);
         let held = fs::metadata(&path).ok().map(|file| file.len());
         Ok(Self {
