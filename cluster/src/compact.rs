@@ -6,6 +6,7 @@ use crate::{
     state::{apply_placement::placement, shared_state::SharedState},
     store::{
         data_dir::{self, OpenedDir},
+        disk::Headroom,
         layout::Engines,
         metadata::StoredIdentity,
         reserve,
@@ -102,5 +103,5 @@ fn open(data_dir: &Path) -> Result<OpenedDir, CompactError> {
 fn close(data_dir: &Path, opened: &OpenedDir) {
     opened.disks.close();
     // Opening may have released the reserve. If this fails, the next start restores it.
-    let _ = reserve::maintain(&data_dir.join("store"));
+    let _ = reserve::maintain(&data_dir.join("store"), Headroom::default());
 }

@@ -87,7 +87,7 @@ pub use ticks::{aligned_interval, aligned_sleep};
 /// The stores of a node, for tests that replace or inspect them.
 pub mod disk {
     pub use crate::store::{
-        disk::{Batch, Bytes, ChangedRow, Disk, OpenDisk, Row, Scan},
+        disk::{Batch, Bytes, ChangedRow, Disk, Headroom, OpenDisk, Row, Scan},
         fjall_disk::FjallDisk,
         packed_disk::open as open_log_store,
         sled_disk::SledDisk,

@@ -7,7 +7,10 @@ pub use memory::MemoryUsage;
 use crate::{
     limits::{DISK_CHECK_MS, DISK_LOW_BYTES, PRESSURE_VALID_MS},
     pressure::Pressure,
-    store::reserve::{self, DiskState},
+    store::{
+        disk::Disk,
+        reserve::{self, DiskState},
+    },
 };
 use memory::MemoryMeter;
 use parking_lot::Mutex;
@@ -17,7 +20,7 @@ use std::{
     io,
     path::PathBuf,
     sync::{
-        Arc,
+        Arc, Weak,
         mpsc::{self, RecvTimeoutError},
     },
     time::Duration,
@@ -37,14 +40,15 @@ pub(crate) struct Capacity {
 
 impl Capacity {
     /// Starts to measure. The disk gets a thread, because it may hang.
-    pub(crate) fn start(memory_bytes: u64, store: PathBuf) -> io::Result<Self> {
-        let ((running, stopped), disk) = (mpsc::channel(), Arc::new(Mutex::new(reserve::maintain(&store)?)));
+    pub(crate) fn start(memory_bytes: u64, store: PathBuf, states: Weak<dyn Disk>) -> io::Result<Self> {
+        let check = move || reserve::maintain(&store, states.upgrade().map(|disk| disk.reclaim()).unwrap_or_default());
+        let ((running, stopped), disk) = (mpsc::channel(), Arc::new(Mutex::new(check()?)));
         let shared = Arc::clone(&disk);
         std::thread::Builder::new().name("disk-space".into()).spawn(move || {
             let pause =
                 || Duration::from_millis(DISK_CHECK_MS[usize::from(shared.lock().available_bytes >= DISK_LOW_BYTES)]);
             while stopped.recv_timeout(pause()) == Err(RecvTimeoutError::Timeout) {
-                if let Ok(state) = reserve::maintain(&store) {
+                if let Ok(state) = check() {
                     *shared.lock() = state;
                 }
             }

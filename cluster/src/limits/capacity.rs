@@ -13,7 +13,7 @@ pub(crate) const MEMORY_SAMPLE_MS: u64 = 5;
 
 /// A disk is full below this share of free space, or below [`DISK_FULL_MAX_BYTES`] if that is less.
 pub(crate) const DISK_FULL_PERCENT: u64 = 5;
-/// Enough for the Raft logs and a compaction step of the state store.
+/// Enough for the Raft logs. The state store asks for more if a merge needs it.
 pub(crate) const DISK_FULL_MAX_BYTES: u64 = 1 << 30;
 /// The largest reserve file. Half of it holds the journal and the memtables that a start writes out.
 pub(crate) const DISK_RESERVE_MAX_BYTES: u64 = 256 << 20;

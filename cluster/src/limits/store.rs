@@ -52,6 +52,12 @@ pub(crate) const RESTART_PAUSE_MS: u64 = 5_000;
 
 /// Size at which the state store writes its memtable to a table file, bytes. Up to five are in memory while a compaction delays that.
 pub(crate) const STATE_MEMTABLE_BYTES: u64 = 16 * 1_024 * 1_024;
+/// Size of a memtable that waits for disk space, at which writes stop, bytes. It takes no more memory than those five.
+pub(crate) const STATE_MEMTABLE_MAX_BYTES: u64 = 4 * STATE_MEMTABLE_BYTES;
+/// Free space that a flush and its merge must leave for the writes that arrive meanwhile, bytes. The disk's reserve adds to it.
+pub(crate) const STATE_FLUSH_SPARE_BYTES: u64 = 8 * 1_024 * 1_024;
+/// How far a state store swells between two merges without any growth, bytes: one journal, and four flushed memtables.
+pub(crate) const STATE_CHURN_BYTES: u64 = 128 * 1_024 * 1_024;
 /// Memory of a row in that memtable, without its key and value.
 pub(crate) const STATE_MEMTABLE_ROW_BYTES: u64 = 128;
 /// Table files that the state store keeps open: 4 GiB of them. File descriptors are otherwise needed for clients.

@@ -105,16 +105,17 @@ pub(super) async fn open_store(
     for (from, to) in dropped {
         delete_range(&writer, from, to).await.map_err(|_| disk_failed(options))?;
     }
-    let capacity = start_capacity(options, &writer)?;
+    let capacity = start_capacity(options, &writer, &disks)?;
     Ok(Store { writer, disks, failed_read, lock, found, identity, is_first_start, scrubber, capacity })
 }
 
-fn start_capacity(options: &Options, writer: &Writer) -> Result<Capacity, StartError> {
+fn start_capacity(options: &Options, writer: &Writer, disks: &Disks) -> Result<Capacity, StartError> {
     if writer.is_paced() {
         return Ok(Capacity::default()); // a simulation must not depend on its machine
     }
     let path = options.data_dir.join("store");
-    Capacity::start(options.memory_bytes, path.clone()).map_err(|source| StartError::Io { path, source })
+    Capacity::start(options.memory_bytes, path.clone(), Arc::downgrade(&disks.state))
+        .map_err(|source| StartError::Io { path, source })
 }
 
 /// Opens the data directory, and migrates or compacts it if that is due. Returns also its measurement, if all rows were read.

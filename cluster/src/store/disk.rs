@@ -60,6 +60,15 @@ impl Batch {
     }
 }
 
+/// The free space that a store needs for its background work.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Headroom {
+    /// What it may write before it frees anything.
+    pub bytes: u64,
+    /// Whether it has postponed so much for lack of space that writes must stop.
+    pub is_blocked: bool,
+}
+
 /// An ordered map on disk. Flushed data survives the end of the process; after [`sync`](Disk::sync) it also survives a
 /// power cut.
 pub trait Disk: Send + Sync + 'static {
@@ -106,6 +115,11 @@ pub trait Disk: Send + Sync + 'static {
     /// Whether the disk can take bulk work without delaying other writes.
     fn admits_bulk(&self) -> bool {
         true
+    }
+
+    /// Deletes obsolete files, and returns how much space must stay free. Blocks.
+    fn reclaim(&self) -> Headroom {
+        Headroom::default()
     }
 
     /// How often a write had to wait for a checkpoint, and for how long in total.

@@ -3,10 +3,17 @@
 //! fjall drops a corrupt part of its journal without an error, so a start compares it with the [checkpoint](super::checkpoint_row) that
 //! the log store has recorded.
 
-use super::disk::{Batch, Bytes, Disk, Row, Scan, catch_panic, closed, guarded_scan};
-use crate::limits::{STATE_MEMTABLE_BYTES, STATE_MEMTABLE_ROW_BYTES, STATE_OPEN_FILES};
+use super::{
+    disk::{Batch, Bytes, Disk, Headroom, Row, Scan, catch_panic, closed, guarded_scan},
+    merge_size::Levels,
+    space::{FileSystemSpace, allocated_bytes},
+};
+use crate::limits::{
+    STATE_CHURN_BYTES, STATE_FLUSH_SPARE_BYTES, STATE_MEMTABLE_BYTES, STATE_MEMTABLE_MAX_BYTES,
+    STATE_MEMTABLE_ROW_BYTES, STATE_OPEN_FILES,
+};
 use fjall::{
-    Database, Keyspace, KeyspaceCreateOptions, PersistMode,
+    AbstractTree as _, Database, Keyspace, KeyspaceCreateOptions, PersistMode, SeqNo,
     config::{PartitioningPolicy, PinningPolicy},
 };
 use parking_lot::RwLock;
@@ -28,6 +35,29 @@ pub struct FjallDisk {
 struct OpenDatabase {
     rows: Keyspace,
     db: Database,
+}
+
+impl OpenDatabase {
+    fn levels(&self) -> Levels {
+        let version = self.rows.tree.current_version();
+        Levels {
+            fresh_tables: (version.l0().table_count() + self.rows.sealed_memtable_count()) as u64,
+            fresh_bytes: version.l0().size(),
+            lower: version.iter_levels().skip(1).map(|level| level.size()).filter(|bytes| *bytes > 0).collect(),
+        }
+    }
+
+    /// The free space that a flush of all memtables needs, with the merge that may follow it.
+    fn flush_bytes(&self) -> u64 {
+        let (levels, unflushed) = (self.levels(), self.db.write_buffer_size());
+        let merge = if levels.is_merge_due() { levels.merge_bytes() + unflushed } else { 0 };
+        unflushed + merge + STATE_FLUSH_SPARE_BYTES
+    }
+
+    /// Some file systems report no size.
+    fn lacks(&self, bytes: u64) -> bool {
+        FileSystemSpace::of(self.rows.path()).is_ok_and(|space| space.size_bytes > 0 && space.available_bytes < bytes)
+    }
 }
 
 /// Keeps the operating system's error if there is one, because a full disk must not be reported as corruption.
@@ -144,7 +174,8 @@ impl Disk for FjallDisk {
                 }
             }
             changes.commit()?;
-            if bytes >= STATE_MEMTABLE_BYTES {
+            // A merge cannot be stopped, and one that runs out of space is fatal. But only a flush starts one.
+            if bytes >= STATE_MEMTABLE_BYTES && !open.lacks(open.flush_bytes()) {
                 open.rows.rotate_memtable()?;
                 bytes = 0;
             }
@@ -168,6 +199,24 @@ impl Disk for FjallDisk {
             drop(open);
             Ok(())
         });
+    }
+
+    fn reclaim(&self) -> Headroom {
+        let headroom = self.with(|open| {
+            // fjall keeps merged tables for snapshots until the next rotation. No read here uses a snapshot, and a scan holds its own tables.
+            if let Err(error) = open.rows.tree.get_version_history_lock().maintenance(open.rows.path(), SeqNo::MAX) {
+                tracing::debug!(%error, "cannot delete obsolete tables");
+            }
+            let (merge, memtable) = (open.levels().merge_bytes(), self.memtable_bytes.load(Relaxed));
+            let postponed = if memtable >= STATE_MEMTABLE_BYTES { open.flush_bytes() } else { 0 };
+            // A running merge has taken this part of its space already.
+            let written = allocated_bytes(&open.rows.path().join("tables")).saturating_sub(open.rows.disk_space());
+            Ok(Headroom {
+                bytes: (merge + merge.min(STATE_CHURN_BYTES)).max(postponed).saturating_sub(written),
+                is_blocked: memtable >= STATE_MEMTABLE_MAX_BYTES && open.lacks(postponed.saturating_sub(written)),
+            })
+        });
+        headroom.unwrap_or_default()
     }
 
     /// fjall stops all writes at four memtables that wait for their flush. Bulk work leaves two of them to checkpoints.

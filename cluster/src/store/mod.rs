@@ -17,6 +17,7 @@ mod inbox;
 pub(crate) mod key;
 pub(crate) mod layout;
 pub(crate) mod lock;
+mod merge_size;
 pub(crate) mod merged_scan;
 pub(crate) mod metadata;
 pub(crate) mod migration;

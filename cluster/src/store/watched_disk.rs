@@ -1,7 +1,7 @@
 //! A disk that remembers the first read that failed. The node then exits: other nodes have replicas that can be read, and its next start
 //! checks every row.
 
-use super::disk::{Batch, Bytes, Disk, Disks, Scan};
+use super::disk::{Batch, Bytes, Disk, Disks, Headroom, Scan};
 use std::{
     io,
     sync::{Arc, OnceLock},
@@ -75,6 +75,10 @@ impl Disk for WatchedDisk {
 
     fn admits_bulk(&self) -> bool {
         self.disk.admits_bulk()
+    }
+
+    fn reclaim(&self) -> Headroom {
+        self.disk.reclaim()
     }
 
     fn checkpoint_waits(&self) -> (u64, Duration) {

@@ -4,7 +4,7 @@ use rollcall_api::{
     stats::DiskSpace,
     warnings::{WarningCode, Warnings},
 };
-use rollcall_cluster::{CompactionAdvice, DISK_AVAILABLE_MIN_PERCENT, FileSystemSpace, aligned_interval};
+use rollcall_cluster::{CompactionAdvice, DISK_AVAILABLE_MIN_PERCENT, DiskState, FileSystemSpace, aligned_interval};
 use std::{
     io,
     os::unix::fs::MetadataExt as _,
@@ -83,7 +83,12 @@ fn recommend_compaction(advice: Option<CompactionAdvice>, warnings: &Warnings) {
 }
 
 /// Keeps the warnings about a nearly full disk and about compaction current, until the task is aborted.
-pub(crate) async fn monitor(data_dir: PathBuf, advice: watch::Receiver<Option<CompactionAdvice>>, warnings: Warnings) {
+pub(crate) async fn monitor(
+    data_dir: PathBuf,
+    advice: watch::Receiver<Option<CompactionAdvice>>,
+    disk: impl Fn() -> DiskState,
+    warnings: Warnings,
+) {
     let mut checks = aligned_interval(CHECK_INTERVAL);
     loop {
         checks.tick().await;
@@ -93,6 +98,7 @@ pub(crate) async fn monitor(data_dir: PathBuf, advice: watch::Receiver<Option<Co
         let full = spawn_blocking(move || {
             paths.into_iter().find(|path| FileSystemSpace::of(path).is_ok_and(FileSystemSpace::is_nearly_full))
         });
+        let DiskState { available_bytes, needed_bytes, .. } = disk();
         match full.await.ok().flatten() {
             Some(path) => {
                 let detail = format!(
@@ -101,6 +107,12 @@ pub(crate) async fn monitor(data_dir: PathBuf, advice: watch::Receiver<Option<Co
                     path.display()
                 );
                 warnings.raise(WarningCode::DiskNearlyFull, "node.data_dir", detail);
+            }
+            // On a small disk, merges need more than that share.
+            None if available_bytes < needed_bytes + needed_bytes / 2 => {
+                let detail = "the disk of node.data_dir has little room for the database to merge its files, and growth is \
+                              rejected without it: free up space or grow the disk";
+                warnings.raise(WarningCode::DiskNearlyFull, "node.data_dir", detail.to_owned());
             }
             None => warnings.clear(WarningCode::DiskNearlyFull, "node.data_dir"),
         }
@@ -115,7 +127,7 @@ mod tests {
     async fn the_warning_about_compaction_follows_the_advice() {
         let (dir, warnings) = (tempfile::tempdir().unwrap(), Warnings::default());
         let advice = watch::Sender::new(Some(CompactionAdvice { compacted_bytes: 700_000_000 }));
-        tokio::spawn(monitor(dir.path().to_owned(), advice.subscribe(), warnings.clone()));
+        tokio::spawn(monitor(dir.path().to_owned(), advice.subscribe(), DiskState::default, warnings.clone()));
         let this = rollcall_presence::NodeName::new("n1").unwrap();
         let until = async |is_raised: bool| {
             let is_advice = |w: &rollcall_api::warnings::Warning| {

@@ -224,8 +224,9 @@ async fn start_from(
     core.start_webhooks(&webhooks).await;
     core.admit_clients();
     WelcomeText { http: &http, settings: &settings, config: config.as_deref() }.print();
-    let (warnings, advice) = (core.node().warnings.clone(), core.cluster.compaction_advice());
-    let monitor = move || disk_space::monitor(data_dir.clone(), advice.clone(), warnings.clone());
+    let (warnings, cluster) = (core.node().warnings.clone(), core.cluster.clone());
+    let (advice, disk) = (cluster.compaction_advice(), move || cluster.disk());
+    let monitor = move || disk_space::monitor(data_dir.clone(), advice.clone(), disk.clone(), warnings.clone());
     core.adopt([spawn_supervised("monitoring disk space", monitor)]);
     let shutdown_delay = Duration::from_millis(settings.http.shutdown_delay_ms);
     Ok(RunningNode { http, core, api, shutdown_delay, stopping, serving })

@@ -11,29 +11,36 @@ use std::{
     process::Command,
 };
 
-/// A tmpfs of 64 MiB, mounted until dropped.
-struct SmallDisk(tempfile::TempDir);
+/// A tmpfs, mounted until dropped.
+pub(super) struct SmallDisk(tempfile::TempDir);
 
 impl SmallDisk {
     fn mount() -> Option<Self> {
+        Self::of_mib(64)
+    }
+
+    pub(super) fn of_mib(mib: u64) -> Option<Self> {
         let point = tempfile::tempdir().ok()?;
-        let mounted = Command::new("mount").args(["-t", "tmpfs", "-o", "size=64m", "tmpfs"]).arg(point.path()).output();
+        let mounted = Command::new("mount")
+            .args(["-t", "tmpfs", "-o", &format!("size={mib}m"), "tmpfs"])
+            .arg(point.path())
+            .output();
         mounted.ok()?.status.success().then(|| Self(point))
     }
 
-    fn data(&self) -> PathBuf {
+    pub(super) fn data(&self) -> PathBuf {
         self.0.path().join("data")
     }
 
     /// Takes all free space but `bytes`.
-    fn leave(&self, bytes: u64) {
+    pub(super) fn leave(&self, bytes: u64) {
         let space = rustix::fs::statvfs(self.0.path()).expect("a file system");
         let mut filler = File::options().append(true).create(true).open(self.0.path().join("filler")).expect("a file");
         io::copy(&mut io::repeat(1).take((space.f_bavail * space.f_frsize).saturating_sub(bytes)), &mut filler)
             .expect("free space");
     }
 
-    fn free(&self) {
+    pub(super) fn free(&self) {
         fs::remove_file(self.0.path().join("filler")).expect("a file");
     }
 }

@@ -5,6 +5,7 @@
 mod disk;
 mod flood;
 mod memory;
+mod merges;
 
 use rollcall_tests::{Client, Server, Socket, StatusAnswer, befriend, eventually};
 use serde_json::json;
