@@ -18,6 +18,7 @@ pub use gateway::{ConnectedGateway, GatewayLease, GatewayRequest, GatewayStreams
 use crate::{
     backup::BackupChunk,
     change_feed::{FeedStart, FeedUpdate},
+    http::stall::SocketMemory,
     repair::RepairStatus,
     rooms::{MemberPage, RoomPage, RoomSummary, RoomTotal},
     stats::NodeStats,
@@ -341,6 +342,11 @@ pub trait PresenceService: Send + Sync + 'static {
 
     /// Whether the node's replicas have caught up once since its start.
     async fn has_caught_up(&self) -> bool;
+
+    /// How much memory is left for socket buffers. It is called for every write.
+    fn socket_memory(&self) -> SocketMemory {
+        SocketMemory::Ample
+    }
 
     /// Whether the node has no memory left for idle HTTP connections.
     fn is_out_of_memory(&self) -> bool {

@@ -7,6 +7,7 @@ use crate::{
     membership::{AdminError, Controller, QuorumContact},
     observer::Observer,
     options::{Environment, Options},
+    pressure::Pressure,
     repair::{RepairError, RepairPlan},
     replicas::{partition::Partition, replica_set::ReplicaSet},
     scrub::CompactionAdvice,
@@ -305,6 +306,12 @@ impl Cluster {
     #[must_use]
     pub fn memory(&self) -> MemoryUsage {
         self.replica_set.context().capacity.memory()
+    }
+
+    /// The pressure on the memory limit that socket buffers count against. It takes no lock.
+    #[must_use]
+    pub fn socket_pressure(&self) -> Pressure {
+        self.replica_set.context().capacity.socket_pressure()
     }
 
     /// The disk of the store.

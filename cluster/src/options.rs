@@ -37,10 +37,10 @@ pub struct Options {
     pub writes_in_flight: usize,
     /// The size of the state store's block cache, bytes.
     pub cache_bytes: u64,
-    /// The budget for the users that are held in memory, bytes.
-    pub resident_bytes: u64,
-    /// The limit for the memory of the process, bytes; 0 for none.
-    pub memory_bytes: u64,
+    /// The budget for the users that are held in memory, bytes. By default it is half of the memory limit.
+    pub resident_bytes: Option<u64>,
+    /// The limit for the memory of the process, bytes; 0 for none. By default it follows the system's limits.
+    pub memory_bytes: Option<u64>,
     /// Addresses of members to join through. If there are none, a node without data bootstraps a cluster. A node with data neither joins
     /// nor bootstraps.
     pub join: Vec<String>,
@@ -87,8 +87,8 @@ impl Options {
             policy: watch::channel(Policy::default()).1,
             writes_in_flight: 4_096,
             cache_bytes: 32 * 1_024 * 1_024,
-            resident_bytes: 1 << 30,
-            memory_bytes: 0,
+            resident_bytes: Some(1 << 30),
+            memory_bytes: Some(0),
             join: Vec::new(),
             join_timeout_ms: 60_000,
             replication: 3,

@@ -94,7 +94,7 @@ pub(crate) async fn start(
         observer,
         config,
         policy: options.policy.clone(),
-        resident: options.resident_bytes.into(),
+        resident: capacity.resident_bytes().into(),
         writes_in_flight: options.writes_in_flight,
         cluster_time: Arc::clone(&cluster_time),
         health: healthy.clone(),

@@ -143,7 +143,7 @@ async fn a_stalled_disk_gives_up_its_homes_until_it_answers_again() {
 
 /// Options with which no user stays in memory.
 fn on_disk(bench: &TestNode) -> Options {
-    Options { resident_bytes: 0, ..bench.options() }
+    Options { resident_bytes: Some(0), ..bench.options() }
 }
 
 /// Blocks gets, and counts those that are blocked.

@@ -69,7 +69,7 @@ async fn write_for_ever(directory: PathBuf, synced: bool) {
     // Logs are purged all the time, and every second child holds few users in memory.
     let mut environment = Environment { snapshot_entries: Some(50), ..Environment::default() };
     if std::process::id().is_multiple_of(2) {
-        options.resident_bytes = 200_000;
+        options.resident_bytes = Some(200_000);
     }
     if !synced {
         environment.disk = Some(disk::open_with(Arc::new(Unsynced)));

@@ -19,7 +19,7 @@ fn server() -> &'static Server {
 }
 
 /// A connection that accepts almost no data while the test does not read from it.
-async fn slow_reader(server: &Server, client: &Client) -> Socket {
+pub(crate) async fn slow_reader(server: &Server, client: &Client) -> Socket {
     let socket = TcpSocket::new_v4().expect("a socket");
     socket.set_recv_buffer_size(TINY_BUFFER).expect("a small buffer");
     let stream = socket.connect(server.address.parse().expect("an address")).await.expect("a connection");

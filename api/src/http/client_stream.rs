@@ -36,6 +36,13 @@ impl ClientStream {
         let handshake = timeout(within, certificates.acceptor().accept(tcp)).await;
         Ok(Self::Tls(Box::new(handshake.map_err(|_| io::ErrorKind::TimedOut)??)))
     }
+
+    pub(super) fn tcp(&self) -> &TcpStream {
+        match self {
+            Self::Plain(tcp) => tcp,
+            Self::Tls(tls) => tls.get_ref().0,
+        }
+    }
 }
 
 impl AsyncRead for ClientStream {

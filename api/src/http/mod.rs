@@ -20,6 +20,7 @@ pub(crate) mod rates;
 pub(crate) mod request;
 pub(crate) mod request_head;
 pub(crate) mod request_id;
+pub(crate) mod send_buffer;
 pub(crate) mod server;
 pub(crate) mod shutdown;
 pub(crate) mod silent_connections;

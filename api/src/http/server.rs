@@ -183,8 +183,11 @@ impl ConnectionContext {
             handshake = ClientStream::accept(stream, certificates, header_timeout) => handshake,
             _ = stopped.changed() => return,
         };
+        let api = self.api.clone();
         let stream = match stream {
-            Ok(stream) => WriteTimeoutStream::new(stream, self.stall_limit.clone()),
+            Ok(stream) => {
+                WriteTimeoutStream::new(stream, self.stall_limit.clone(), move || api.service().socket_memory())
+            }
             Err(error) => return tracing::debug!(%error, "TLS handshake failed"),
         };
         let verdicts = VerdictSlot::default();

@@ -1,9 +1,10 @@
 //! A stream that detects clients that have stopped reading: a write fails with `TimedOut` if no data got through for
-//! [`STALL_MAX`], or for the [`StallLimit`] of the current response.
+//! [`STALL_MAX`], or for the [`StallLimit`] of the current response. It fails much sooner while [`SocketMemory`] is short.
 //!
 //! No data is lost, so the caller may try the write again. A pause of this process is not the client's fault and counts as
 //! one step only.
 
+use super::send_buffer::SendBuffer;
 use std::{
     io,
     pin::Pin,
@@ -23,6 +24,19 @@ use tokio::{
 pub(crate) const STALL_MAX: Duration = Duration::from_secs(30);
 /// The timeout advances in steps of this length. A pause of this process counts as at most one step.
 const STEP: Duration = Duration::from_secs(1);
+/// How many steps a client may stop reading while memory is short. That outlasts a few retransmissions.
+const SHEDDING_STEPS: u64 = 2;
+
+/// How much memory a node has left for socket buffers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SocketMemory {
+    /// Enough, or they count against no limit.
+    Ample,
+    /// Stalled readers are closed early.
+    Low,
+    /// They also get less time to read the reason.
+    Full,
+}
 
 /// A response extension that replaces [`STALL_MAX`] until the next response.
 #[derive(Debug, Clone, Copy)]
@@ -46,10 +60,12 @@ impl CurrentStallLimit {
 }
 
 /// A stream whose writes time out.
-#[derive(Debug)]
-pub(crate) struct WriteTimeoutStream<S> {
+pub(crate) struct WriteTimeoutStream<S: SendBuffer> {
     inner: S,
     limit: CurrentStallLimit,
+    memory: Box<dyn Fn() -> SocketMemory + Send + Sync>,
+    /// Whether a write has timed out for lack of memory.
+    is_shed: bool,
     /// Set while a write is blocked. It is boxed because this is rare.
     waiting: Option<Box<WriteTimeout>>,
 }
@@ -58,12 +74,32 @@ pub(crate) struct WriteTimeoutStream<S> {
 #[derive(Debug)]
 struct WriteTimeout {
     step: Pin<Box<Sleep>>,
-    steps_left: u64,
+    steps: u64,
 }
 
-impl<S> WriteTimeoutStream<S> {
-    pub(crate) fn new(inner: S, limit: CurrentStallLimit) -> Self {
-        Self { inner, limit, waiting: None }
+impl<S: SendBuffer> WriteTimeoutStream<S> {
+    pub(crate) fn new(
+        inner: S,
+        limit: CurrentStallLimit,
+        memory: impl Fn() -> SocketMemory + Send + Sync + 'static,
+    ) -> Self {
+        Self { inner, limit, memory: Box::new(memory), is_shed: false, waiting: None }
+    }
+
+    /// Whether a stall ends early. Gateways and backups have their own [`StallLimit`], and closing those few would free little.
+    fn is_shedding(&self) -> bool {
+        let is_short = match (self.memory)() {
+            SocketMemory::Ample => false,
+            SocketMemory::Low => !self.is_shed,
+            SocketMemory::Full => true,
+        };
+        is_short && self.limit.0.load(Ordering::Relaxed) == STALL_MAX.as_secs()
+    }
+
+    fn limit_backlog(&self) {
+        if self.is_shedding() {
+            self.inner.block_if_backlogged();
+        }
     }
 
     fn check_stall<T>(&mut self, written: Poll<io::Result<T>>, cx: &mut Context<'_>) -> Poll<io::Result<T>> {
@@ -71,27 +107,38 @@ impl<S> WriteTimeoutStream<S> {
             self.waiting = None;
             return written;
         }
-        let steps_left = self.limit.0.load(Ordering::Relaxed);
+        let is_shedding = self.is_shedding();
+        let steps_max = if is_shedding { SHEDDING_STEPS } else { self.limit.0.load(Ordering::Relaxed) };
         let waiting =
-            self.waiting.get_or_insert_with(|| Box::new(WriteTimeout { step: Box::pin(sleep(STEP)), steps_left }));
-        while waiting.steps_left > 0 {
+            self.waiting.get_or_insert_with(|| Box::new(WriteTimeout { step: Box::pin(sleep(STEP)), steps: 0 }));
+        while waiting.steps < steps_max {
             ready!(waiting.step.as_mut().poll(cx));
-            waiting.steps_left -= 1;
+            waiting.steps += 1;
             waiting.step.set(sleep(STEP));
         }
         self.waiting = None;
+        self.is_shed |= is_shedding;
         Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for WriteTimeoutStream<S> {
+impl<S: SendBuffer> Drop for WriteTimeoutStream<S> {
+    fn drop(&mut self) {
+        if self.is_shed {
+            self.inner.discard_backlog();
+        }
+    }
+}
+
+impl<S: AsyncRead + SendBuffer + Unpin> AsyncRead for WriteTimeoutStream<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.inner).poll_read(cx, buf)
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for WriteTimeoutStream<S> {
+impl<S: AsyncWrite + SendBuffer + Unpin> AsyncWrite for WriteTimeoutStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        self.limit_backlog();
         let written = Pin::new(&mut self.inner).poll_write(cx, buf);
         self.check_stall(written, cx)
     }
@@ -101,6 +148,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for WriteTimeoutStream<S> {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        self.limit_backlog();
         let written = Pin::new(&mut self.inner).poll_write_vectored(cx, bufs);
         self.check_stall(written, cx)
     }
@@ -124,12 +172,14 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for WriteTimeoutStream<S> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
+
+    impl SendBuffer for DuplexStream {}
 
     #[tokio::test(start_paused = true)]
     async fn a_write_that_nobody_reads_fails_and_may_go_on_later() {
         let (near, mut far) = duplex(4);
-        let mut patient = WriteTimeoutStream::new(near, CurrentStallLimit::default());
+        let mut patient = WriteTimeoutStream::new(near, CurrentStallLimit::default(), || SocketMemory::Ample);
         let started = tokio::time::Instant::now();
         let error = patient.write_all(b"12345678").await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
@@ -144,7 +194,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_pause_of_this_process_is_no_fault_of_the_client() {
         let (near, mut far) = duplex(4);
-        let mut patient = WriteTimeoutStream::new(near, CurrentStallLimit::default());
+        let mut patient = WriteTimeoutStream::new(near, CurrentStallLimit::default(), || SocketMemory::Ample);
         let writing = tokio::spawn(async move { patient.write_all(b"12345678").await });
         tokio::task::yield_now().await;
         tokio::time::advance(2 * STALL_MAX).await;

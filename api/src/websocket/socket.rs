@@ -138,12 +138,16 @@ impl ServedSocket {
     pub(super) async fn close_for(&mut self, end: CloseCause, api: &Api) {
         match end {
             CloseCause::Closed | CloseCause::Gone => {}
-            CloseCause::Goodbye(reason, after_ms) => self.send_goodbye(api, reason, after_ms).await,
+            CloseCause::Goodbye(reason, after_ms) => {
+                api.metrics().goodbye(reason);
+                self.send_goodbye(reason, after_ms).await;
+            }
             CloseCause::Rejected(code, detail) => self.close(code, detail).await,
             CloseCause::Slow(mut frame) => {
+                api.metrics().goodbye(GoodbyeReason::Slow);
                 let send_goodbye = async {
                     if self.send(&mut frame).await.is_ok() {
-                        self.send_goodbye(api, GoodbyeReason::Slow, SLOW_AFTER_MS).await;
+                        self.send_goodbye(GoodbyeReason::Slow, SLOW_AFTER_MS).await;
                     }
                 };
                 let _ = timeout(SLOW_GOODBYE_MAX, send_goodbye).await;
@@ -151,8 +155,7 @@ impl ServedSocket {
         }
     }
 
-    async fn send_goodbye(&mut self, api: &Api, reason: GoodbyeReason, after_ms: u64) {
-        api.metrics().goodbye(reason);
+    async fn send_goodbye(&mut self, reason: GoodbyeReason, after_ms: u64) {
         if self.send(&mut outbound::goodbye(reason, after_ms)).await.is_ok() {
             self.close(reason as u16, reason.name()).await;
         }

@@ -1,6 +1,7 @@
 //! The pressure on this node's memory and disk, and what its peers have reported of theirs.
 
 mod memory;
+mod system;
 
 pub use memory::MemoryUsage;
 
@@ -30,7 +31,9 @@ use tokio::time::Instant;
 /// The capacity of a node. By default it has no limits.
 #[derive(Default)]
 pub(crate) struct Capacity {
-    memory: Option<MemoryMeter>,
+    memory: Option<Arc<MemoryMeter>>,
+    /// `limits.resident_bytes`.
+    resident_bytes: Option<u64>,
     disk: Arc<Mutex<DiskState>>,
     /// Dropping it ends the thread that checks the disk.
     running: Mutex<Option<mpsc::Sender<()>>>,
@@ -40,7 +43,12 @@ pub(crate) struct Capacity {
 
 impl Capacity {
     /// Starts to measure. The disk gets a thread, because it may hang.
-    pub(crate) fn start(memory_bytes: u64, store: PathBuf, states: Weak<dyn Disk>) -> io::Result<Self> {
+    pub(crate) fn start(
+        memory_bytes: Option<u64>,
+        resident_bytes: Option<u64>,
+        store: PathBuf,
+        states: Weak<dyn Disk>,
+    ) -> io::Result<Self> {
         let check = move || reserve::maintain(&store, states.upgrade().map(|disk| disk.reclaim()).unwrap_or_default());
         let ((running, stopped), disk) = (mpsc::channel(), Arc::new(Mutex::new(check()?)));
         let shared = Arc::clone(&disk);
@@ -54,11 +62,16 @@ impl Capacity {
             }
         })?;
         Ok(Self {
-            memory: MemoryMeter::new(memory_bytes),
+            memory: Some(MemoryMeter::start(memory_bytes)?),
+            resident_bytes,
             disk,
             running: Mutex::new(Some(running)),
             reports: Mutex::default(),
         })
+    }
+
+    pub(crate) fn unmeasured(resident_bytes: Option<u64>) -> Self {
+        Self { resident_bytes, ..Self::default() }
     }
 
     pub(crate) fn stop(&self) {
@@ -66,7 +79,17 @@ impl Capacity {
     }
 
     pub(crate) fn memory(&self) -> MemoryUsage {
-        self.memory.as_ref().map(MemoryMeter::usage).unwrap_or_default()
+        self.memory.as_deref().map(MemoryMeter::usage).unwrap_or_default()
+    }
+
+    pub(crate) fn socket_pressure(&self) -> Pressure {
+        self.memory.as_deref().map(MemoryMeter::socket_pressure).unwrap_or_default()
+    }
+
+    /// The current budget for resident users.
+    pub(crate) fn resident_bytes(&self) -> u64 {
+        let budget = self.resident_bytes.or_else(|| Some(self.memory.as_ref()?.limit_bytes() / 2));
+        budget.into_iter().chain(self.memory().resident_ceiling()).min().unwrap_or(u64::MAX)
     }
 
     pub(crate) fn disk(&self) -> DiskState {

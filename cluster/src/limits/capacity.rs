@@ -10,6 +10,10 @@ pub(crate) const MEMORY_EXHAUSTED_PERCENT: u64 = 97;
 pub(crate) const RESIDENT_MIN_PERCENT: u64 = 10;
 /// How long a measurement of the memory is used, ms. It takes microseconds, and a flood allocates about 1 MB in this time.
 pub(crate) const MEMORY_SAMPLE_MS: u64 = 5;
+/// How often the system's limits and the cgroup's socket buffers are read, ms. That takes about ten files.
+pub(crate) const MEMORY_LIMITS_MS: u64 = 200;
+/// How long socket buffers alone do not make the memory full, ms. Stalled readers are closed and reset within 4 s.
+pub(crate) const MEMORY_SHEDDING_MS: u64 = 5_000;
 
 /// A disk is full below this share of free space, or below [`DISK_FULL_MAX_BYTES`] if that is less.
 pub(crate) const DISK_FULL_PERCENT: u64 = 5;

@@ -18,7 +18,7 @@ impl Controller {
             let placement = self.current_placement();
             let own = capacity.own(before);
             capacity.record(self.me(), own);
-            replicas.context().resident.set_ceiling(capacity.memory().resident_ceiling());
+            replicas.context().resident.set_limit(capacity.resident_bytes());
             for (partition, assignment) in replicas.partitions().iter().zip(&placement.partitions) {
                 *partition.pressure.lock() = (own, capacity.of_majority(&assignment.voters));
             }

@@ -111,10 +111,10 @@ pub(super) async fn open_store(
 
 fn start_capacity(options: &Options, writer: &Writer, disks: &Disks) -> Result<Capacity, StartError> {
     if writer.is_paced() {
-        return Ok(Capacity::default()); // a simulation must not depend on its machine
+        return Ok(Capacity::unmeasured(options.resident_bytes)); // a simulation must not depend on its machine
     }
     let path = options.data_dir.join("store");
-    Capacity::start(options.memory_bytes, path.clone(), Arc::downgrade(&disks.state))
+    Capacity::start(options.memory_bytes, options.resident_bytes, path.clone(), Arc::downgrade(&disks.state))
         .map_err(|source| StartError::Io { path, source })
 }
 

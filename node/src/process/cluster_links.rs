@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 use rollcall_api::repair::{RepairPartition, RepairState, RepairStatus};
 use rollcall_cluster::{
-    AdminError, Cluster, LinkError, MemoryUsage, ReplicationStats,
+    AdminError, Cluster, LinkError, MemoryUsage, Pressure, ReplicationStats,
     repair::{PlannedPartition, RepairError, RepairPlan, RepairStage},
 };
 use rollcall_presence::{ClusterEvent, EventReport, EventSummary, NodeName, Placement};
@@ -78,6 +78,10 @@ impl PeerLinks for ClusterLinks {
 
     fn replication_stats(&self) -> ReplicationStats {
         self.cluster.replication_stats()
+    }
+
+    fn socket_pressure(&self) -> Pressure {
+        self.cluster.socket_pressure()
     }
 
     fn memory(&self) -> MemoryUsage {

@@ -14,7 +14,6 @@ pub mod lane;
 pub mod last_seen_file;
 mod log_escaping;
 pub mod logging;
-mod memory_limit;
 mod pressure_warnings;
 pub mod reload;
 mod restart_required;

@@ -16,7 +16,7 @@ use super::{
         key_file,
         secret_files::{self, local_key},
     },
-    memory_limit, pressure_warnings,
+    pressure_warnings,
     reload::{FileStamps, Reloader, SettingsSource},
     service::NodeService,
     signals, upgrade,
@@ -324,15 +324,14 @@ async fn options(
     keys: &ClusterSecrets,
     peer_tls: Option<TlsPem>,
 ) -> Result<Options, ServeError> {
-    let memory_bytes = settings.limits.memory_bytes.filter(|bytes| *bytes > 0).unwrap_or_else(memory_limit::detect);
     Ok(Options {
         partitions: settings.cluster.partitions,
         heartbeat_ms: settings.cluster.heartbeat_ms,
         election_ms: settings.cluster.election_ms,
         writes_in_flight: settings.limits.writes_in_flight as usize,
         cache_bytes: settings.limits.store_cache_bytes,
-        resident_bytes: settings.limits.resident_bytes.unwrap_or(memory_bytes / 2),
-        memory_bytes: settings.limits.memory_bytes.unwrap_or(memory_bytes),
+        resident_bytes: settings.limits.resident_bytes,
+        memory_bytes: settings.limits.memory_bytes,
         join: settings.cluster.join.clone(),
         replication: settings.cluster.replication,
         peer_listen: resolve(&settings.peer.listen).await?,

@@ -26,7 +26,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use rollcall_api::{
-    BackupChunk,
+    BackupChunk, SocketMemory,
     change_feed::{FeedStart, FeedUpdate},
     repair::RepairStatus,
     rooms::{MemberPage, RoomPage, RoomSummary, RoomTotal},
@@ -37,6 +37,7 @@ use rollcall_api::{
     stats::NodeStats,
     wire::{ClusterEvents, ClusterFigures, ClusterStatus, GroupSize, Located},
 };
+use rollcall_cluster::Pressure;
 use rollcall_cluster::Role;
 use rollcall_presence::{
     CommandReply, GroupId, HistoryEntry, Intent, ListKind, MemberId, MemberState, NodeName, Privacy, Profile,
@@ -380,6 +381,14 @@ impl PresenceService for NodeService {
 
     async fn has_caught_up(&self) -> bool {
         self.view.has_caught_up(&self.node).await
+    }
+
+    fn socket_memory(&self) -> SocketMemory {
+        match self.node.homes.peers().links().socket_pressure() {
+            Pressure::Normal => SocketMemory::Ample,
+            Pressure::High => SocketMemory::Low,
+            Pressure::Full | Pressure::Exhausted => SocketMemory::Full,
+        }
     }
 
     fn is_out_of_memory(&self) -> bool {

@@ -337,7 +337,7 @@ impl World {
         options.partitions = self.partitions;
         options.replication = self.replication_at_first;
         options.join = if n == 1 { Vec::new() } else { vec![address(1), address(2)] };
-        options.resident_bytes = RESIDENT_BYTES[((self.seed / 3 + n) % 4) as usize];
+        options.resident_bytes = Some(RESIDENT_BYTES[((self.seed / 3 + n) % 4) as usize]);
         options.peer_advertise = Some(address(n));
         if let Some(timeouts) = &self.timeouts {
             options.election_ms = timeouts.election_ms(n, dir == self.dir(n, 0));

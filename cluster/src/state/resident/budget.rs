@@ -29,7 +29,6 @@ pub(crate) struct ResidentBudget(pub(super) Arc<Shared>);
 
 #[derive(Default)]
 pub(super) struct Shared {
-    configured_bytes: usize,
     /// It is lower while the node is short of memory.
     limit_bytes: AtomicUsize,
     pub(super) ids: IdTable,
@@ -53,8 +52,8 @@ impl Shared {
 
 impl From<u64> for ResidentBudget {
     fn from(bytes: u64) -> Self {
-        let configured_bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
-        Self(Arc::new(Shared { configured_bytes, limit_bytes: configured_bytes.into(), ..Shared::default() }))
+        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        Self(Arc::new(Shared { limit_bytes: bytes.into(), ..Shared::default() }))
     }
 }
 
@@ -75,9 +74,7 @@ impl ResidentBudget {
         self.0.is_closed.store(true, Relaxed);
     }
 
-    /// Lowers the budget to `bytes`, or restores it.
-    pub(crate) fn set_ceiling(&self, bytes: Option<u64>) {
-        let ceiling = bytes.and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(usize::MAX);
-        self.0.limit_bytes.store(self.0.configured_bytes.min(ceiling), Relaxed);
+    pub(crate) fn set_limit(&self, bytes: u64) {
+        self.0.limit_bytes.store(usize::try_from(bytes).unwrap_or(usize::MAX), Relaxed);
     }
 }

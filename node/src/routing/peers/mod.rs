@@ -18,7 +18,7 @@ use futures::{
 };
 use load::PeerLoad;
 use parking_lot::Mutex;
-use rollcall_cluster::{LinkError, MemoryUsage, ReplicationStats};
+use rollcall_cluster::{LinkError, MemoryUsage, Pressure, ReplicationStats};
 use rollcall_presence::{EventReport, EventSummary, NodeInstance, NodeName, PROTOCOL_VERSION, Placement};
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::sync::watch;
@@ -66,6 +66,11 @@ pub trait PeerLinks: Send + Sync + 'static {
     /// The statistics of this node's replicas, and of their replication to other nodes.
     fn replication_stats(&self) -> ReplicationStats {
         ReplicationStats::default()
+    }
+
+    /// The pressure on the memory limit that socket buffers count against.
+    fn socket_pressure(&self) -> Pressure {
+        Pressure::Normal
     }
 
     /// The memory of this process.
