@@ -186,3 +186,18 @@ fn without_any_space_a_command_says_how_much_to_free() {
         assert!(code == Some(1) && said.contains("at least") && !said.contains("Os {"), "{said}");
     }
 }
+
+#[test]
+fn a_failed_start_without_room_for_a_copy_keeps_the_tables() {
+    let Some(disk) = SmallDisk::mount() else { return not_run("needs root to mount a tmpfs") };
+    Server::launch().start_on(&disk.data()).unwrap().terminate();
+    for name in ["keyspaces/0/current", "keyspaces/1/current", "version", "0.jnl"] {
+        let (file, aside) = (disk.data().join("store/state").join(name), disk.0.path().join("aside"));
+        fs::rename(&file, &aside).unwrap();
+        let printed = Server::launch().start_on(&disk.data()).unwrap_err().printed;
+        assert!(disk.data().join("store/state/keyspaces/1/tables").exists(), "{name}: the tables are deleted");
+        assert!(printed.contains("is missing"), "{name}: {printed}");
+        fs::rename(&aside, &file).unwrap();
+    }
+    Server::launch().start_on(&disk.data()).unwrap().kill9();
+}

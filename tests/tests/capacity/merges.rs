@@ -33,8 +33,9 @@ async fn about_to_merge(data: &Path) -> Server {
         let mut batch = Batch::default();
         (0..rows).for_each(|row| batch.set(vec![9, row, table], Some(vec![1; 256 << 10])));
         store.apply(batch).expect("a write");
-        // fjall flushes all waiting memtables into one table.
-        eventually("the flush begins", async || (tables(data).len() > table.min(3).into()).then_some(())).await;
+        // Each flush makes a version, and so does the move of the first table to the last level.
+        let version = data.join(format!("store/state/keyspaces/1/v{}", table + 2));
+        eventually("the memtable is flushed", async || (rows < 64 || version.exists()).then_some(())).await;
     }
     store.sync().expect("a sync");
     store.close();
