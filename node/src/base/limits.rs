@@ -265,8 +265,8 @@ pub const INVISIBLE_MEMBERS_PER_PAGE: usize = 400;
 pub const OCCUPANCY_BATCH_MS: u64 = 20;
 /// How often an idle home checks whether it may record the exits that it holds back, and whether its room webhooks have changed, ms.
 pub const OCCUPANCY_CHECK_MS: u64 = 1_000;
-/// The time between two reads of the users whose exits wait for a gateway, ms per user: 500 reads a second in a partition.
-pub const HELD_EXIT_READ_MS: u64 = 2;
+/// The time between two reads of the users whose exits wait for a gateway, ms per user: 100 reads a second in a partition.
+pub const HELD_EXIT_READ_MS: u64 = 10;
 /// How often such a read is tried before it waits for the next: enough to outlast an election.
 pub const HELD_EXIT_READ_ATTEMPTS: usize = 3;
 /// Leaves that a home remembers of a gateway that has not synced: a few hundred KiB. The exits of further ones may wait for `synced`.
@@ -281,6 +281,8 @@ pub const ROOMS_CHECK_MS: u64 = 1_000;
 pub const ROOM_EMPTY_MS: u64 = 10_000;
 /// How often tracked users are read whose changes may not arrive, ms. Rooms must follow a change within a second.
 pub const GRACE_CHECK_MS: u64 = 500;
+/// From this many users in one such round, the other partitions wait for the next. A node needs its CPU for Raft, and for rejoins.
+pub const GRACE_USERS_PER_CHECK: usize = 2_500;
 /// Users in one such request: about a millisecond of reading, and a response of at most 6 KiB each by default.
 pub const GRACE_USERS_PER_REQUEST: usize = 200;
 /// How long a stopping node waits for the homes of its rooms to discard its counted members, ms. Its clients wait as long.

@@ -25,8 +25,9 @@ use crate::{
 use futures::FutureExt as _;
 use parking_lot::Mutex;
 use rollcall_cluster::panic_text;
-use rollcall_presence::{NodeInstance, UnixMs};
+use rollcall_presence::{NodeInstance, UnixMs, UserId};
 use std::{
+    collections::HashSet,
     ops::Deref,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{
@@ -200,8 +201,10 @@ impl HomePartition {
     }
 
     /// The listed members whose node is dead or unreachable. Only this home can apply changes of their users.
-    pub(crate) async fn room_orphans(&self) -> Vec<Orphan> {
-        self.mailbox.ask(|state, cx| state.rooms.orphans(&cx.nodes.reachable())).await.unwrap_or_default()
+    /// `users` limits them to some users.
+    pub(crate) async fn room_orphans(&self, users: Option<Arc<HashSet<UserId>>>) -> Vec<Orphan> {
+        let is_due = move |user: &UserId| users.as_ref().is_none_or(|users| users.contains(user));
+        self.mailbox.ask(move |state, cx| state.rooms.orphans(&cx.nodes.reachable(), is_due)).await.unwrap_or_default()
     }
 
     /// Hides, shows or removes an orphan according to the current state of its user.

@@ -447,7 +447,10 @@ impl ConnectionRegistry {
                     outbox.follow(removed.into_iter().map(|u| (u, ContactChange::Removed)).chain(added), revision);
                 }
             }
-            Update::User(state) => self.set_user_state(*state),
+            Update::User(state) => {
+                self.tracked.mark_updated(&state.user);
+                self.set_user_state(*state);
+            }
             Update::Room(update) => self.rooms.update(*update),
             Update::Replaced { number } => self.close_connection(number, GoodbyeReason::Replaced),
             Update::Revoked { number } => self.close_connection(number, GoodbyeReason::Revoked),

@@ -9,6 +9,7 @@ pub(crate) mod members;
 mod mirror;
 mod node_losses;
 mod queries;
+mod read_rounds;
 pub(crate) mod room;
 mod staleness;
 pub(crate) mod table;

@@ -4,7 +4,7 @@ use crate::wire::user_state::UserSnapshot;
 use parking_lot::Mutex;
 use rollcall_presence::{PartitionId, RoomId, UserId, partition_of};
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeSet, HashMap, HashSet},
     sync::Arc,
 };
 
@@ -23,8 +23,8 @@ pub(crate) struct TrackedUsers {
     partitions: Vec<Mutex<HashMap<UserId, TrackedUser>>>,
     /// Users whose members may differ from their snapshots.
     changed: Mutex<BTreeSet<UserId>>,
-    /// Users whose snapshots must be read again.
-    outdated: Mutex<BTreeSet<UserId>>,
+    /// Users whose homes have sent a change since the last round of reads. They may have orphans here.
+    updated: Mutex<HashSet<UserId>>,
 }
 
 /// Keeps a user tracked for one member.
@@ -38,7 +38,7 @@ pub(crate) struct Tracking {
 impl TrackedUsers {
     pub(crate) fn new(partitions: u16) -> Arc<Self> {
         let partitions = (0..partitions.max(1)).map(|_| Mutex::default()).collect();
-        Arc::new(Self { partitions, changed: Mutex::default(), outdated: Mutex::default() })
+        Arc::new(Self { partitions, changed: Mutex::default(), updated: Mutex::default() })
     }
 
     fn of(&self, user: &UserId) -> &Mutex<HashMap<UserId, TrackedUser>> {
@@ -78,14 +78,12 @@ impl TrackedUsers {
         users.iter().filter_map(|user| Some(self.of(user).lock().get(user)?.members.clone())).flatten().collect()
     }
 
-    pub(crate) fn mark_outdated(&self, user: &UserId) {
-        if self.of(user).lock().contains_key(user) {
-            self.outdated.lock().insert(user.clone());
-        }
+    pub(crate) fn mark_updated(&self, user: &UserId) {
+        self.updated.lock().insert(user.clone());
     }
 
-    pub(crate) fn take_outdated(&self) -> BTreeSet<UserId> {
-        std::mem::take(&mut self.outdated.lock())
+    pub(crate) fn take_updated(&self, is_readable: impl Fn(&UserId) -> bool) -> HashSet<UserId> {
+        self.updated.lock().extract_if(is_readable).collect()
     }
 }
 

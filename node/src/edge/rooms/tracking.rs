@@ -1,8 +1,7 @@
 //! Applies changes of users to their members: invisibility, device privacy, ended sessions and deletion.
 
-use super::{members::Rooms, room::LocalRoom};
+use super::{members::Rooms, read_rounds::ReadRounds, room::LocalRoom};
 use crate::{base::limits::GRACE_CHECK_MS, edge::gateways::majority::lease, wire::room::Orphan};
-use futures::future::join_all;
 use rollcall_api::service::ServiceError;
 use rollcall_cluster::aligned_sleep;
 use rollcall_presence::{GatewayId, NodeInstance, PartitionId, UserId};
@@ -18,6 +17,9 @@ type DueUsers = BTreeMap<UserId, Vec<Orphan>>;
 
 /// The node of each gateway that has synced. A lease takes a request to every partition, so the reads of one round share them.
 type SyncedOn = Arc<Mutex<BTreeMap<GatewayId, Option<NodeInstance>>>>;
+
+/// One read per partition at a time, so that an unavailable home delays only its own users.
+type Reads = BTreeMap<PartitionId, JoinHandle<()>>;
 
 impl Rooms {
     /// Updates the members whose users have changed. Call it on every tick.
@@ -62,40 +64,44 @@ impl Rooms {
 
     /// Reads the users whose changes do not arrive: those of a home that this node is cut off from, and those of orphans. Never returns.
     pub(crate) async fn refresh_tracked_users(self: Arc<Self>) {
-        // One read per partition at a time, so that an unavailable home delays only its own users.
-        let mut reads: BTreeMap<PartitionId, JoinHandle<()>> = BTreeMap::new();
+        let mut reads = Reads::new();
+        let mut rounds = ReadRounds::new(self.homes.partitions().len(), self.grace_ms);
         loop {
             aligned_sleep(Duration::from_millis(GRACE_CHECK_MS)).await;
+            reads.retain(|_, read| !read.is_finished());
             let synced_on = SyncedOn::default();
-            for (partition, users) in self.due_users().await {
-                if reads.get(&partition).is_none_or(JoinHandle::is_finished) {
-                    reads.insert(partition, tokio::spawn(self.clone().refresh(users, synced_on.clone())));
-                } else {
-                    users.keys().for_each(|user| self.registry.tracked.mark_outdated(user));
-                }
+            for (partition, users) in self.due_users(&mut rounds, &reads).await {
+                reads.entry(partition).or_insert_with(|| tokio::spawn(self.clone().refresh(users, synced_on.clone())));
             }
         }
     }
 
-    async fn due_users(&self) -> BTreeMap<PartitionId, DueUsers> {
-        let (homes, tracked) = (self.homes.partitions(), &self.registry.tracked);
-        let orphans = join_all(homes.iter().map(|home| home.room_orphans())).await.into_iter().flatten();
-        let cut_off = homes.iter().map(|home| home.id()).filter(|id| self.sync.is_cut_off(*id));
-        let own = cut_off.flat_map(|id| tracked.of_partition(id)).chain(tracked.take_outdated());
-        let mut due: BTreeMap<PartitionId, DueUsers> = BTreeMap::new();
-        for (user, orphan) in
-            own.map(|user| (user, None)).chain(orphans.map(|orphan| (orphan.user.clone(), Some(orphan))))
-        {
-            due.entry(self.homes.partition_of(&user)).or_default().entry(user).or_default().extend(orphan);
+    /// A home sends the changes of users who were read once, so their orphans need not wait for a turn.
+    async fn due_users(&self, rounds: &mut ReadRounds, reads: &Reads) -> BTreeMap<PartitionId, DueUsers> {
+        let tracked = &self.registry.tracked;
+        let updated = Arc::new(tracked.take_updated(|user| !reads.contains_key(&self.homes.partition_of(user))));
+        let (mut due, mut count) = (BTreeMap::<PartitionId, DueUsers>::new(), 0);
+        for at in rounds.begin() {
+            let (home, has_turn) = (&self.homes.partitions()[at], rounds.take_turn(count));
+            let mut users = Vec::new();
+            if has_turn && self.sync.is_cut_off(home.id()) && !reads.contains_key(&home.id()) {
+                users.extend(tracked.of_partition(home.id()).into_iter().map(|user| (user, None)));
+            }
+            if home.leader_term().is_some() && (has_turn || !updated.is_empty()) {
+                let orphans = home.room_orphans((!has_turn).then(|| updated.clone())).await;
+                users.extend(orphans.into_iter().map(|orphan| (orphan.user.clone(), Some(orphan))));
+            }
+            count += users.len();
+            for (user, orphan) in users {
+                due.entry(self.homes.partition_of(&user)).or_default().entry(user).or_default().extend(orphan);
+            }
         }
         due
     }
 
     async fn refresh(self: Arc<Self>, due: DueUsers, synced_on: SyncedOn) {
         let users: Vec<UserId> = due.keys().cloned().collect();
-        let Ok(snapshots) = self.sync.track(&users).await else {
-            return users.iter().for_each(|user| self.registry.tracked.mark_outdated(user));
-        };
+        let Ok(snapshots) = self.sync.track(&users).await else { return }; // their next turn repeats it
         let mut synced_on = synced_on.lock().await;
         for (orphans, snapshot) in due.into_values().zip(snapshots) {
             for orphan in orphans {

@@ -23,7 +23,7 @@ use crate::{
     },
 };
 use rollcall_presence::{
-    NodeInstance, RoomId, UnixMs,
+    NodeInstance, RoomId, UnixMs, UserId,
     limits::ROOM_COUNTED_MAX,
     occupancy::{NamedRooms, Occupant},
 };
@@ -122,13 +122,13 @@ impl PartitionRooms {
     }
 
     /// The listed members of all nodes that are not in `reachable`.
-    pub(crate) fn orphans(&self, reachable: &[NodeInstance]) -> Vec<Orphan> {
+    pub(crate) fn orphans(&self, reachable: &[NodeInstance], is_due: impl Fn(&UserId) -> bool) -> Vec<Orphan> {
         if (!self.has_abandoned && self.nodes.keys().all(|node| reachable.contains(node)))
             || injected_bugs::is_active(InjectedBug::DeadStayInRooms)
         {
             return Vec::new();
         }
-        self.rooms.values().flat_map(|room| room.orphans(reachable)).collect()
+        self.rooms.values().flat_map(|room| room.orphans(reachable, &is_due)).collect()
     }
 
     /// Applies the current state of an orphan's user.

@@ -9,7 +9,7 @@ use crate::{
         user_state::UserSnapshot,
     },
 };
-use rollcall_presence::{NodeInstance, SessionId, UnixMs};
+use rollcall_presence::{NodeInstance, SessionId, UnixMs, UserId};
 
 impl HomeMember {
     fn has_resuming_gateway(&self, gateways: &RoomGateways) -> bool {
@@ -20,10 +20,15 @@ impl HomeMember {
 
 impl HomeRoom {
     /// The members, hidden or not, of all nodes that are not in `reachable`.
-    pub(in crate::home::rooms) fn orphans(&self, reachable: &[NodeInstance]) -> Vec<Orphan> {
+    pub(in crate::home::rooms) fn orphans(
+        &self,
+        reachable: &[NodeInstance],
+        is_due: impl Fn(&UserId) -> bool,
+    ) -> Vec<Orphan> {
         let all = self.members.values().chain(&self.hidden);
         all.filter(|held| held.is_abandoned() || !reachable.contains(&held.shown.node))
             .map(|held| &held.shown)
+            .filter(|shown| is_due(&shown.user))
             .map(|RoomMember { member, user, node, .. }| Orphan {
                 room: self.room.clone(),
                 user: user.clone(),
@@ -136,7 +141,8 @@ impl HomeRoom {
         is_over: impl Fn(u64, &NodeInstance) -> bool,
     ) -> bool {
         self.remove_all(|held| {
-            !held.has_resuming_gateway(gateways)
+            held.is_abandoned()
+                && !held.has_resuming_gateway(gateways)
                 && matches!(held.claim, Claim::Abandoned(since) if is_over(since, &held.shown.node))
         });
         self.has_abandoned()
