@@ -320,8 +320,10 @@ pub const STREAMS_PER_PAGE: usize = 2_000;
 /// How often a node with room members of a disconnected gateway checks whether that gateway has named its members again, ms.
 pub const LEASE_POLL_MS: u64 = 250;
 /// How long a majority's confirmation of a gateway's epoch lasts, ms. Renewing it takes a read in every partition, and a resume that lacks
-/// a partition waits this long.
+/// a partition waits it out.
 pub const EPOCH_CONFIRMED_MS: u64 = 1_000;
+/// How long a gateway's write looks for its home before the epoch is confirmed again, ms. Such a resume waits this out too.
+pub const EPOCH_WRITE_MS: u64 = 1_000;
 /// How long the other partitions are awaited if a majority has responded without a lease, ms. Clients abandon a handshake after 6 s.
 pub const LEASE_SEARCH_MS: u64 = 1_000;
 /// How often a resume claims an epoch while concurrent resumes split the partitions among them. Its client retries after that.

@@ -7,17 +7,32 @@ use super::{
 };
 use rollcall_api::{
     rooms::RoomEntry,
-    service::{Connection, GatewayRequest, PresenceService, StreamRequest},
+    service::{ConnectedGateway, Connection, Disconnect, GatewayRequest, PresenceService, StreamRequest},
 };
-use rollcall_presence::{MemberState, Meta, RoomId, partition_of_room};
+use rollcall_presence::{MemberState, Meta, RoomId, UserId, gateway::StreamCommand, partition_of, partition_of_room};
+use std::time::Duration;
+use tokio::time::sleep;
 
 fn listed() -> Option<RoomEntry> {
     Some(RoomEntry { state: Meta::empty(), is_listed: true })
 }
 
-/// Checks that the replaced connection of the only member of `room` can neither change it, nor leave, nor join.
+async fn gateway(stage: &Stage, at: usize, resume: Option<&str>) -> ConnectedGateway {
+    let request = GatewayRequest { subject: Stage::user_at(0, 0), name: None, resume: resume.map(str::to_owned) };
+    stage.service(at).connect_gateway(request).await.unwrap()
+}
+
+async fn stream_in(gateway: &ConnectedGateway, number: i64, user: &UserId, room: &RoomId) -> Box<dyn Connection> {
+    let request =
+        StreamRequest { user: user.clone(), device: None, activity: None, watch_contacts: false, setting: false };
+    let (mut stream, _) = gateway.streams.clone().open(number, request).await.unwrap();
+    stream.join_room(room.clone(), listed()).await.unwrap();
+    stream
+}
+
+/// Checks that the replaced connection of a member of `room` can neither change it, nor leave, nor join.
 async fn assert_fenced(stage: &Stage, replaced: &mut dyn Connection, room: &RoomId) {
-    let before = until(stage, room, "listed", |page| page.total == 1).await;
+    let before = until(stage, room, "listed", |page| page.total > 0).await;
     let state = Meta::from_compact_json(r#"{"old":true}"#.into(), 100).unwrap();
     assert!(replaced.set_room_state(room, state).await.is_err());
     replaced.leave_room(room).await;
@@ -28,18 +43,16 @@ async fn assert_fenced(stage: &Stage, replaced: &mut dyn Connection, room: &Room
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replaced_gateway_connection_changes_nothing_in_rooms() {
     let (stage, room) = stage(LONG_GRACE_MS, 1).await;
-    let user = Stage::user_at(0, 0);
-    let request = GatewayRequest { subject: user.clone(), name: None, resume: None };
-    let old = stage.service(2).connect_gateway(request.clone()).await.unwrap();
-    let stream = StreamRequest { user, device: None, activity: None, watch_contacts: false, setting: false };
-    let (mut replaced, _) = old.streams.clone().open(1, stream).await.unwrap();
-    replaced.join_room(room.clone(), listed()).await.unwrap();
-    let new =
-        stage.service(0).connect_gateway(GatewayRequest { resume: Some(old.resume.clone()), ..request }).await.unwrap();
+    let old = gateway(&stage, 2, None).await;
+    let mut replaced = stream_in(&old, 1, &Stage::user_at(0, 0), &room).await;
+    let closed = stream_in(&old, 2, &Stage::user_at(0, 1), &room).await;
+    let new = gateway(&stage, 0, Some(&old.resume)).await;
+    closed.close(Disconnect::Closed).await;
     assert_fenced(&stage, &mut *replaced, &room).await;
+    assert_eq!(until(&stage, &room, "served", |_| true).await.total, 2, "a close is fenced too");
     drop((old, replaced));
     new.streams.mark_synced().await.unwrap();
-    until(&stage, &room, "the unnamed member leaves", |page| page.total == 0).await;
+    until(&stage, &room, "the unnamed members leave", |page| page.total == 0).await;
     stage.end().await;
 }
 
@@ -73,5 +86,25 @@ async fn a_returning_node_does_not_list_a_member_who_has_left_elsewhere() {
     stage.until("the node has announced", || stage.nodes[2].assembled.home_sync.is_settled()).await;
     let page = until(&stage, &room, "Bob is listed", |page| page.total > 0).await;
     assert_eq!(page.total, 1, "{:?}", page.members);
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_write_that_waits_for_its_partition_does_not_outlast_a_resume() {
+    let (stage, room) = stage(LONG_GRACE_MS, 1).await;
+    let (old, user) = (gateway(&stage, 2, None).await, Stage::user_at(0, 0));
+    let (_stream, partition) = (stream_in(&old, 1, &user, &room).await, partition_of(&user, PARTITIONS));
+    stage.no_home(partition);
+    let writing = async {
+        // The epoch is still confirmed then, and the wait for a home ends after the `welcome`.
+        sleep(Duration::from_millis(500)).await;
+        old.streams.execute(1, &user, StreamCommand::End).await
+    };
+    let resuming = async {
+        drop(gateway(&stage, 0, Some(&old.resume)).await);
+        sleep(Duration::from_millis(200)).await; // its claim has given up
+        stage.make_home(partition, 0);
+    };
+    assert!(tokio::join!(writing, resuming).0.is_err());
     stage.end().await;
 }

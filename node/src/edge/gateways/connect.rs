@@ -9,7 +9,7 @@ use super::{
 use crate::{
     base::{
         injected_bugs::{self, InjectedBug},
-        limits::{EPOCH_CONFIRMED_MS, HOME_POLL_MS, HOME_WAIT_MS},
+        limits::{EPOCH_CONFIRMED_MS, EPOCH_WRITE_MS, HOME_POLL_MS, HOME_WAIT_MS},
         token,
     },
     edge::{
@@ -62,7 +62,7 @@ pub(crate) async fn connect(node: &Arc<Node>, request: GatewayRequest) -> Result
         leases.keepers.spawn(keeper.run(claim));
     }
     // A partition that only elects a leader fails no stream. If one is missing, the older connection's confirmation must run out.
-    let deadline = deadline.max(Instant::now() + Duration::from_millis(EPOCH_CONFIRMED_MS));
+    let deadline = deadline.max(Instant::now() + Duration::from_millis(EPOCH_CONFIRMED_MS + EPOCH_WRITE_MS));
     tokio::select! {
         biased;
         _ = leases.keepers.join_next() => return Err(REPLACED),

@@ -1,19 +1,22 @@
 //! Keeps a replaced connection from writing to partitions that have missed the resume, and would still accept its epoch.
 //!
-//! A connection writes only within [`EPOCH_CONFIRMED_MS`] of reading its epoch from a majority. A resume that lacks a partition waits that
-//! long before its `welcome`.
+//! A connection begins a write only within [`EPOCH_CONFIRMED_MS`] of reading its epoch from a majority, and checks again after each
+//! [`EPOCH_WRITE_MS`]. A resume that lacks a partition waits for both before its `welcome`.
 
 use super::majority::{in_each_partition, is_majority};
 use crate::{
-    base::limits::{EPOCH_CONFIRMED_MS, RETRY_AFTER_MS},
+    base::limits::{EPOCH_CONFIRMED_MS, EPOCH_WRITE_MS, RETRY_AFTER_MS},
     routing::homes::Homes,
     wire::call,
 };
-use futures::StreamExt as _;
+use futures::{StreamExt as _, future::BoxFuture};
 use rollcall_api::service::ServiceError;
 use rollcall_presence::GatewayId;
 use std::{sync::Arc, time::Duration};
-use tokio::{sync::RwLock, time::Instant};
+use tokio::{
+    sync::RwLock,
+    time::{Instant, timeout},
+};
 
 const UNCONFIRMED: ServiceError = ServiceError::Unavailable {
     why: "this gateway connection was replaced, or most partition leaders are unreachable",
@@ -34,7 +37,17 @@ impl Fence {
         Self { homes, gateway, epoch, last: RwLock::default() }
     }
 
-    /// Call it before every write. Concurrent calls share one read.
+    /// Runs a write for as long as the epoch is confirmed. Its partition may be unavailable, and return after a resume.
+    pub(super) async fn guard<T>(&self, mut write: BoxFuture<'_, T>) -> Result<T, ServiceError> {
+        loop {
+            self.confirm().await?;
+            if let Ok(result) = timeout(Duration::from_millis(EPOCH_WRITE_MS), &mut write).await {
+                return Ok(result);
+            }
+        }
+    }
+
+    /// Checks that a write may begin. Concurrent calls share one read.
     pub(super) async fn confirm(&self) -> Result<(), ServiceError> {
         let began = Instant::now();
         let valid =

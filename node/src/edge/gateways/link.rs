@@ -64,8 +64,9 @@ impl GatewayLink {
     }
 
     pub(crate) async fn write(&self, user: &UserId, intent: Intent) -> Result<CommandReply, ServiceError> {
-        self.admit_write(user).await?;
-        match self.node.homes.request(user, call::write(user.clone(), intent, None)).await {
+        self.require_partition(user)?;
+        let writing = self.node.homes.request(user, call::write(user.clone(), intent, None));
+        match self.fence.guard(Box::pin(writing)).await? {
             Err(HomeError::Rejected(Rejection::OldAttachment)) => Err(REPLACED),
             reply => reply.map_err(ServiceError::from).inspect_err(|error| self.note_failure(user, error)),
         }

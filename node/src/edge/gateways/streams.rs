@@ -55,8 +55,8 @@ impl GatewayStreams for GatewayLink {
         let open =
             Open { intent: Some(intent), follow: request.watch_contacts, track: request.setting, ..admitted.request() };
         let opening = admitted.open(open, Priority::NewSession, Some(StreamLink::new(self.clone(), number)));
-        let (mut connection, _) =
-            turn.run(opening).await.inspect_err(|error| self.note_failure(&request.user, error))?;
+        let opened = self.fence.guard(Box::pin(turn.run(opening))).await?;
+        let (mut connection, _) = opened.inspect_err(|error| self.note_failure(&request.user, error))?;
         let is_new = connection.session.as_ref().is_some_and(|held| held.id == new);
         connection.is_resumed = !is_new;
         Ok((Box::new(connection), is_new))
@@ -84,7 +84,7 @@ impl LiveConnection {
     /// Starts the watches and rosters of an open stream anew. Returns whether its session had ended, and is a new one.
     pub(crate) async fn reopen_stream(&mut self, request: StreamRequest) -> Result<bool, ServiceError> {
         let stream = self.stream.as_ref().ok_or(ServiceError::Internal)?;
-        stream.gateway.admit_write(&request.user).await?;
+        stream.gateway.require_partition(&request.user)?;
         let (intent, new) = open_intent(stream.at(), &request)?;
         let open = Open {
             user: request.user.clone(),
@@ -94,7 +94,8 @@ impl LiveConnection {
             track: false,
             intent: Some(intent),
         };
-        let opened = self.node.homes.request(&request.user, call::open(open)).await.map_err(ServiceError::from);
+        let opening = self.node.homes.request(&request.user, call::open(open));
+        let opened = stream.gateway.fence.guard(Box::pin(opening)).await?.map_err(ServiceError::from);
         let opened = opened.inspect_err(|error| stream.gateway.note_failure(&request.user, error))?;
         let session = opened.session.ok_or(ServiceError::Internal)?;
         let is_new = session.id == new;
