@@ -108,3 +108,21 @@ async fn a_write_that_waits_for_its_partition_does_not_outlast_a_resume() {
     assert!(tokio::join!(writing, resuming).0.is_err());
     stage.end().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn synced_keeps_the_members_of_an_unavailable_partition_until_they_can_join() {
+    let (stage, room) = stage(LONG_GRACE_MS, 1).await;
+    let (old, waiting) = (gateway(&stage, 2, None).await, Stage::user_at(0, 0));
+    let streams = [stream_in(&old, 1, &waiting, &room).await, stream_in(&old, 2, &Stage::user_at(1, 0), &room).await];
+    stage.no_home(partition_of(&waiting, PARTITIONS));
+    let new = gateway(&stage, 0, Some(&old.resume)).await;
+    drop((old, streams));
+    new.streams.mark_synced().await.unwrap();
+    let kept = until(&stage, &room, "the unnamed member leaves", |page| page.total < 2).await.members;
+    stage.make_home(partition_of(&waiting, PARTITIONS), 0);
+    stage.until("the partition is back", || new.streams.check_partition(&waiting).is_ok()).await;
+    sleep(Duration::from_secs(1)).await; // the gateway's backoff
+    let _stream = stream_in(&new, 1, &waiting, &room).await;
+    assert_eq!(until(&stage, &room, "served", |_| true).await.members, kept);
+    stage.end().await;
+}

@@ -28,7 +28,10 @@ use std::{
     task::{Context, Poll},
     time::Duration,
 };
-use tokio::{sync::mpsc, time::sleep};
+use tokio::{
+    sync::mpsc,
+    time::{Instant, sleep, sleep_until},
+};
 
 /// Makes the gateway resume.
 pub(super) const RECONNECT: (GoodbyeReason, u64) = (GoodbyeReason::Isolated, 0);
@@ -108,12 +111,16 @@ impl Keeper {
 
     /// Records `synced`, and checks the partition whenever a request has failed.
     async fn maintain(&self) -> Infallible {
-        let (GatewayLink { gateway, epoch, partitions, .. }, id) = (&*self.link, self.partition);
+        let (GatewayLink { node, gateway, epoch, partitions, .. }, id) = (&*self.link, self.partition);
         let mut synced = partitions.synced.subscribe();
         partitions.update(id, |state| state.is_synced = self.grant.unsynced_since.is_none());
-        self.set_available(self.kept_streams().await).await;
+        let kept = self.kept_streams().await;
+        // After a `synced` that did not wait for this partition, its streams get a grace period to join their rooms again.
+        let mut rejoin_by = (*synced.borrow() && !kept.is_empty())
+            .then(|| Instant::now() + Duration::from_millis(node.presence.grace_ms));
+        self.set_available(kept).await;
         loop {
-            if *synced.borrow_and_update() && !partitions.get(id).is_synced {
+            if *synced.borrow_and_update() && rejoin_by.is_none() && !partitions.get(id).is_synced {
                 let result =
                     self.link.write(&gateway.lease_holder(id.0), Intent::Lease(LeaseCommand::Synced(*epoch))).await;
                 partitions.update(id, |state| state.is_synced = result.is_ok());
@@ -121,6 +128,7 @@ impl Keeper {
                 tokio::select! {
                     biased;
                     _ = synced.changed() => continue,
+                    () = sleep_until(rejoin_by.unwrap_or_else(Instant::now)), if rejoin_by.is_some() => rejoin_by = None,
                     () = partitions.failure(id).notified() => {}
                 }
             }

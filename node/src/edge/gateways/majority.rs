@@ -15,7 +15,7 @@ pub(super) fn is_majority(homes: &Homes, partitions: usize) -> bool {
 }
 
 /// Whether a majority grants epochs. In protocol 6, partition 0 does.
-pub(super) fn is_enabled(homes: &Homes) -> bool {
+pub(crate) fn is_enabled(homes: &Homes) -> bool {
     homes.peers().protocol_version() >= PROTOCOL_WITH_MAJORITY_LEASES
 }
 

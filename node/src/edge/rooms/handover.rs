@@ -7,13 +7,14 @@ use super::{
     room::{Departure, LocalRoom, Loss},
 };
 use crate::{
-    base::limits::{DRAIN_BATCH, LEASE_POLL_MS, ROOM_STOPPING_MS},
-    edge::gateways::majority::lease,
-    wire::{announcement::HeldSession, peer::PeerMessage, room::RoomRequest},
+    base::limits::{DRAIN_BATCH, HOME_ATTEMPT_MS, LEASE_POLL_MS, ROOM_STOPPING_MS},
+    edge::gateways::majority,
+    wire::{announcement::HeldSession, call, peer::PeerMessage, room::RoomRequest},
 };
 use futures::future::join_all;
-use rollcall_presence::{GatewayId, NodeInstance, RoomId, UserId, gateway::Lease};
-use std::{sync::Arc, time::Duration};
+use rollcall_presence::{GatewayId, NodeInstance, PartitionId, RoomId, UserId, gateway::Lease};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::time::timeout;
 
 impl Rooms {
     /// Notifies the other nodes if a resumed session has joined or left a room. If the message is lost, the old member expires with its
@@ -56,7 +57,7 @@ impl Rooms {
         let requests =
             partitions.map(|id| self.homes.request_room(id, RoomRequest::Stopping(self.registry.instance().clone())));
         // A home that does not respond stops counting them when this node is declared dead.
-        let _ = tokio::time::timeout(Duration::from_millis(ROOM_STOPPING_MS), join_all(requests)).await;
+        let _ = timeout(Duration::from_millis(ROOM_STOPPING_MS), join_all(requests)).await;
     }
 
     /// Keeps the members of a stream whose gateway was disconnected, and returns their rooms.
@@ -74,12 +75,34 @@ impl Rooms {
         epoch: u32,
         members: Vec<(Arc<LocalRoom>, u64)>,
     ) {
-        let is_synced = |lease: Lease| lease.epoch > epoch && lease.unsynced_since.is_none();
-        while !lease(&self.homes, gateway).await.is_ok_and(|lease| lease.is_none_or(is_synced)) {
-            tokio::time::sleep(Duration::from_millis(LEASE_POLL_MS)).await;
+        let is_over =
+            |lease: &Option<Lease>| lease.as_ref().is_none_or(|it| it.epoch > epoch && it.unsynced_since.is_none());
+        let mut waiting: BTreeMap<PartitionId, Vec<_>> = BTreeMap::new();
+        for (room, number) in members {
+            if let Some(local) = room.local(number) {
+                waiting.entry(self.homes.partition_of(&local.user)).or_default().push((room, number));
+            }
         }
-        for batch in members.chunks(DRAIN_BATCH) {
-            join_all(batch.iter().map(|(room, number)| self.discard_member(room, *number))).await;
+        let (homes, patience) = (&*self.homes, Duration::from_millis(HOME_ATTEMPT_MS));
+        while !waiting.is_empty() {
+            if let Some(newest) = majority::lease(homes, gateway).await.ok().filter(is_over) {
+                // A stream cannot join while its user's partition is unavailable, so that one must have recorded `synced` too.
+                let is_final = newest.is_none() || !majority::is_enabled(homes);
+                let mut reads = Vec::new();
+                for partition in waiting.keys().copied() {
+                    reads.push(async move {
+                        let reading = homes.request_partition(partition, call::lease(gateway));
+                        (is_final || matches!(timeout(patience, reading).await, Ok(Ok(lease)) if is_over(&lease)))
+                            .then_some(partition)
+                    });
+                }
+                let released = join_all(reads).await.into_iter().flatten();
+                let members = Vec::from_iter(released.filter_map(|partition| waiting.remove(&partition)).flatten());
+                for batch in members.chunks(DRAIN_BATCH) {
+                    join_all(batch.iter().map(|(room, number)| self.discard_member(room, *number))).await;
+                }
+            }
+            tokio::time::sleep(Duration::from_millis(LEASE_POLL_MS)).await;
         }
     }
 }
