@@ -1,7 +1,10 @@
 //! A fault that cuts single links between nodes and may stop one node. Nodes that still reach a majority must go on serving.
 
 use super::members::ClusterMembers;
-use crate::{history::Promises, wait::looked_for};
+use crate::{
+    history::{Fault, LostPartitions, Micros, NO_QUORUM, Promises, Record},
+    wait::looked_for,
+};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rollcall_presence::{PartitionId, UserId, partition_of};
@@ -45,9 +48,13 @@ impl CutLinks {
         self.reach.dead.and_then(|at| usize::try_from(at).ok())
     }
 
-    /// Whether the placement group and every partition keep a majority.
-    pub(super) fn keeps_quorums(&self) -> bool {
-        self.reach.leads_placement() && self.voters.iter().all(|voters| self.reach.serves(voters))
+    /// The record of the Raft groups that had no majority, if there are any.
+    pub(super) fn outage(&self, start: Micros, end: Micros) -> Option<Record> {
+        if !self.reach.leads_placement() {
+            return Some(Record::Fault(Fault { kind: NO_QUORUM.into(), nodes: Vec::new(), start, end: Some(end) }));
+        }
+        let is_lost = Vec::from_iter(self.voters.iter().map(|voters| !self.reach.serves(voters)));
+        is_lost.contains(&true).then_some(Record::LostPartitions(LostPartitions { is_lost, start, end }))
     }
 
     /// The pairs of nodes that cannot reach each other.

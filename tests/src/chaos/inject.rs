@@ -10,7 +10,7 @@ use super::{
     volume::SlowDisk,
 };
 use crate::{
-    history::{Fault, FaultId, Micros, NO_QUORUM, Record},
+    history::{FaultId, Micros},
     socket::Socket,
     wait::looked_for,
 };
@@ -239,9 +239,8 @@ pub(super) async fn end(
     let Active { kind, fault, start, struck, held } = active;
     if let HeldFault::Links(cut) = &held {
         cut.judge(members).await.into_iter().for_each(|wrong| members.find(wrong));
-        if !cut.keeps_quorums() {
-            let end = Some(members.recorder.now());
-            members.recorder.push(Record::Fault(Fault { kind: NO_QUORUM.into(), nodes: Vec::new(), start, end }));
+        if let Some(outage) = cut.outage(start, members.recorder.now()) {
+            members.recorder.push(outage);
         }
     }
     let end = members.recorder.now();

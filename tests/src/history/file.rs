@@ -25,6 +25,7 @@ impl History {
         };
         line(Record::Promises(self.promises.clone()))?;
         self.faults.iter().try_for_each(|r| line(Record::Fault(r.clone())))?;
+        self.lost_partitions.iter().try_for_each(|r| line(Record::LostPartitions(r.clone())))?;
         self.ops.iter().try_for_each(|r| line(Record::Op(r.clone())))?;
         self.links.iter().try_for_each(|r| line(Record::Link(r.clone())))?;
         self.sightings.iter().try_for_each(|r| line(Record::Sighting(r.clone())))?;

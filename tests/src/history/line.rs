@@ -1,6 +1,9 @@
 //! A record of any kind. Each is one line in the file of a failed run.
 
-use super::{Fault, FinalRead, GroupRecord, Life, Link, Micros, Op, Pages, Promises, ReportedLeader, Sample, Sighting};
+use super::{
+    Fault, FinalRead, GroupRecord, Life, Link, LostPartitions, Micros, Op, Pages, Promises, ReportedLeader, Sample,
+    Sighting,
+};
 use serde::{Deserialize, Serialize};
 
 /// One record of a history.
@@ -19,6 +22,8 @@ pub enum Record {
     Life(Life),
     /// An injected fault.
     Fault(Fault),
+    /// Partitions without a quorum.
+    LostPartitions(LostPartitions),
     /// The leader of a partition, as one node reports it.
     Role(ReportedLeader),
     /// What a node reports of a user after everything has come to rest.

@@ -22,7 +22,7 @@ mod settling;
 mod watcher;
 mod writer;
 
-pub use fault::{CUT_ALL, CUT_OFF, Fault, KILL, NO_QUORUM, PAUSE, RESTART};
+pub use fault::{CUT_ALL, CUT_OFF, Fault, KILL, LostPartitions, NO_QUORUM, PAUSE, RESTART};
 pub(crate) use group_load::GroupLoad;
 pub use groups::{
     FinalMember, GroupEnd, GroupRecord, HeldViews, Presences, Relation, RelationChange, RosterFrame, RosterFrameKind,
@@ -64,6 +64,8 @@ pub struct History {
     pub lives: Vec<Life>,
     /// The injected faults.
     pub faults: Vec<Fault>,
+    /// The partitions that cut links left without a quorum.
+    pub lost_partitions: Vec<LostPartitions>,
     /// Which node led which partition.
     pub roles: Vec<ReportedLeader>,
     /// What each node reports of each user at the end.
@@ -130,6 +132,7 @@ impl History {
             Record::Sighting(sighting) => self.sightings.push(sighting),
             Record::Life(life) => self.lives.push(life),
             Record::Fault(fault) => self.faults.push(fault),
+            Record::LostPartitions(lost) => self.lost_partitions.push(lost),
             Record::Role(role) => self.roles.push(role),
             Record::Read(read) => self.reads.push(read),
             Record::Pages(pages) => self.pages.push(pages),

@@ -6,7 +6,7 @@
 
 use super::{Verdict, watches};
 use crate::history::{CUT_ALL, CUT_OFF, History, KILL, Life, Micros, NO_QUORUM, PAUSE, Presence, Sign};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Judges every watcher of each user who fell silent or left early enough before the end.
 #[must_use]
@@ -33,23 +33,23 @@ pub fn the_dead_are_shown_offline_once(history: &History) -> Verdict {
 }
 
 /// Until when a user who fell silent at `since` may be shown online.
-fn deadline(history: &History, since: Micros) -> Micros {
+fn deadline(history: &History, user: &str, since: Micros) -> Micros {
     let all = history.promises.nodes.len();
     let cuts = history.faults.iter().filter(|fault| match fault.kind.as_str() {
         CUT_ALL | NO_QUORUM => true,
         KILL | PAUSE | CUT_OFF => 2 * fault.nodes.len() >= all,
         _ => false,
     });
-    cuts.fold(since + history.promises.death_us(), |deadline, cut| match cut.end {
-        Some(end) if end > since && cut.start < deadline => {
-            deadline.max(end + history.promises.death_after_outage_us())
-        }
+    let own = history.lost_partitions.iter().filter(|lost| lost.affects(user)).map(|lost| (lost.start, Some(lost.end)));
+    let outages = BTreeSet::from_iter(cuts.map(|cut| (cut.start, cut.end)).chain(own));
+    outages.into_iter().fold(since + history.promises.death_us(), |deadline, (start, end)| match end {
+        Some(end) if end > since && start < deadline => deadline.max(end + history.promises.death_after_outage_us()),
         _ => deadline,
     })
 }
 
 fn judge_death(history: &History, watch: &watches::WatchedPair<'_>, life: &Life, until: Micros, verdict: &mut Verdict) {
-    let deadline = deadline(history, life.at);
+    let deadline = deadline(history, watch.subject, life.at);
     let (watcher, user, since) = (watch.watcher, watch.subject, life.at);
     let shown: Vec<(Micros, &Presence)> = watch
         .shown_within(since, until)
@@ -87,7 +87,7 @@ fn judge_death(history: &History, watch: &watches::WatchedPair<'_>, life: &Life,
 mod tests {
     use super::*;
     use crate::{
-        history::{Fault, Source},
+        history::{Fault, LostPartitions, Source},
         invariants::planted::{broken_by, holding, presence},
     };
 
@@ -166,9 +166,9 @@ mod tests {
             end: Some(usual - 1),
         };
         history.faults = vec![cut(&nodes[..1])];
-        assert_eq!(deadline(&history, since), usual);
+        assert_eq!(deadline(&history, "carol", since), usual);
         history.faults = vec![cut(&nodes)];
-        assert_eq!(deadline(&history, since), usual - 1 + history.promises.death_after_outage_us());
+        assert_eq!(deadline(&history, "carol", since), usual - 1 + history.promises.death_after_outage_us());
     }
 
     #[test]
@@ -177,8 +177,18 @@ mod tests {
         for kind in ["loss", "cut_sockets", "cut_bridge", "cut_links", NO_QUORUM] {
             history.faults =
                 vec![Fault { kind: kind.into(), nodes: history.promises.nodes.clone(), start: 1, end: Some(2) }];
-            assert_eq!(deadline(&history, 0) > history.promises.death_us(), kind == NO_QUORUM, "{kind}");
+            assert_eq!(deadline(&history, "carol", 0) > history.promises.death_us(), kind == NO_QUORUM, "{kind}");
         }
+    }
+
+    #[test]
+    fn a_lost_partition_excuses_only_its_own_users() {
+        let is_excused = |lost: usize| {
+            let lost = LostPartitions { is_lost: (0..4).map(|id| id == lost).collect(), start: 1, end: 2 };
+            let history = History { faults: Vec::new(), lost_partitions: vec![lost], ..holding() };
+            deadline(&history, "carol", 0) > history.promises.death_us()
+        };
+        assert_eq!((0..4).filter(|lost| is_excused(*lost)).count(), 1);
     }
 
     #[test]
