@@ -58,6 +58,7 @@ type Gateway struct {
 	checks        checkSchedule
 	// The number of streams that the synced frame waits for, because it ends whatever was not named again.
 	restoring int
+	inherited bool  // sessions of the previous process may be left
 	err       error // why the gateway has ended
 	closeCode websocket.StatusCode
 }
@@ -80,6 +81,7 @@ func (c *Client) ConnectGateway(ctx context.Context, options GatewayOptions) (*G
 		return nil, err
 	}
 	if conn.welcome.Resumed {
+		g.inherited = true
 		g.syncAt = time.Now().Add(cmp.Or(options.ResumeWindow, 30*time.Second))
 	}
 	ctx, g.stop = context.WithCancel(context.WithoutCancel(ctx))

@@ -137,7 +137,7 @@ func (g *Gateway) nextFrame() *gatewayFrame {
 		return frame
 	}
 	if conn.syncDue && g.restoring == 0 {
-		conn.syncDue = false
+		conn.syncDue, g.inherited = false, false
 		return &gatewayFrame{Type: "synced", onReply: func(f *serverFrame) { g.retries(f, func() { conn.syncDue = true }) }}
 	}
 	if _, entries := takeBatch(&conn.toSend, phaseOpen, maxEntries); entries != nil {

@@ -29,3 +29,13 @@ func TestAbandonedCallsDoNotPileUp(t *testing.T) {
 		t.Errorf("%d results remain", len(r.results))
 	}
 }
+
+func TestSyncedWaitsForRoomsUnlessSessionsAreInherited(t *testing.T) {
+	for _, inherited := range []bool{false, true} {
+		s := &Stream{g: &Gateway{inherited: inherited}}
+		s.setRestoring(true)
+		if s.limitRestoring(); s.unavailable != inherited {
+			t.Errorf("inherited: %v, but the wait is limited: %v", inherited, s.unavailable)
+		}
+	}
+}

@@ -13,7 +13,7 @@ import (
 const (
 	// This limits the memory that one user can take up by not reading.
 	maxEvents = 10_000
-	// How long the synced frame waits for an unavailable room member. It delays the exits of all users who have left.
+	// How long the synced frame waits for an unavailable room member, if it has sessions of the previous process to end.
 	maxRestoreTime = time.Minute
 )
 
@@ -187,9 +187,9 @@ func (s *Stream) after(delay time.Duration, f func()) {
 	})
 }
 
-// limitRestoring keeps a stream that is unavailable from delaying the synced frame forever.
+// limitRestoring keeps a stream that is unavailable from delaying the end of the previous process's sessions.
 func (s *Stream) limitRestoring() {
-	if s.restoring && !s.unavailable && !s.excused {
+	if s.g.inherited && s.restoring && !s.unavailable && !s.excused {
 		s.unavailable = true
 		s.g.after(maxRestoreTime, func() {
 			s.excused = true

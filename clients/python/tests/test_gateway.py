@@ -326,3 +326,18 @@ async def test_superseded_joins_count_toward_the_limit_of_pending_calls(backend:
         stream = gateway.open(someone("alice"), rooms=["a"])
         pairs = [call("a") for _ in range(100) for call in (stream.join, stream.leave)]
         await asyncio.gather(*pairs, fails(stream.join("a"), "limit_exceeded"))
+
+
+@with_deadline
+async def test_synced_waits_for_a_join_without_a_limit(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("rollcall_sdk.gateway._multiplexer.REJOIN_MAX_S", 0)
+    monkeypatch.setattr("rollcall_sdk.gateway._requests.retry_delay", lambda *_: 0.1)
+    relay = Relay(server.url)
+    async with relay.gateway() as gateway:
+        stream = gateway.open(someone("alice"), rooms=["a"])
+        await stream.join("a")
+        relay.sent.clear()
+        relay.rejects.add("send")
+        relay.client.transport.abort()
+        await stream.set_state("a", {})
+        assert relay.sent[:3] == ["open", "join", "join"]

@@ -46,6 +46,7 @@ impl Connection {
         if let Some((token, window)) = options.resume.take() {
             let mut table = shared.lock();
             (table.resume, table.restoring.sync_at) = (Some(token), Instant::now().checked_add(window));
+            table.restoring.has_inherited = true;
         }
         let mut connection = Self { shared, options, link: None, attempts: 0, checks: CheckSchedule::default() };
         loop {

@@ -3,13 +3,15 @@
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::Instant;
 
-/// How long `synced` waits for an unavailable room member. It delays the exits of all users who have left.
+/// How long `synced` waits for an unavailable room member, if it has sessions of the previous process to end.
 pub(super) const UNAVAILABLE_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 pub(super) struct Restoring {
     /// The earliest time for `synced`, if this connection has yet to send it.
     pub(super) sync_at: Option<Instant>,
+    /// Whether sessions of the previous process may be left. Otherwise nothing is gained by an early `synced`.
+    pub(super) has_inherited: bool,
     streams: BTreeSet<u64>,
     /// Those that count only until `deadline`.
     unavailable: BTreeSet<u64>,
@@ -18,7 +20,11 @@ pub(super) struct Restoring {
 
 impl Restoring {
     pub(super) fn restart(&mut self) {
-        *self = Self { sync_at: self.sync_at.or_else(|| Some(Instant::now())), ..Self::default() };
+        *self = Self {
+            sync_at: self.sync_at.or_else(|| Some(Instant::now())),
+            has_inherited: self.has_inherited,
+            ..Self::default()
+        };
     }
 
     pub(super) fn insert(&mut self, number: u64) {
@@ -31,7 +37,7 @@ impl Restoring {
     }
 
     pub(super) fn mark_unavailable(&mut self, number: u64) {
-        if self.streams.remove(&number) {
+        if self.has_inherited && self.streams.remove(&number) {
             self.unavailable.insert(number);
             self.deadline = Some(Instant::now() + UNAVAILABLE_MAX);
         }

@@ -467,8 +467,9 @@ mod tests {
     }
 
     #[test]
-    fn synced_waits_for_an_unavailable_room_member_only_for_a_while() {
+    fn synced_waits_for_an_unavailable_room_member_unless_sessions_are_inherited() {
         let mut table = Table::default();
+        table.restoring.has_inherited = true;
         open(&mut table, Some(7));
         table.streams.get_mut(&7).unwrap().view.rooms.join("r", None);
         table.reconnected(true);
@@ -477,5 +478,8 @@ mod tests {
         let is_synced = |frames: Vec<String>| frames.concat().contains("synced");
         assert!(!is_synced(table.next_frames(before + UNAVAILABLE_MAX / 2)));
         assert!(is_synced(table.next_frames(Instant::now() + UNAVAILABLE_MAX)));
+        table.reconnected(true);
+        table.fail(7, None);
+        assert!(!is_synced(table.next_frames(Instant::now() + UNAVAILABLE_MAX)));
     }
 }

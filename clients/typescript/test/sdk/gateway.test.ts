@@ -243,3 +243,20 @@ test('an invalid update does not keep a new session from being restored', async 
   await stream.unwatch(['bob']);
   expect((await rollcall.sessions.list(stream.user)).map(({ meta }) => meta)).toEqual([{ game: 'go' }, { game: 'go' }]);
 });
+
+const rejectCalls = ({ frames = [] }: Sent) => ({
+  type: 'deliver',
+  frames: frames.map(({ stream, frame }) => ({ to: [stream], frame: { ...unavailable(frame), after_ms: 100 } })),
+});
+
+test('synced waits for a join without a limit', async () => {
+  const [relay, after] = [await startRelay(server.url), setTimeout];
+  const stream = (await connect({ url: relay.url })).open(someone('alice'), { rooms: ['a'] });
+  await stream.join('a');
+  vi.stubGlobal('setTimeout', (then: () => void, ms: number) => after(then, ms === 60_000 ? 0 : ms));
+  onTestFinished(() => void vi.unstubAllGlobals());
+  relay.sent.length = 0;
+  relay.intercept.set('send', rejectCalls);
+  relay.cut();
+  await until(() => relay.sent.slice(0, 4)).toEqual(['open', 'join', 'join', 'synced']);
+});

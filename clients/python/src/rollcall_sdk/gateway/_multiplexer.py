@@ -20,7 +20,7 @@ from ._stream_state import StreamState
 MAX_OPENS = 4
 # Streams that are retried at once. The server opens 128 at once, and those of a lost partition must not take all turns.
 MAX_RETRIED_STREAMS = 100
-# How long `synced` waits for rooms that are `unavailable`: several failovers. Until then, reads of rooms may be stale.
+# How long `synced` waits for rooms that are `unavailable`, if it has sessions of the previous process to end.
 REJOIN_MAX_S = 60
 
 # A set that keeps its order.
@@ -63,6 +63,8 @@ class Multiplexer:
         # The timers of the current connection.
         self._timers: set[asyncio.TimerHandle] = set()
         self._resume_until: float | None = None
+        # Whether sessions of the previous process may be left. Otherwise nothing is gained by an early `synced`.
+        self._has_inherited = False
         self._sync_is_due = False
         self._is_connected = False
         self._is_retrying = False
@@ -89,7 +91,7 @@ class Multiplexer:
         self.rejection.set()
         if not stream.has_rooms:
             self.on_restored(stream)
-        elif stream in self._restoring and stream.id not in self._rejected:
+        elif self._has_inherited and stream in self._restoring and stream.id not in self._rejected:
             self._rejected.add(stream.id)
             self._after(REJOIN_MAX_S, partial(self.on_restored, stream))
 
@@ -139,6 +141,7 @@ class Multiplexer:
         for stream in self.streams.values():
             stream.lacks_values |= not frame["resumed"]
         if self._resume_until is None:
+            self._has_inherited = frame["resumed"]
             self._resume_until = time.monotonic() + (self._resume_window if frame["resumed"] else 0)
         self._after(self._resume_until - time.monotonic(), self._request_sync)
         self.wake.set()
@@ -159,7 +162,8 @@ class Multiplexer:
         self._opens = 0
         for stream in list(self.streams.values()):
             # An unanswered `open` may have created a session, which the next one does not report as new.
-            stream.lacks_values |= stream.phase == "opening"
+            if stream.phase == "opening":
+                stream.has_session = stream.lacks_values = True
             self.open(stream)
             stream.on_interrupted()
 
@@ -197,7 +201,7 @@ class Multiplexer:
             frame = {"type": "open", "streams": list(batch.values())}
             return Outgoing(frame, partial(self._on_opened, batch, is_retry))
         if self._sync_is_due and not self._restoring and not self._has_ended:
-            self._sync_is_due = False
+            self._sync_is_due = self._has_inherited = False
             return Outgoing({"type": "synced"}, lambda reply: self._retries(reply, self._request_sync))
         if self._to_send:
             return Outgoing({"type": "send", "frames": list(_take_batch(self._to_send).values())})

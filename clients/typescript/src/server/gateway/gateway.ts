@@ -18,7 +18,7 @@ import { Stream, type CloseOptions } from './stream.js';
 const MAX_OPENS = 4;
 /** Streams that are retried at once. The server opens 128 at once, and those of a lost partition must not take all turns. */
 const MAX_RETRIED_STREAMS = 100;
-/** How long `synced` waits for rooms that are `unavailable`: several failovers. Until then, reads of rooms may be stale. */
+/** How long `synced` waits for rooms that are `unavailable`, if it has sessions of the previous process to end. */
 const REJOIN_MAX_MS = 60_000;
 /** After this time without an `open`, the server itself ends the sessions that were not reopened. */
 const RESUME_WINDOW_MAX_MS = 600_000;
@@ -78,6 +78,8 @@ export class Gateway {
   /** The timers of the current connection. */
   readonly #timers = new Set<ReturnType<typeof setTimeout>>();
   #resumeUntil: number | undefined;
+  /** Whether sessions of the previous process may be left. Otherwise nothing is gained by an early `synced`. */
+  #hasInherited: boolean | undefined;
   #syncIsDue = false;
   #opens = 0;
   #isRetrying = false;
@@ -117,6 +119,7 @@ export class Gateway {
     this.#connection = new Connection(transport, query, {
       welcome: (welcome) => {
         if (!welcome.resumed) for (const stream of this.#streams.values()) stream.lacksValues = true;
+        this.#hasInherited ??= welcome.resumed;
         this.#resumeUntil ??= performance.now() + (welcome.resumed ? resumeWindow : 0);
         this.#after(this.#resumeUntil - performance.now(), () => (this.#syncIsDue = true));
         this.#connection.flush();
@@ -231,7 +234,7 @@ export class Gateway {
     this.#syncIsDue = this.#isRetrying = false;
     for (const stream of this.#streams.values()) {
       // An unanswered `open` may have created a session, which the next one does not report as new.
-      stream.lacksValues ||= stream.phase === 'opening';
+      if (stream.phase === 'opening') stream.hasSession = stream.lacksValues = true;
       this.#enqueue(stream);
       stream.onInterrupted();
     }
@@ -266,7 +269,7 @@ export class Gateway {
   #onRejected(stream: StreamState): void {
     void this.#connection.onRejected();
     if (!stream.hasRooms) this.#owner.restored(stream);
-    if (!this.#restoring.has(stream) || this.#rejected.has(stream)) return;
+    if (!this.#hasInherited || !this.#restoring.has(stream) || this.#rejected.has(stream)) return;
     this.#rejected.add(stream);
     this.#after(REJOIN_MAX_MS, () => this.#restoring.delete(stream));
   }
@@ -322,7 +325,7 @@ export class Gateway {
 
   #nextSynced(): Outgoing | undefined {
     if (!this.#syncIsDue || this.#restoring.size || this.#isClosed) return;
-    this.#syncIsDue = false;
+    this.#syncIsDue = this.#hasInherited = false;
     return { frame: { type: 'synced' }, onReply: (reply) => this.#retries(reply, () => (this.#syncIsDue = true)) };
   }
 
