@@ -55,3 +55,31 @@ func (g *Gateway) hold(s *Stream) bool {
 	}
 	return f.invisible != nil
 }
+
+// nextRequest returns what the stream may send now, or nil. While another stream of the user has an invisible pending,
+// only statuses and restoring requests pass.
+func (s *Stream) nextRequest() *request {
+	r := s.requests.next()
+	if r == nil || r.isStatus() || r.restores {
+		return r
+	}
+	for _, other := range s.g.statusSetters[s.User()] {
+		if other != s && other.requests.find((*request).hides) != nil {
+			put(&other.held, s, struct{}{})
+			// This moves its own invisible to the front, so that two streams never wait for each other.
+			s.requests.requeue()
+			if r = s.requests.next(); r == nil || !r.isStatus() {
+				return nil
+			}
+		}
+	}
+	return r
+}
+
+// releaseHeld lets the streams that wait for this one's invisible check again.
+func (s *Stream) releaseHeld() {
+	for held := range s.held {
+		held.advance()
+	}
+	s.held = nil
+}

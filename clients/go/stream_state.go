@@ -44,6 +44,7 @@ type streamState struct {
 	failures    int // of opening
 	lastID      int64
 	requests    requestQueue
+	held        map[*Stream]struct{} // the user's streams that wait for its invisible
 	events      []*unreadEvent
 	changed     signal
 	err         error
@@ -112,7 +113,7 @@ func (s *Stream) take() json.RawMessage {
 		s.phase = phaseOpening
 		return encode(s.entry)
 	}
-	r := s.requests.next()
+	r := s.nextRequest()
 	if r == nil {
 		return nil
 	}
@@ -205,6 +206,7 @@ func (s *Stream) end(err error) {
 		r.complete(err)
 	}
 	s.phase, s.err, s.requests, s.events = phaseEnded, err, requestQueue{}, nil
+	s.releaseHeld()
 	s.setRestoring(false)
 	s.changed.fire()
 }
@@ -258,6 +260,7 @@ func (s *Stream) finish(err error) {
 		return
 	}
 	s.requests.remove(r)
+	s.releaseHeld()
 	r.complete(err)
 	switch {
 	case err == nil:

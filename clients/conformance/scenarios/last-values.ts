@@ -133,6 +133,19 @@ gateway(['opens no stream before the last invisible of its user', 'status_order'
   assert.deepEqual(await Promise.all([hidden, opened]), [null, null]);
 });
 
+gateway(['sends no call before the invisible of another stream', 'status_order'], async (t) => {
+  const second = { user: t.alice, label: 'second' };
+  await open(t);
+  await t.call('stream_open', { ...second, rooms: [] });
+  t.proxy.failing.add('status');
+  await t.call('stream_queue_status', { user: t.alice, status: 'invisible' });
+  const updated = t.call('stream_update', { ...second, ...VALUES }).catch(String);
+  await until(() => t.proxy.link.sentOf('status').length > 2);
+  assert.deepEqual(t.proxy.link.sentOf('activity'), []);
+  t.proxy.failing.clear();
+  assert.equal(await updated, null);
+});
+
 gateway(['keeps the backoff of an update that it replaces', 'status_order'], async (t) => {
   await open(t);
   t.proxy.failing.add('activity');

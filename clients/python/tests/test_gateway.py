@@ -341,3 +341,14 @@ async def test_synced_waits_for_a_join_without_a_limit(server: Server, monkeypat
         relay.client.transport.abort()
         await stream.set_state("a", {})
         assert relay.sent[:3] == ["open", "join", "join"]
+
+
+@with_deadline
+async def test_a_call_waits_for_the_rejected_invisible_of_another_stream(server: Server) -> None:
+    relay, user = Relay(server.url), someone("alice")
+    async with relay.gateway() as gateway:
+        first, second = gateway.open(user), gateway.open(user)
+        await asyncio.gather(first.wait_opened(), second.wait_opened())
+        relay.rejects.add("send")
+        await asyncio.gather(first.set_status("invisible"), second.update(meta={"secret": 1}))
+        assert [each for each in relay.sent if each in ("status", "activity")] == ["status", "status", "activity"]

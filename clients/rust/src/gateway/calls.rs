@@ -139,9 +139,16 @@ impl Calls {
         for call in restoring.into_iter().map(|request| Call::new(request, None)).chain(mem::take(&mut self.0)) {
             self.push(Call { is_in_flight: false, ..call });
         }
-        if let Some(hiding) = self.0.iter().position(|call| call.request.hides()) {
+        self.put_invisible_first();
+    }
+
+    /// Returns whether one is pending. It does not pass a call in flight, whose retry could undo it.
+    pub(super) fn put_invisible_first(&mut self) -> bool {
+        let hiding = self.0.iter().position(|call| call.request.hides());
+        if let Some(hiding) = hiding.filter(|_| !self.0.iter().any(|call| call.is_in_flight)) {
             self.0[..=hiding].rotate_right(1);
         }
+        hiding.is_some()
     }
 
     /// Picks the call to send now. The order is that of the calls, unless one has been rejected.

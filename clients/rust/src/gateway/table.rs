@@ -95,6 +95,8 @@ pub(super) struct Table {
     pub(super) flushes: Flushes,
     /// The streams that have set a status, by user.
     status_setters: BTreeSet<(String, u64)>,
+    /// For a stream with a pending `invisible`, the other streams of its user that wait for it.
+    held: HashMap<u64, BTreeSet<u64>>,
     is_connected: bool,
     /// Streams that may have a frame to send.
     pub(super) dirty: BTreeSet<u64>,
@@ -183,6 +185,22 @@ impl Table {
         request()
     }
 
+    /// Returns whether a stream must wait for the `invisible` of another one. Its own goes first, so that two never wait for each other.
+    fn hold(&mut self, number: u64) -> bool {
+        let Some(user) = self.streams.get(&number).map(StreamState::user) else { return false };
+        let mut setters =
+            self.status_setters.range((user.to_owned(), 0)..=(user.to_owned(), ID_MAX)).map(|(_, setter)| *setter);
+        let hides = |setter: &u64| self.streams.get(setter).is_some_and(|state| state.calls.any(Request::hides));
+        let Some(hider) = setters.find(|setter| *setter != number && hides(setter)) else { return false };
+        self.held.entry(hider).or_default().insert(number);
+        self.restoring.mark_unavailable(number);
+        !self.streams.get_mut(&number).is_some_and(|state| state.calls.put_invisible_first())
+    }
+
+    fn release_held(&mut self, hider: u64) {
+        self.dirty.extend(self.held.remove(&hider).unwrap_or_default());
+    }
+
     pub(super) fn finish_flush(&mut self, user: &str, order: u64) {
         for number in self.flushes.finish(user, order).unwrap_or_default() {
             self.dirty.insert(number);
@@ -206,6 +224,7 @@ impl Table {
         state.readable.notify_waiters();
         self.status_setters.remove(&(state.user().to_owned(), number));
         self.unreleased.insert(number);
+        self.release_held(number);
         self.to_open.remove(&(true, number));
         self.restoring.remove(number);
         self.to_close.extend(self.ended.is_none().then_some(Closing { number, grace, _done: done }));
@@ -294,7 +313,8 @@ impl Table {
         send_frame(|| {
             loop {
                 let number = *self.dirty.first()?;
-                if let Some(state) = self.streams.get_mut(&number)
+                if !self.hold(number)
+                    && let Some(state) = self.streams.get_mut(&number)
                     && !self.flushes.hold(state.user(), number)
                 {
                     if let Some(frame) = state.next_frame(now) {
@@ -384,7 +404,10 @@ impl Table {
         self.flushes.handle_frame(number, text);
         let Some(state) = self.streams.get_mut(&number) else { return false };
         let received = state.handle_frame(text);
-        self.dirty.extend(received.is_response.then_some(number));
+        if received.is_response {
+            self.dirty.insert(number);
+            self.release_held(number);
+        }
         if received.is_unavailable {
             self.restoring.mark_unavailable(number);
         }
@@ -393,6 +416,7 @@ impl Table {
 
     /// Ends a stream with a final error, and otherwise opens it again later.
     fn fail(&mut self, number: u64, error: Option<GatewayError>) {
+        self.release_held(number);
         let Some(state) = self.streams.get_mut(&number) else { return };
         (state.phase, state.failures) = (Phase::Waiting, BACKOFF_STEPS.min(state.failures + 1));
         // The server keeps the session of a failed stream, but not its room members.

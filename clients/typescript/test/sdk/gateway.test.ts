@@ -260,3 +260,13 @@ test('synced waits for a join without a limit', async () => {
   relay.cut();
   await until(() => relay.sent.slice(0, 4)).toEqual(['open', 'join', 'join', 'synced']);
 });
+
+test('a call waits for the rejected invisible of another stream', async () => {
+  const relay = await startRelay(server.url);
+  const [gateway, user] = [await connect({ url: relay.url }), someone('alice')];
+  const [first, second] = [gateway.open(user), gateway.open(user)];
+  await Promise.all([first.opened, second.opened]);
+  relay.intercept.set('send', rejectCalls);
+  await Promise.all([first.setStatus('invisible'), second.update({ meta: { secret: 1 } })]);
+  expect(relay.sent.filter((type) => ['status', 'activity'].includes(type))).toEqual(['status', 'status', 'activity']);
+});

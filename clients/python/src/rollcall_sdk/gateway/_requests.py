@@ -73,6 +73,11 @@ class Requests:
         return any(each.frame["type"] == "join" and not each.calls for each in self._all)
 
     @property
+    def hiding(self) -> list[int]:
+        """The numbers of its pending `invisible` calls."""
+        return [each.number for each in self._all if each.hides]
+
+    @property
     def _pending_calls(self) -> int:
         return sum(min(len(each.calls), 1) if each.is_exempt else len(each.calls) for each in self._all)
 

@@ -3,11 +3,15 @@
 import asyncio
 from collections.abc import Callable
 
+from ._requests import Requests
+
 
 class StatusOrder:
     def __init__(self) -> None:
         # The flushes with an `invisible`, which the user's other streams wait for.
         self.hiding = 0
+        # The requests of the streams that have set `invisible`, until they close.
+        self.hiders: list[Requests] = []
         self._chosen = 0
         self._stored = 0
         self._writer: object = None
@@ -21,6 +25,10 @@ class StatusOrder:
         """Only a stored status outdates earlier ones, because a pending one may be invalid."""
         return number < self._stored
 
+    def follows_invisible(self, number: int) -> bool:
+        """Whether an `invisible` that was set before this call is pending on any stream."""
+        return any(self._stored <= each < number for requests in self.hiders for each in requests.hiding)
+
     def on_stored(self, number: int) -> None:
         self._stored = max(self._stored, number)
 
@@ -32,6 +40,9 @@ class StatusOrder:
     def release(self, stream: object) -> None:
         if self._writer is stream:
             self._writer = None
+        self.wake()
+
+    def wake(self) -> None:
         while self._waiting:
             asyncio.get_running_loop().call_soon(self._waiting.pop())
 

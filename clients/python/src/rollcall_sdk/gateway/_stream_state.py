@@ -75,6 +75,8 @@ class StreamState:
         if self.phase == "closed":
             raise self.closed_error()
         call = self.requests.add(checked_copy(fields | {"type": kind}), self.order.next_number())
+        if self.requests.hiding and self.requests not in self.order.hiders:
+            self.order.hiders.append(self.requests)
         self._advance()
         return call
 
@@ -132,6 +134,9 @@ class StreamState:
         self._end_attempt()
         for request in self.requests.take_all():
             request.settle(self.closed_error())
+        if self.requests in self.order.hiders:
+            self.order.hiders.remove(self.requests)
+            self.order.wake()
         self.events = Inbox()
         self._changed.set()
 
@@ -209,7 +214,9 @@ class StreamState:
         assert request
         if request.is_status and self.order.is_outdated(request.number):
             self._finish(None)
-        elif self.order.hiding or (request.is_status and not self.order.acquire(self)):
+        elif self.order.hiding or (
+            not self.order.acquire(self) if request.is_status else self.order.follows_invisible(request.number)
+        ):
             self.requests.put_back()
             self.order.after_release(self._wake)
         else:

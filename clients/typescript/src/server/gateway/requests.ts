@@ -79,6 +79,11 @@ export class Requests {
     return this.#all.some(({ frame, calls }) => frame.type === 'join' && !calls.length);
   }
 
+  /** The numbers of its pending `invisible` calls. */
+  get hiding(): number[] {
+    return this.#all.filter(({ hides }) => hides).map(({ number }) => number);
+  }
+
   get #pendingCalls(): number {
     return this.#all.reduce(
       (sum, { isExempt, calls }) => sum + (isExempt ? Math.min(calls.length, 1) : calls.length),

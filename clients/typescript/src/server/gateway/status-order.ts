@@ -1,10 +1,13 @@
 // Makes a user's newest manual status win across their streams, whose requests the server executes in any order.
+import type { Requests } from './requests.js';
 
 export class StatusOrder {
   /** The streams that share it, including closed ones whose status is being flushed. */
   streams = 0;
   /** The flushes with an `invisible`, which the user's other streams wait for. */
   hiding = 0;
+  /** The requests of the streams that have set `invisible`, until they close. */
+  hiders: Set<Requests> | undefined;
   #chosen = 0;
   #stored = 0;
   #writer: object | undefined;
@@ -19,6 +22,13 @@ export class StatusOrder {
     return number < this.#stored;
   }
 
+  /** Whether an `invisible` that was set before this call is pending on any stream. */
+  followsInvisible(number: number): boolean {
+    return [...(this.hiders ?? [])].some(({ hiding }) =>
+      hiding.some((each) => each < number && !this.isOutdated(each)),
+    );
+  }
+
   onStored(number: number): void {
     this.#stored = Math.max(this.#stored, number);
   }
@@ -30,6 +40,10 @@ export class StatusOrder {
 
   release(stream: object): void {
     if (this.#writer === stream) this.#writer = undefined;
+    this.wake();
+  }
+
+  wake(): void {
     for (const wake of this.#waiting) queueMicrotask(wake);
     this.#waiting.clear();
   }

@@ -57,6 +57,7 @@ export class StreamState {
   async request(frame: RequestFrame): Promise<void> {
     if (this.phase === 'closed') throw closed();
     const done = this.requests.add(checkedCopy(frame), this.order.nextNumber());
+    if (this.requests.hiding.length) (this.order.hiders ??= new Set()).add(this.requests);
     this.#advance();
     return done;
   }
@@ -118,6 +119,7 @@ export class StreamState {
     this.#isOpenPostponed = false;
     this.#endAttempt();
     for (const request of this.requests.takeAll()) request.settle(error ?? closed());
+    if (this.order.hiders?.delete(this.requests)) this.order.wake();
     return call(this.listeners.get('close'), error);
   }
 
@@ -186,8 +188,10 @@ export class StreamState {
 
   #startAttempt(): void {
     const request = this.requests.current;
-    if (request?.isStatus && this.order.isOutdated(request.number)) this.#finish();
-    else if (this.order.hiding || (request?.isStatus && !this.order.acquire(this))) {
+    if (!request) return;
+    const { isStatus, number } = request;
+    if (isStatus && this.order.isOutdated(number)) this.#finish();
+    else if (this.order.hiding || (isStatus ? !this.order.acquire(this) : this.order.followsInvisible(number))) {
       this.requests.putBack();
       this.order.afterRelease(this.#wake);
     } else this.owner.schedule(this);
