@@ -103,6 +103,8 @@ export class Connection {
   /** Whether the server rejects `setting=true` and `watch` with `contacts`, because it is an older version. */
   legacy = false;
   resume: string | null = null;
+  /** The `invisible` from before `close()`, which a new session must not overtake. It never rejects. */
+  hiding: Promise<void> | undefined;
   readonly tokens: Tokens;
 
   readonly #options: ConnectionOptions;
@@ -274,6 +276,8 @@ export class Connection {
   async #connect(): Promise<void> {
     this.#canSkipWait = false;
     const attempt = (this.#attempt = {});
+    if (this.hiding) await this.hiding;
+    if (attempt !== this.#attempt) return;
     try {
       this.#hasNewToken = !this.tokens.isReusable();
       if (this.#hasNewToken) {

@@ -77,6 +77,7 @@ export class ManualStatus {
       const { body } = each;
       const send = () => this.#overHttp(body, newest, token, deadline);
       each.resolve((done = done?.catch(send) ?? send()));
+      if (each.status.status === 'invisible') this.#connection.hiding = done.catch(() => {});
     }
     this.#pending = undefined;
   }

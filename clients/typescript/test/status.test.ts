@@ -161,3 +161,20 @@ test('the answer to an earlier status does not end a later one', async () => {
   await done;
   expect(server.setting.status).toBe('dnd');
 });
+
+test('connect waits for the invisible from before close', async () => {
+  let ok = false;
+  vi.stubGlobal('fetch', () => Promise.resolve({ ok, json: () => ({ code: 'unavailable', detail: 'no quorum' }) }));
+  const { rollcall } = await connected(server);
+  server.silent = true;
+  const hidden = rollcall.setStatus('invisible');
+  rollcall.close();
+  server.silent = false;
+  rollcall.connect();
+  await pass(2_000);
+  expect(server.sessions).toHaveLength(1);
+  ok = true;
+  await pass(2_000);
+  await hidden;
+  expect(server.sessions).toHaveLength(2);
+});
