@@ -31,6 +31,8 @@ const FAILOVER_WAIT: Duration = Duration::from_secs(2);
 const FAILOVER_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How soon `--wait` reads the status again to see whether the replicas of a busy cluster keep up: longer than a heartbeat.
 const CATCH_UP_POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How often `--wait` looks for a key file that does not exist yet.
+const KEY_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Clears a terminal and moves to its first line.
 const CLEAR: &str = "\x1b[2J\x1b[H";
 
@@ -38,9 +40,12 @@ const CLEAR: &str = "\x1b[2J\x1b[H";
 /// and its replicas have caught up, or the time is up.
 pub(crate) async fn run(options: &StatusOptions) -> Result<(), Failure> {
     let server = client::server(&options.client)?;
-    let credentials = Credentials::of(&options.client)?;
-    let client = Client::new(server, credentials.monitor_tokens())?;
     let deadline = options.wait.map(|wait_max| Instant::now() + wait_max);
+    let credentials = tokio::select! {
+        credentials = wait_for_key(options, deadline) => credentials?,
+        () = stop::signaled() => return options.stopped(),
+    };
+    let client = Client::new(server, credentials.monitor_tokens())?;
     let (mut leaderless_since, mut catch_up) = (None, CatchUp::default());
     loop {
         let mut pause = POLL_INTERVAL;
@@ -90,6 +95,22 @@ pub(crate) async fn run(options: &StatusOptions) -> Result<(), Failure> {
         tokio::select! {
             () = stop::signaled() => return options.stopped(),
             () = sleep(pause) => {}
+        }
+    }
+}
+
+/// Reads the credentials. Until `deadline`, it waits for a key file that a starting node has yet to create.
+async fn wait_for_key(options: &StatusOptions, deadline: Option<Instant>) -> Result<Credentials, Failure> {
+    let mut is_noted = false;
+    loop {
+        match Credentials::of(&options.client) {
+            Err(error) if error.is_key_pending() && deadline.is_some_and(|deadline| Instant::now() < deadline) => {
+                if !std::mem::replace(&mut is_noted, true) {
+                    note(&format!("waiting: {error}"));
+                }
+                sleep(KEY_POLL_INTERVAL).await;
+            }
+            credentials => return Ok(credentials?),
         }
     }
 }

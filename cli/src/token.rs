@@ -47,6 +47,16 @@ impl MintError {
     pub(crate) fn is_configuration(&self) -> bool {
         matches!(self, Self::Signing(SigningError::Settings(_)))
     }
+
+    /// Whether the key file is missing or empty, as it is until a starting node has written it.
+    pub(crate) fn is_key_pending(&self) -> bool {
+        matches!(
+            self,
+            Self::Signing(
+                SigningError::NoKey(_) | SigningError::Missing { .. } | SigningError::TooShort { bytes: 0, .. }
+            )
+        )
+    }
 }
 
 #[derive(Serialize)]

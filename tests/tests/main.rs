@@ -49,6 +49,7 @@ mod rust_client;
 mod secrets;
 mod several_nodes;
 mod slow_clients;
+mod status_wait;
 mod stopping;
 mod tls;
 mod updates;
