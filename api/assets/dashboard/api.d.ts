@@ -95,6 +95,14 @@ export interface Presence {
   version: number;
 }
 
+export interface Visibility {
+  visible: boolean;
+  reason: string;
+  groups: string[];
+  invisible: boolean;
+  presence: Presence;
+}
+
 export interface UserLocation {
   partition: number;
   leader: string | null;

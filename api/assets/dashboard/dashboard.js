@@ -101,7 +101,7 @@ async function detectAccess() {
 function setAccess(next) {
   access = next;
   byId('read-only').hidden = access !== 'monitor';
-  byId('user-data').hidden = access !== 'admin';
+  byId('user-panel').hidden = byId('rooms-panel').hidden = access !== 'admin';
   if (shown) nodes.show(shown.status, access === 'admin');
 }
 

@@ -48,3 +48,8 @@ export const plural = (number, noun) => `${count(number)} ${noun}${number === 1 
 
 /** Turns an identifier such as `catching_up` into a label. @param {string} name */
 export const label = (name) => name.charAt(0).toUpperCase() + name.slice(1).replaceAll('_', ' ');
+
+/** Such as `away: lunch`. @param {import('./api.js').Presence} presence */
+export function describePresence({ status, text, last_seen: seen }) {
+  return `${status}${text === null ? '' : `: ${text}`}${seen === null ? '' : `, last seen ${time(seen)}`}`;
+}

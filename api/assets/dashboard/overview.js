@@ -116,7 +116,9 @@ function summarize(status) {
   });
   return [
     drained ? `${nodes} (${format.count(drained)} drained)` : nodes,
-    ...(unhealthy.length ? unhealthy : [`${all} fully replicated`]),
+    ...(unhealthy.length
+      ? unhealthy
+      : [`${all} ${status.ring.replication > 1 ? 'fully replicated' : 'without redundancy'}`]),
   ].join(' · ');
 }
 

@@ -1,8 +1,9 @@
-// Shows one user: presence, home, groups, sessions and history. A session can be ended.
+// Shows one user: presence, home, groups, sessions, history, and what a viewer sees. A session can be ended.
 import { menu } from './actions.js';
 import { byId, element, render, table } from './elements.js';
-import { label, time } from './format.js';
+import { describePresence, label, time } from './format.js';
 import { describe, isAborted, request } from './server.js';
+import { seenBy } from './visibility.js';
 
 /** @import { HistoryEntry, Presence, Session, UserLocation } from './api.js' */
 
@@ -11,6 +12,7 @@ const HISTORY = 10;
 const GROUPS = 200;
 
 const input = /** @type {HTMLInputElement} */ (byId('user'));
+const viewerInput = /** @type {HTMLInputElement} */ (byId('viewer'));
 /** Counts lookups, so that only the latest one is shown. */
 let latestLookup = 0;
 
@@ -49,27 +51,28 @@ function sessionRow(user, { session, kind, device, activity, opened }) {
 /** @param {string} user */
 async function load(user) {
   const path = `/v1/users/${encodeURIComponent(user)}`;
-  const [presence, home, { sessions }, { entries }, groups] = await Promise.all([
+  const viewer = viewerInput.value.trim();
+  const [presence, home, { sessions }, { entries }, groups, seen] = await Promise.all([
     /** @type {Promise<Presence>} */ (request(`${path}/presence`)),
     /** @type {Promise<UserLocation>} */ (request(`/v1/cluster/locate/${encodeURIComponent(user)}`)),
     /** @type {Promise<{sessions: Session[]}>} */ (request(`${path}/sessions`)),
     /** @type {Promise<{entries: HistoryEntry[]}>} */ (request(`${path}/history?limit=${String(HISTORY)}`)),
     describeGroups(path),
+    viewer ? seenBy(user, viewer) : null,
   ]);
   const place = `Partition ${String(home.partition)}, home ${home.leader ?? 'unknown'}, replicas ${home.replicas.join(', ')}`;
   const heading = (/** @type {string} */ text) => [
     element('p', [element('strong', user), text]),
+    ...(seen ? [seen] : []),
     element('p', place, 'soft'),
   ];
   if (!presence.version && !sessions.length && !groups.isMember && !entries.length) {
-    return heading(' was not found: there is no data for this user ID.');
+    return heading(' has no sessions, history or groups. Check the user ID.');
   }
-  const status = [presence.status, presence.text].filter((part) => part !== null).join(': ');
-  const seen = presence.last_seen === null ? '' : `, last seen ${time(presence.last_seen)}`;
   const open = sessions.map((session) => sessionRow(user, session));
   const changes = entries.map((entry) => [time(entry.at), entry.status, label(entry.reason)]);
   return [
-    ...heading(` is ${status}${seen}`),
+    ...heading(` is ${describePresence(presence)}`),
     element('p', groups.text, 'soft'),
     ...(open.length ? [table('Sessions', ['Session', 'Device', 'Activity', 'Opened', 'Actions'], open)] : []),
     ...(changes.length ? [table('Recent changes', ['Recent changes', 'Status', 'Reason'], changes)] : []),
@@ -88,7 +91,7 @@ async function show(user) {
 }
 
 export function clear() {
-  input.value = '';
+  input.value = viewerInput.value = '';
   render('found', []);
 }
 

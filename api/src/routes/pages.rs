@@ -71,6 +71,7 @@ static DASHBOARD: &[File] = &[
     asset!("dashboard", "server.js", SCRIPT),
     asset!("dashboard", "theme.css", STYLE),
     asset!("dashboard", "user.js", SCRIPT),
+    asset!("dashboard", "visibility.js", SCRIPT),
 ];
 
 /// `GET /docs`

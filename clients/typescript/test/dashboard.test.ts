@@ -15,6 +15,7 @@ const USERS = ['ann', 'bob', 'cy', 'dee', 'eve', 'fay'];
 /** The samples that the charts draw. The expression is a string, because Vitest would rewrite the import. */
 const samples = (page: Page) => page.evaluate<object[]>("import('/dashboard/history.js').then(({ all }) => all())");
 const health = (page: Page, text: string) => page.locator(`#health:text-is("${text}")`).waitFor();
+const top = async (page: Page, selector: string) => (await page.locator(selector).boundingBox())?.y ?? NaN;
 const nodeRow = (page: Page, name: string) => page.locator(`#nodes tr[data-key="${name}"]`);
 
 async function enterToken(page: Page, token: string) {
@@ -102,6 +103,34 @@ describe.runIf(executablePath)('the dashboard', () => {
     expect(await page.locator('#found').textContent()).toContain('bob is dnd: <b>busy</b>');
   });
 
+  test('has the user lookup at the top, and explains what a viewer sees', async () => {
+    expect(await call('PUT', 'users/dee/contacts/cy')).toBe(204);
+    const page = await signIn();
+    const lookUp = async (viewer: string, text: RegExp) => {
+      await page.getByLabel('as seen by').fill(viewer);
+      await page.getByRole('button', { name: 'Look up' }).click();
+      await page.locator('#found', { hasText: text }).waitFor();
+    };
+    await page.locator('#user').fill('cy');
+    await lookUp('dee', /dee sees: cy is offline.*other direction.*PUT \/v1\/users\/cy\/contacts\/dee/);
+    expect(await top(page, '#user')).toBeLessThan(await top(page, '#key-metrics'));
+    expect(await call('PUT', 'users/cy/contacts/dee')).toBe(204);
+    await lookUp('dee', /dee sees: cy is online.*dee is in cy's contacts/);
+    expect(await call('PUT', 'users/dee/blocks/cy')).toBe(204);
+    await lookUp('dee', /dee has blocked cy.*DELETE \/v1\/users\/dee\/blocks\/cy/);
+    await lookUp('<b>', /cy is online.*Cannot show what <b> sees/);
+
+    await page.getByRole('button', { name: 'Sign out' }).click();
+    expect(await page.locator('#viewer').inputValue()).toBe('');
+  });
+
+  test('does not call a single copy replicated', async () => {
+    const page = await signIn();
+    await page.getByText('32 partitions fully replicated').waitFor();
+    await overrideStatus(page, { ring: { partitions: 32, replication: 1 } });
+    await page.getByText('32 partitions without redundancy').waitFor();
+  });
+
   test('is read-only with a monitor token, and has the nodes first on a phone', async () => {
     const page = await signIn(token('monitor'));
     await page.getByText('Read-only', { exact: true }).waitFor();
@@ -113,9 +142,8 @@ describe.runIf(executablePath)('the dashboard', () => {
     expect(await page.getByRole('button').allTextContents()).toEqual(['Sign out']);
 
     await page.setViewportSize({ width: 390, height: 844 });
-    const top = async (selector: string) => (await page.locator(selector).boundingBox())?.y ?? NaN;
-    expect(await top('#health')).toBeLessThan(await top('#nodes'));
-    expect(await top('#nodes')).toBeLessThan(await top('#key-metrics'));
+    expect(await top(page, '#health')).toBeLessThan(await top(page, '#nodes'));
+    expect(await top(page, '#nodes')).toBeLessThan(await top(page, '#key-metrics'));
     await expect.poll(() => page.evaluate(() => document.documentElement.scrollWidth), DEADLINE).toBe(390);
   });
 

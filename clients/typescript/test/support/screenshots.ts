@@ -88,7 +88,7 @@ try {
   await page.locator('#token').fill(token.trim());
   await page.locator('#token').press('Enter');
   await page.locator('.chart').first().waitFor();
-  await page.locator('#user-data').waitFor();
+  await page.locator('#user-panel').waitFor();
   await capture(page, 'healthy', '#health:text-is("Healthy")');
 
   const command = execFileSync('ps', ['-ww', '-o', 'args=', '-p', String(n3.process)], { encoding: 'utf8' });
