@@ -26,6 +26,7 @@ mod restore;
 mod signing;
 mod status;
 mod stop;
+mod table;
 mod terminal;
 mod token;
 mod watch;

@@ -3,12 +3,8 @@
 //! Owns the three shapes: a ring, a graph from a file, and one user with many watchers. Users are numbered from 0. The graph is
 //! undirected and has no self-loops.
 
-use std::{
-    collections::HashMap,
-    fs::File,
-    io::{BufRead as _, BufReader},
-    path::{Path, PathBuf},
-};
+use crate::table::{self, Dialect, FirstRow, Ids, ReadOptions, Row, Separator, Table, TableError};
+use std::path::{Path, PathBuf};
 
 /// Maximum number of users in a graph, which is held in memory.
 pub(super) const USERS_MAX: usize = 1_000_000;
@@ -17,8 +13,8 @@ pub(super) const USERS_MAX: usize = 1_000_000;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum GraphError {
     #[error("--graph {}: {source}", file.display())]
-    Unreadable { file: PathBuf, source: std::io::Error },
-    #[error("--graph {}, line {line}: expected two names separated by a space or a tab", file.display())]
+    Unreadable { file: PathBuf, source: TableError },
+    #[error("--graph {}, line {line}: expected two names in UTF-8, separated by a space, a tab, a comma or a semicolon", file.display())]
     Line { file: PathBuf, line: usize },
     #[error("--graph {}: the graph has {user_count} users, but must have 2 to {USERS_MAX}", file.display())]
     UserCount { file: PathBuf, user_count: usize },
@@ -47,26 +43,23 @@ impl FriendGraph {
         Self { of, changing: 1 }
     }
 
-    /// The pairs in a file. Empty lines and those that start with `#` are skipped.
+    /// The pairs in a file. A first row that may be either a header or a pair counts as a pair.
     pub(super) fn read(file: &Path) -> Result<Self, GraphError> {
         let unreadable = |source| GraphError::Unreadable { file: file.into(), source };
-        let mut numbers: HashMap<String, usize> = HashMap::new();
-        let mut of: Vec<Vec<usize>> = Vec::new();
-        for (at, line) in BufReader::new(File::open(file).map_err(unreadable)?).lines().enumerate() {
-            let line = line.map_err(unreadable)?;
-            if line.trim().is_empty() || line.starts_with('#') {
+        let input = table::open(file).map_err(|error| unreadable(error.into()))?;
+        let mut table = Table::new(input, Dialect::Dataset(2), ReadOptions::default()).map_err(unreadable)?;
+        let header = if table.first_row == FirstRow::Header { table.next_record().map_err(unreadable)? } else { None };
+        let (mut ids, mut of) = (Ids::default(), Vec::<Vec<usize>>::new());
+        while let Some(row) = table.next_record().map_err(unreadable)? {
+            if header.as_ref().is_some_and(|header| row.repeats(header)) {
                 continue;
             }
-            let names: Vec<&str> = line.split_whitespace().collect();
-            let [a, b] = names[..] else { return Err(GraphError::Line { file: file.into(), line: at + 1 }) };
-            let [a, b] = [a, b].map(|name| {
-                let next = numbers.len();
-                *numbers.entry(name.to_owned()).or_insert(next)
-            });
-            if numbers.len() > USERS_MAX {
-                return Err(GraphError::UserCount { file: file.into(), user_count: numbers.len() });
+            let names = pair(&row).ok_or_else(|| GraphError::Line { file: file.into(), line: row.line })?;
+            let [a, b] = names.map(|name| ids.number(name) as usize);
+            if ids.count() > USERS_MAX {
+                return Err(GraphError::UserCount { file: file.into(), user_count: ids.count() });
             }
-            of.resize_with(numbers.len(), Vec::new);
+            of.resize_with(ids.count(), Vec::new);
             if a != b {
                 of[a].push(b);
                 of[b].push(a);
@@ -97,6 +90,19 @@ impl FriendGraph {
     }
 }
 
+/// The two names in a row.
+fn pair(row: &Row) -> Option<[&str; 2]> {
+    let (cells, words) = (Vec::from_iter(row.filled()), Vec::from_iter(row.source.split_whitespace()));
+    let is_odd = row.separator != Separator::Json && cells.iter().any(|cell| cell.contains(char::is_whitespace));
+    match (&cells[..], &words[..]) {
+        _ if row.source.contains(char::REPLACEMENT_CHARACTER) => None,
+        ([a, b], _) => Some([a, b]),
+        // The names may contain commas, as in the grid `0,0 0,1`.
+        (_, [a, b]) if is_odd && a.matches(',').count() == b.matches(',').count() => Some([a, b]),
+        _ => None,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -112,6 +118,24 @@ mod tests {
             let all: Vec<(usize, usize)> = all.collect();
             assert_eq!(all.len(), pairs);
             assert!(all.iter().all(|(a, b)| a != b && friends.of(*b).contains(a)), "{all:?}");
+        }
+    }
+
+    #[test]
+    fn separators_and_headers_do_not_become_users() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for text in [
+            "a, b\nb, c\n",
+            "source target\na b\nb c\n",
+            "\u{feff}node_1,node_2\r\n0,1\r\n1,2\r\n",
+            "u v\n1 2\n2 3\n",
+            "user1 user2\nuser2 user3\n",
+            "0,0 0,1\n0,1 1,1\n",
+            "x|1 x|2\nx|2\tx|3\n",
+            "[1, 2]\n[2, 3]\n",
+        ] {
+            std::fs::write(file.path(), text).unwrap();
+            assert_eq!(FriendGraph::read(file.path()).unwrap().of, [vec![1], vec![0, 2], vec![1]], "{text:?}");
         }
     }
 

@@ -29,7 +29,7 @@ use super::{
     client::{self, Credentials, WithHint as _},
     command_line::ReplayOptions,
     failure::{FAILED, Failure},
-    open_files, stop,
+    open_files, stop, table,
     terminal::{note, progress_bar},
 };
 use checker::{Checker, Strictness};
@@ -37,7 +37,6 @@ use context::ReplayContext;
 use player::{Pace, PlaybackStats, Player, STEPS_IN_FLIGHT};
 use report::Report;
 use rollcall_client::{ClientError, Status};
-use rollcall_config::text_file;
 use script::{Script, UserIx};
 use std::{
     io::Write as _,
@@ -130,13 +129,12 @@ fn load_script(options: &ReplayOptions, open_files: u64) -> Result<(Script, Stri
     let Some(users) = options.synthetic else {
         let file = options.file.clone().unwrap_or_default();
         let unreadable = |source| ReplayError::Unreadable { file: file.clone(), source };
-        let text = text_file::decode(&std::fs::read(&file).map_err(unreadable)?);
-        let text = text.map_err(|why| unreadable(std::io::Error::other(why)))?;
-        let parsed = trace::parse(&text).map_err(|source| ReplayError::Trace { file: file.clone(), source })?;
+        let input = table::open(&file).map_err(unreadable)?;
+        let parsed = trace::parse(input).map_err(|source| ReplayError::Trace { file: file.clone(), source })?;
         if let Some(columns) = &parsed.columns {
             note(columns);
         }
-        let script = trace::script(&parsed.messages);
+        let script = trace::script(&parsed.messages());
         let peak = script.peak().0;
         if peak as u64 + OTHER_FILES > open_files {
             return Err(ReplayError::OpenFileLimit(peak, open_files));

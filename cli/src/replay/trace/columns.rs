@@ -1,9 +1,7 @@
 //! Finds the source, target and time columns of a trace, by the names in its header or by position.
 
-use super::{
-    rows::{Row, quote},
-    times::{decimal, is_number},
-};
+use super::times::{decimal, is_number};
+use crate::table::{Row, Separator, quote, words};
 use std::ops::Range;
 
 /// The names of the source, the target and the time column. The first of each is its standard name.
@@ -46,7 +44,7 @@ pub(super) struct Columns {
     /// Whether the name of the time column says that it is a date.
     is_date: bool,
     /// The header's separator.
-    pub(super) separator: Option<char>,
+    separator: Separator,
     pub(super) in_ms: bool,
 }
 
@@ -58,7 +56,7 @@ impl Default for Columns {
             names: Vec::new(),
             other_times: Vec::new(),
             is_date: false,
-            separator: None,
+            separator: Separator::Spaces,
             in_ms: false,
         }
     }
@@ -66,8 +64,8 @@ impl Default for Columns {
 
 impl Columns {
     /// The layout that the first row declares, or `None` if it is not a header.
-    pub(super) fn of_header(row: Row<'_>) -> Result<Option<Self>, String> {
-        let (names, separator) = row.cells(None);
+    pub(super) fn of_header(row: &Row) -> Result<Option<Self>, String> {
+        let (names, separator) = (Vec::from_iter(row.texts()), row.separator);
         let [first, _, third, ..] = names[..] else { return Ok(None) };
         let is_text =
             first.contains(|c: char| c.is_ascii_alphabetic()) && !third.contains(|c: char| c.is_ascii_digit());
@@ -79,17 +77,20 @@ impl Columns {
     }
 
     /// The layout that a comment above the first message declares. Three columns are positional whatever a comment says.
-    pub(super) fn of_comment(comment: Row<'_>, first: Row<'_>) -> Option<Self> {
-        let (names, separator) = comment.uncommented().cells(None);
-        let count = first.cells(separator).0.len();
+    pub(super) fn of_comment(comment: &Row, first: &Row) -> Option<Self> {
+        let (count, separator) = (first.cells.len(), comment.separator);
+        let names = comment.texts().map(|name| name.trim_start_matches('#').trim_start());
+        let names: Vec<&str> = names.filter(|name| separator != Separator::Spaces || !name.is_empty()).collect();
         if count > 3 && count == names.len() { Self::named(&names, separator).ok() } else { None }
     }
 
-    fn named(names: &[&str], separator: Option<char>) -> Result<Self, String> {
+    fn named(names: &[&str], separator: Separator) -> Result<Self, String> {
         let positions = if names.len() == 3 { order_of_three(names) } else { find_all(names)? };
         let time = names[positions[TIME]];
         // If spaces separate the columns, `Time (ms)` is two names.
-        let unit = names.get(positions[TIME] + 1).filter(|next| separator.is_none() && next.starts_with(['(', '[']));
+        let unit = names
+            .get(positions[TIME] + 1)
+            .filter(|next| separator == Separator::Spaces && next.starts_with(['(', '[']));
         let in_ms = is_milliseconds(time) || unit.is_some_and(|unit| is_milliseconds(unit));
         let is_date = !in_ms && words(time).iter().any(|word| matches!(word.as_str(), "date" | "datetime"));
         let times = candidates(names, TIME).into_iter().map(|(_, position)| position);
@@ -112,15 +113,14 @@ impl Columns {
     }
 
     /// Whether a row that starts with `#` is a message after all: the sign is in an extra first column, as in `#general`.
-    pub(super) fn is_message(&self, comment: Row<'_>) -> bool {
-        let (cells, separator) = comment.cells(self.separator);
-        separator.is_some()
-            && separator == self.separator
-            && self.positions.iter().all(|position| (1..cells.len()).contains(position))
+    pub(super) fn is_message(&self, comment: &Row) -> bool {
+        comment.separator != Separator::Spaces
+            && comment.separator == self.separator
+            && self.positions.iter().all(|position| (1..comment.cells.len()).contains(position))
     }
 
     /// Whether a row has a source and a target, and an empty cell for its time.
-    pub(super) fn has_empty_time(&self, row: Row<'_>, cells: &[&str]) -> bool {
+    pub(super) fn has_empty_time(&self, row: &Row, cells: &[&str]) -> bool {
         let [source, target, time] = self.positions.map(|at| cells.get(at).map(|cell| cell.is_empty()));
         source == Some(false) && target == Some(false) && time.unwrap_or(row.has_empty_end)
     }
@@ -178,18 +178,6 @@ impl Columns {
         }
         Ok(())
     }
-}
-
-/// The words of a column's name, in lowercase.
-fn words(name: &str) -> Vec<String> {
-    let mut spaced = String::new();
-    for c in name.chars() {
-        if c.is_ascii_uppercase() && spaced.ends_with(|last: char| last.is_ascii_lowercase()) {
-            spaced.push(' ');
-        }
-        spaced.push(c);
-    }
-    spaced.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).map(str::to_ascii_lowercase).collect()
 }
 
 /// Whether `name` ends in a unit of milliseconds, as `timems` and `Time (ms)` do.

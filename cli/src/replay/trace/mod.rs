@@ -1,19 +1,19 @@
 //! Turns recorded messages into the script of a replay.
 //!
 //! Owns the file format and the rule that derives sessions from messages. A line is `source<TAB>target<TAB>seconds`, or what a
-//! spreadsheet makes of it: `rows` splits the text, `columns` reads a header, and `times` parses the times. Everything here is a pure
+//! spreadsheet makes of it: `table` splits the text, `columns` reads a header, and `times` parses the times. Everything here is a pure
 //! function of the text.
 
 mod columns;
-mod rows;
 mod times;
 
 use super::script::{Action, Friends, Script, Step, UserIx};
+use crate::table::{Dialect, Ids, ReadOptions, Row, SPREADSHEET_ERRORS, Separator, Table, TableError, quote};
 use columns::Columns;
-use rows::{Row, SPREADSHEET_ERRORS};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Write as _,
+    io::Read,
 };
 use times::TimeParser;
 
@@ -41,51 +41,78 @@ pub(crate) enum TraceError {
     Empty,
     #[error("the trace contains more than {MESSAGES_MAX} messages")]
     TooLong,
+    #[error("{0}")]
+    Unreadable(String),
+}
+
+impl From<TableError> for TraceError {
+    fn from(error: TableError) -> Self {
+        Self::Unreadable(error.to_string())
+    }
 }
 
 /// A parsed trace.
-#[derive(Debug)]
-pub(crate) struct Trace<'a> {
-    pub(crate) messages: Vec<Message<'a>>,
+#[derive(Debug, Default)]
+pub(crate) struct Trace {
+    ids: Ids,
+    /// The source, the target and the time of each message.
+    rows: Vec<(u32, u32, u64)>,
     /// Says which columns were used, unless they are the first three in order.
     pub(crate) columns: Option<String>,
 }
 
+impl Trace {
+    fn push(&mut self, message: &Message<'_>) {
+        self.rows.push((self.ids.number(message.source), self.ids.number(message.target), message.at_s));
+    }
+
+    pub(crate) fn messages(&self) -> Vec<Message<'_>> {
+        let message =
+            |(source, target, at_s)| Message { source: self.ids.text(source), target: self.ids.text(target), at_s };
+        self.rows.iter().copied().map(message).collect()
+    }
+}
+
 /// The messages of a trace.
 #[cfg(test)]
-pub(crate) fn messages(text: &str) -> Result<Vec<Message<'_>>, TraceError> {
-    parse(text).map(|trace| trace.messages)
+pub(crate) fn messages(text: &str) -> Result<Vec<Message<'static>>, TraceError> {
+    parse(text.as_bytes()).map(|trace| Box::leak(Box::new(trace)).messages())
 }
 
 /// Parses a trace.
-pub(crate) fn parse(text: &str) -> Result<Trace<'_>, TraceError> {
-    let (mut messages, mut times) = (Vec::new(), TimeParser::default());
+pub(crate) fn parse(input: impl Read) -> Result<Trace, TraceError> {
+    let mut table = Table::new(input, Dialect::Dataset(3), ReadOptions::default())?;
+    let (mut trace, mut times) = (Trace::default(), TimeParser::default());
     let (mut header, mut last_comment) = (None::<Columns>, None);
-    for row in rows::rows(text) {
-        let at_line = |rule| TraceError::Line { line: row.line, rule };
-        if row.is_comment && !header.as_ref().is_some_and(|columns| columns.is_message(row)) {
+    while let Some(row) = table.next_row()? {
+        let line = row.line;
+        let at_line = |rule| TraceError::Line { line, rule };
+        if row.is_comment && !header.as_ref().is_some_and(|columns| columns.is_message(&row)) {
             last_comment = Some(row);
+        } else if let Some(error) = row.error {
+            return Err(at_line(error));
         } else if let Some(columns) = &header {
-            messages.push(message(row, columns, &mut times).map_err(at_line)?);
-        } else if let Some(columns) = Columns::of_header(row).map_err(at_line)? {
+            trace.push(&message(&row, columns, &mut times).map_err(at_line)?);
+        } else if let Some(columns) = Columns::of_header(&row).map_err(at_line)? {
             header = Some(columns);
         } else {
-            let columns = last_comment.and_then(|comment| Columns::of_comment(comment, row)).unwrap_or_default();
-            messages.push(message(row, &columns, &mut times).map_err(at_line)?);
+            let columns =
+                last_comment.as_ref().and_then(|comment| Columns::of_comment(comment, &row)).unwrap_or_default();
+            trace.push(&message(&row, &columns, &mut times).map_err(at_line)?);
             header = Some(columns);
         }
-        if messages.len() > MESSAGES_MAX {
+        if trace.rows.len() > MESSAGES_MAX {
             return Err(TraceError::TooLong);
         }
     }
     times.finish().map_err(|(line, rule)| TraceError::Line { line, rule })?;
-    let columns = header.as_ref().and_then(Columns::describe);
-    if messages.is_empty() { Err(TraceError::Empty) } else { Ok(Trace { messages, columns }) }
+    trace.columns = header.as_ref().and_then(Columns::describe);
+    if trace.rows.is_empty() { Err(TraceError::Empty) } else { Ok(trace) }
 }
 
-fn message<'a>(row: Row<'a>, columns: &Columns, times: &mut TimeParser) -> Result<Message<'a>, String> {
-    let (cells, separator) = row.cells(columns.separator);
-    if separator.is_some() && columns.has_empty_time(row, &cells) {
+fn message<'a>(row: &'a Row, columns: &Columns, times: &mut TimeParser) -> Result<Message<'a>, String> {
+    let (cells, separator) = (Vec::from_iter(row.texts().map(|text| text.trim_matches('"'))), row.separator);
+    if separator != Separator::Spaces && columns.has_empty_time(row, &cells) {
         return Err("the time is empty: fill in the seconds, or start the line with # to skip it".into());
     }
     let [source, target, time] = columns.select(&cells)?;
@@ -95,7 +122,7 @@ fn message<'a>(row: Row<'a>, columns: &Columns, times: &mut TimeParser) -> Resul
     for id in [source, target] {
         // Checked with a letter before it, because a run puts its prefix there.
         if rollcall_presence::UserId::new(&format!("x{id}")).is_err() || id.is_empty() {
-            let id = rows::quote(id);
+            let id = quote(id);
             return Err(format!("{id} is not a valid user name: use 1 to 127 bytes of A-Z a-z 0-9 . _ ~ : @ + - | ="));
         }
     }
@@ -180,6 +207,9 @@ mod tests {
             "1  2 0  \r\n\r\n2 ann 30 \r\n",
             "user1, user2, time\r\n1, 2, 0\r\n2, ann, 30",
             "sep=;\r\nSource;Target;Seconds;;\r\n1;2;0;;\r\n2;ann;30;;\r\n",
+            "Monthly report,,\nsource,target,seconds\n1,2,0\n2,ann,30\n",
+            " from | to  | at \n------+-----+----\n    1 | 2   |  0\n    2 | ann | 30\n(2 rows)\n",
+            "{\"from\":1,\"to\":2,\"at\":0}\n{\"at\":30,\"from\":2,\"to\":\"ann\"}\n",
             "Source;Target;Seconds\n1;2;0\n2;ann;30\n",
             "\"from\",\"to\",\"at\"\n\"1\",\"2\",0\n2,\"ann\",\"30\"\n",
         ] {
@@ -261,9 +291,9 @@ mod tests {
     #[test]
     fn the_chosen_columns_are_named_unless_they_are_positional() {
         let wanted = r#"reading the source from column 2 ("from"), the target from column 1 ("to") and the time from column 3 ("at")"#;
-        assert_eq!(parse("to,from,at\n1,2,0\n").unwrap().columns.as_deref(), Some(wanted));
+        assert_eq!(parse("to,from,at\n1,2,0\n".as_bytes()).unwrap().columns.as_deref(), Some(wanted));
         for text in ["1,2,0\n", "from,to,at,text\n1,2,0,hi\n"] {
-            assert_eq!(parse(text).unwrap().columns, None, "{text:?}");
+            assert_eq!(parse(text.as_bytes()).unwrap().columns, None, "{text:?}");
         }
     }
 
@@ -281,7 +311,7 @@ mod tests {
     #[test]
     fn an_error_names_the_line_and_the_fix() {
         for (text, line, fix) in [
-            ("Monthly report,,\nsource,target,seconds\n", 1, "start the line with #"),
+            ("1,2,0\nMonthly report,,\n", 2, "start the line with #"),
             ("1,2,0\n1,2,1,1000\n", 2, "name every column"),
             ("source,target,seconds\n1,2,114,878\n", 2, "name every column"),
             ("id,who,target,seconds\n", 1, "name it `source`"),

@@ -1,6 +1,6 @@
 //! Parses the times of a trace: whole numbers, decimals with a point or a comma, and exponents. Fractions are dropped.
 
-use super::rows::quote;
+use crate::table::{Separator, quote};
 
 /// Later times than this count milliseconds since 1970, or even smaller units: in seconds they would lie after the year 5000. The limit
 /// also keeps every later sum of milliseconds within 64 bits.
@@ -27,7 +27,7 @@ pub(super) struct TimeParser {
 
 impl TimeParser {
     /// The whole part of `cell`, which is in a row with this line number and separator.
-    pub(super) fn parse(&mut self, cell: &str, line: usize, separator: Option<char>) -> Result<u64, String> {
+    pub(super) fn parse(&mut self, cell: &str, line: usize, separator: Separator) -> Result<u64, String> {
         if let Ok(whole) = cell.parse() {
             return Ok(whole);
         }
@@ -53,7 +53,7 @@ impl TimeParser {
             let may_be_thousands =
                 (1..=3).contains(&whole.len()) && !whole.starts_with('0') && fraction.len() == 3 && digits.is_none();
             // Locales that group thousands with points do not separate columns with commas.
-            if !may_be_thousands || is_point && separator == Some(',') {
+            if !may_be_thousands || is_point && separator == Separator::Byte(b',') {
                 mark.is_decimal = true;
             } else if mark.ambiguous.is_none() {
                 mark.ambiguous = Some((line, cell.to_owned()));

@@ -1,0 +1,98 @@
+//! Decodes an input into numbered lines, with lookahead.
+//!
+//! Bytes that are invalid in the encoding become U+FFFD, so they matter only in the cells that a command uses.
+
+use encoding_rs::{Encoding, UTF_16BE, UTF_16LE};
+use encoding_rs_io::DecodeReaderBytesBuilder;
+use std::{
+    collections::VecDeque,
+    io::{self, BufRead, BufReader, Cursor, Read},
+};
+
+/// The size of the read buffer, and of the start of the input from which the line ending is detected.
+const BUFFER_BYTES: usize = 64 * 1_024;
+/// Longest line, and the most text that is read ahead. A file of another kind must not fill the memory.
+const LINE_MAX_BYTES: usize = 16 * 1_024 * 1_024;
+
+/// Why the rest of a table cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TableError {
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error("line {0} is longer than {LINE_MAX_BYTES} bytes: expected one row per line")]
+    LongLine(usize),
+    #[error("the input is compressed: pipe it through `{0} -dc`, and pass - as the file")]
+    Compressed(&'static str),
+    #[error("the input is a workbook or an archive: save the sheet as CSV UTF-8")]
+    Workbook,
+    #[error("the input is JSON, but not JSON Lines: convert an array with `jq -c '.[]'`, or objects with `jq -c .`")]
+    JsonDocument,
+}
+
+/// The lines of an input, without their endings.
+pub(super) struct Lines<'a> {
+    input: Box<dyn BufRead + 'a>,
+    ending: u8,
+    ahead: VecDeque<String>,
+    ahead_bytes: usize,
+    /// The number of the line that was taken last.
+    pub(super) number: usize,
+}
+
+impl<'a> Lines<'a> {
+    /// A byte-order mark overrides `encoding`.
+    pub(super) fn new(mut input: impl Read + 'a, encoding: Option<&'static Encoding>) -> Result<Self, TableError> {
+        let start = read_start(&mut input)?;
+        let detected = match start[..] {
+            [0x1F, 0x8B, ..] => return Err(TableError::Compressed("gzip")),
+            [0x28, 0xB5, 0x2F, 0xFD, ..] => return Err(TableError::Compressed("zstd")),
+            [b'P', b'K', 3, 4, ..] | [0xD0, 0xCF, 0x11, 0xE0, ..] => return Err(TableError::Workbook),
+            [1..=255, 0, ..] => Some(UTF_16LE),
+            [0, 1..=255, ..] => Some(UTF_16BE),
+            _ => None,
+        };
+        let mut decoded = DecodeReaderBytesBuilder::new()
+            .encoding(encoding.or(detected))
+            .bom_override(true)
+            .build(Cursor::new(start).chain(input));
+        let start = read_start(&mut decoded)?;
+        // Excel's "CSV (Macintosh)" ends lines with `\r` alone.
+        let ending = if start.contains(&b'\r') && !start.contains(&b'\n') { b'\r' } else { b'\n' };
+        let input = Box::new(BufReader::with_capacity(BUFFER_BYTES, Cursor::new(start).chain(decoded)));
+        Ok(Self { input, ending, ahead: VecDeque::new(), ahead_bytes: 0, number: 0 })
+    }
+
+    /// Takes the next line.
+    pub(super) fn pop(&mut self) -> Result<Option<String>, TableError> {
+        self.peek(0)?;
+        Ok(self.ahead.pop_front().inspect(|line| {
+            self.number += 1;
+            self.ahead_bytes -= line.len();
+        }))
+    }
+
+    /// The line `offset` lines after the next. `None` after the end of the input, or too far ahead.
+    pub(super) fn peek(&mut self, offset: usize) -> Result<Option<&str>, TableError> {
+        while self.ahead.len() <= offset && self.ahead_bytes < LINE_MAX_BYTES {
+            let mut bytes = Vec::new();
+            match self.input.by_ref().take(LINE_MAX_BYTES as u64).read_until(self.ending, &mut bytes)? {
+                0 => break,
+                LINE_MAX_BYTES => return Err(TableError::LongLine(self.number + self.ahead.len() + 1)),
+                _ => {}
+            }
+            let mut line = String::from_utf8(bytes).unwrap_or_else(|e| String::from_utf8_lossy(e.as_bytes()).into());
+            // DOS ends a file with Ctrl-Z, and each of several concatenated files may have a byte-order mark.
+            line.truncate(line.trim_end_matches(['\r', '\n', '\x1a']).len());
+            line.drain(..line.len() - line.trim_start_matches('\u{feff}').len());
+            self.ahead_bytes += line.len();
+            self.ahead.push_back(line);
+        }
+        Ok(self.ahead.get(offset).map(String::as_str))
+    }
+}
+
+fn read_start(input: &mut impl Read) -> io::Result<Vec<u8>> {
+    let mut start = Vec::new();
+    input.take(BUFFER_BYTES as u64).read_to_end(&mut start)?;
+    Ok(start)
+}

@@ -1,0 +1,19 @@
+//! Reads tables as databases and spreadsheets export them, for `import`, `replay` and `bench --graph`.
+//!
+//! `lines` decodes the input, `delimited` and `json` split it into cells, and `header` finds titles and the header. The input is read
+//! once and never held whole. Cells stay text: each command decides what they mean.
+
+mod delimited;
+mod header;
+mod ids;
+mod json;
+mod lines;
+mod reader;
+mod row;
+
+pub(crate) use delimited::Dialect;
+pub(crate) use header::{FirstRow, words};
+pub(crate) use ids::Ids;
+pub(crate) use lines::TableError;
+pub(crate) use reader::{ReadOptions, Table, open};
+pub(crate) use row::{Cell, CellKind, Row, SPREADSHEET_ERRORS, Separator, quote};
