@@ -57,6 +57,11 @@ impl Credentials {
         self.token(SERVICE_USER, "service", work + MINTED_TTL)
     }
 
+    /// Tokens that may act for every user, a new one for each request.
+    pub(crate) fn service_tokens(&self) -> Tokens {
+        self.tokens(SERVICE_USER, "service")
+    }
+
     /// A token for the cluster endpoints.
     pub(crate) fn admin(&self) -> Result<String, MintError> {
         self.token(SERVICE_USER, "admin", MINTED_TTL)

@@ -6,6 +6,7 @@
 //!
 //! The `///` comments on commands and options are their help texts: `clap` prints them.
 
+use crate::import::options::InputOptions;
 use clap::{
     ArgGroup, Args, Parser, Subcommand, ValueEnum,
     builder::{PossibleValuesParser, TypedValueParser as _},
@@ -17,7 +18,7 @@ use rollcall_node::process::commands::{
     recover::RecoverOptions,
     serve::ServeOptions,
 };
-use rollcall_presence::NodeName;
+use rollcall_presence::{GroupId, NodeName, UserId};
 use std::{path::PathBuf, sync::LazyLock, time::Duration};
 
 static VERSION: LazyLock<String> = LazyLock::new(|| rollcall_api::release::current().to_string());
@@ -41,6 +42,10 @@ pub(crate) enum Command {
     Connect(ConnectOptions),
     /// Watch users, rooms or groups without going online
     Watch(WatchOptions),
+    /// Explain what one user sees of another, why, and how to change it
+    Explain(ExplainOptions),
+    /// Import contacts, blocks, groups, profiles or last-seen times from a file
+    Import(ImportOptions),
     /// Show the health of the cluster and its nodes
     Status(StatusOptions),
     /// List recent cluster events: joins, failures, drains, repairs, restores and upgrades
@@ -180,6 +185,40 @@ pub(crate) struct WatchOptions {
     /// Print each presence, room change or roster change as one line of JSON
     #[arg(long)]
     pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) client: ClientOptions,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:\n  rollcall explain bob alice    # why does alice look offline to bob?")]
+pub(crate) struct ExplainOptions {
+    /// User who is looking
+    pub(crate) viewer: UserId,
+    /// User who is looked at
+    pub(crate) user: UserId,
+    /// Comma-separated groups that the viewer's token names, with groups_mode = "active" [default: all stored groups]
+    #[arg(long, value_name = "GROUP", value_delimiter = ',')]
+    pub(crate) groups: Option<Vec<GroupId>>,
+    #[command(flatten)]
+    pub(crate) client: ClientOptions,
+}
+
+#[derive(Debug, Args)]
+#[command(
+    after_help = "The whole input is validated before anything is sent. Lists are added to, and profiles are replaced. It is \
+     safe to rerun. Import blocks first, so that no user is ever visible to someone they blocked.\n\nExamples:\n  \
+     rollcall import contacts friends.csv --mutual --dry-run\n  psql --csv -c 'TABLE members' | rollcall import groups - \
+     --columns team_id,user_id"
+)]
+pub(crate) struct ImportOptions {
+    /// Only validate the input and print what it contains; needs no server or token
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    #[command(flatten)]
+    pub(crate) input: InputOptions,
+    /// Maximum number of requests in flight; fewer are sent while the cluster is slow
+    #[arg(long, value_name = "N", default_value_t = 256, value_parser = clap::value_parser!(u16).range(1..=1_024))]
+    pub(crate) concurrency: u16,
     #[command(flatten)]
     pub(crate) client: ClientOptions,
 }
@@ -439,7 +478,7 @@ pub(crate) struct BenchOptions {
     /// Friends per user, half on each side in a ring; must be even and less than --users
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(2..=5_000))]
     pub(crate) friends: u32,
-    /// Read the friend graph from an edge list instead of using a ring: two names per line, as in the snap.stanford.edu datasets
+    /// Read the friend graph from an edge list instead of using a ring: two names per row, as CSV or as in the snap.stanford.edu datasets
     #[arg(long, value_name = "FILE", conflicts_with_all = ["users", "friends"])]
     pub(crate) graph: Option<PathBuf>,
     /// Fan-out test instead of a ring: one user changes status and N friends watch

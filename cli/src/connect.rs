@@ -20,7 +20,6 @@ use serde_json::{Map, json};
 use std::{
     collections::BTreeMap,
     io::{BufRead as _, IsTerminal as _, Write as _},
-    time::{SystemTime, UNIX_EPOCH},
 };
 use tokio::sync::mpsc;
 
@@ -257,17 +256,12 @@ pub(crate) fn print(event: &Event, user: &str) -> Result<(), Failure> {
 
 /// Prints a presence to standard output.
 pub(crate) fn print_presence(presence: &Presence<'_>) -> Result<(), Failure> {
-    print_line(&terminal::line(presence, now_ms()))
+    print_line(&terminal::line(presence, terminal::now_ms()))
 }
 
 /// Prints a change of a roster to standard output.
 pub(crate) fn print_roster(change: &RosterChange) -> Result<(), Failure> {
-    terminal::roster_lines(change, now_ms()).iter().try_for_each(|line| print_line(line))
-}
-
-fn now_ms() -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
+    terminal::roster_lines(change, terminal::now_ms()).iter().try_for_each(|line| print_line(line))
 }
 
 fn print_line(line: &str) -> Result<(), Failure> {

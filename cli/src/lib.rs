@@ -13,9 +13,11 @@ mod connect;
 mod decommission;
 mod dev;
 mod events;
+mod explain;
 mod failure;
 mod finalize;
 mod health;
+mod import;
 mod latency;
 mod manual;
 mod open_files;
@@ -145,6 +147,8 @@ pub fn run() -> ExitCode {
         Some(Command::Completions(options)) => manual::complete(&options),
         Some(Command::Manual(options)) => manual::write(&options),
         Some(Command::Restore(options)) => run_async(restore::run(&options)),
+        Some(Command::Import(options)) => import::run(&options),
+        Some(Command::Explain(options)) => run_async(explain::run(&options)),
         Some(Command::Watch(options)) => run_async(watch::run(&options)),
         Some(Command::Replay(options)) => run_async(replay::run(&options)).and_then(verdict_to_result),
         Some(Command::Bench(options)) => run_async(bench::run(&options)).and_then(verdict_to_result),

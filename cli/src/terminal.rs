@@ -8,7 +8,10 @@ use indicatif::{ProgressBar, ProgressStyle};
 use rollcall_client::{Member, Presence, RoomChange, RosterChange, Status};
 use rollcall_config::printable;
 use serde_json::Value;
-use std::io::Write as _;
+use std::{
+    io::Write as _,
+    time::{SystemTime, UNIX_EPOCH},
+};
 
 /// Prints a message to standard error, without control characters and the credentials in URLs.
 pub(crate) fn note(text: &str) {
@@ -93,6 +96,17 @@ fn state(member: &Member) -> String {
     }
     text.retain(|c| !printable::is_control(c)); // control characters could manipulate the terminal
     text
+}
+
+/// The current Unix time in milliseconds.
+pub(crate) fn now_ms() -> u64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// A number with its noun: `1 row`, `2 rows`.
+pub(crate) fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// Formats a time span in the largest unit that fits.

@@ -1,0 +1,135 @@
+//! `rollcall explain`: says what one user sees of another, why, and which call would change it.
+//!
+//! The server decides the visibility. Asking in both directions reveals a contact that was added the wrong way around.
+
+use super::{
+    client::{self, Credentials},
+    command_line::ExplainOptions,
+    failure::Failure,
+    terminal,
+};
+use rollcall_client::{Client, ClientError, Presence, Status};
+use rollcall_presence::GroupId;
+use serde::Deserialize;
+use std::io::Write as _;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Reason {
+    #[serde(rename = "self")]
+    Own,
+    BlockedByUser,
+    BlockedByViewer,
+    Everyone,
+    Contact,
+    Group,
+    NotAContact,
+    #[serde(other)]
+    Other,
+}
+
+#[derive(Deserialize)]
+struct Visibility<'a> {
+    visible: bool,
+    reason: Reason,
+    groups: Vec<GroupId>,
+    invisible: bool,
+    #[serde(borrow)]
+    presence: Presence<'a>,
+}
+
+#[derive(Deserialize)]
+struct Ban {
+    banned: bool,
+}
+
+/// Prints the explanation.
+pub(crate) async fn run(options: &ExplainOptions) -> Result<(), Failure> {
+    let client = Client::new(client::server(&options.client)?, Credentials::of(&options.client)?.service_tokens())?;
+    let (viewer, user) = (options.viewer.as_str(), options.user.as_str());
+    let query = options.groups.as_ref().map(|groups| format!("?groups={}", groups.join(",").replace('+', "%2B")));
+    let forward = match client.get(&format!("/v1/users/{user}/visibility/{viewer}{}", query.unwrap_or_default())).await
+    {
+        Err(error @ ClientError::Refused { status: 404, .. }) => {
+            return Err(Failure::failed(format!("{error}; if the URL is right, upgrade the cluster first")));
+        }
+        response => response?,
+    };
+    let reverse = client.get(&format!("/v1/users/{viewer}/visibility/{user}")).await?;
+    let (forward, reverse): (Visibility<'_>, Visibility<'_>) = (client.read(&forward)?, client.read(&reverse)?);
+    let mut lines = vec![format!("{viewer} sees: {}", terminal::line(&forward.presence, terminal::now_ms()))];
+    lines.extend(permission(viewer, user, &forward, &reverse));
+    lines.extend(state(user, &forward));
+    for id in [user].into_iter().chain((viewer != user).then_some(viewer)) {
+        match client.get(&format!("/v1/users/{id}/ban")).await.and_then(|text| client.read(&text)) {
+            Ok(Ban { banned: true }) => {
+                lines.push(format!("{id} is banned and cannot connect. To lift the ban: DELETE /v1/users/{id}/ban"));
+            }
+            Ok(Ban { banned: false }) => {}
+            Err(error) => terminal::note(&format!("cannot check whether {id} is banned: {error}")),
+        }
+    }
+    writeln!(anstream::stdout(), "{}", lines.join("\n")).map_err(Failure::output)
+}
+
+/// Why the viewer may or may not see the user, and how to change that.
+fn permission(viewer: &str, user: &str, forward: &Visibility<'_>, reverse: &Visibility<'_>) -> Vec<String> {
+    let names = |groups: &[GroupId]| groups.iter().map(GroupId::as_str).collect::<Vec<_>>().join(", ");
+    let (contact, block) = (format!("/v1/users/{user}/contacts/{viewer}"), format!("/v1/users/{user}/blocks/{viewer}"));
+    let (hide, own_block) = (format!("PUT {block}"), format!("/v1/users/{viewer}/blocks/{user}"));
+    let (why, call) = match forward.reason {
+        Reason::Own => return vec!["Users can always see themselves.".into()],
+        Reason::Other => return vec!["This release does not know the server's reason: upgrade the CLI.".into()],
+        Reason::BlockedByUser if reverse.reason == Reason::BlockedByUser => {
+            ("they have blocked each other".into(), format!("DELETE {block} and DELETE {own_block}"))
+        }
+        Reason::BlockedByUser => (format!("{user} has blocked {viewer}"), format!("DELETE {block}")),
+        Reason::BlockedByViewer => (format!("{viewer} has blocked {user}"), format!("DELETE {own_block}")),
+        Reason::Everyone => ("presence.visibility is \"everyone\"".into(), hide),
+        Reason::Contact if forward.groups.is_empty() => {
+            (format!("{viewer} is in {user}'s contacts"), format!("DELETE {contact}"))
+        }
+        Reason::Contact => {
+            (format!("{viewer} is in {user}'s contacts, and both are in {}", names(&forward.groups)), hide)
+        }
+        Reason::Group => (format!("both are members of {}", names(&forward.groups)), hide),
+        Reason::NotAContact if reverse.groups.is_empty() => {
+            (format!("{viewer} is not in {user}'s contacts, and they share no group"), format!("PUT {contact}"))
+        }
+        Reason::NotAContact => {
+            let groups = names(&reverse.groups);
+            (
+                format!("{viewer} is not in {user}'s contacts, and the token names no shared group ({groups})"),
+                format!("PUT {contact}"),
+            )
+        }
+    };
+    let can = if forward.visible { "can" } else { "cannot" };
+    let mut lines = vec![format!("{viewer} {can} see {user}, because {why}.")];
+    if (forward.reason, reverse.reason) == (Reason::NotAContact, Reason::Contact) {
+        lines.push(format!("The contact was added in the other direction: {user} is in {viewer}'s contacts, which lets {user} see {viewer}."));
+    }
+    lines.push(format!("To change that: {call}"));
+    if forward.reason == Reason::Contact && matches!(reverse.reason, Reason::NotAContact | Reason::Group) {
+        lines.push(format!(
+            "{user} is not in {viewer}'s contacts, so a client that watches only those does not list {user}. To make it \
+             mutual: PUT /v1/users/{viewer}/contacts/{user}"
+        ));
+    }
+    lines
+}
+
+/// Why the user is offline, apart from the viewer's permission.
+fn state(user: &str, Visibility { visible, invisible, presence, .. }: &Visibility<'_>) -> Option<String> {
+    if *invisible {
+        Some(format!("{user} is invisible, and looks offline to everyone. To end that: DELETE /v1/users/{user}/status"))
+    } else if !visible || presence.status != Status::Offline {
+        None
+    } else if presence.version == 0 {
+        Some(format!(
+            "{user} has never been online. Check that the user's tokens have exactly this ID, including its case."
+        ))
+    } else {
+        Some(format!("{user} has no session. For the reason: GET /v1/users/{user}/history"))
+    }
+}

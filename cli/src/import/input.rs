@@ -1,0 +1,210 @@
+//! Reads and validates the whole input of an import, and reports how it was understood. It sends nothing.
+
+use super::{
+    columns::{Columns, list},
+    options::{InputOptions, Kind},
+    plan::Plan,
+    values,
+};
+use crate::{
+    table::{Dialect, FirstRow, ReadOptions, Row, Table, TableError},
+    terminal::counted,
+};
+use std::io::Read;
+
+/// Maximum invalid rows that are listed, unless they are skipped. One wrong option can invalidate every row.
+const LISTED_MAX: usize = 20;
+/// Maximum rows. The numbers of their ids fit into 32 bits.
+const ROWS_MAX: usize = 2_000_000_000;
+
+/// Why the input cannot be imported.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum InputError {
+    #[error(transparent)]
+    Table(#[from] TableError),
+    #[error("the input is empty")]
+    Empty,
+    #[error("the input has more than {ROWS_MAX} rows: split it")]
+    TooLong,
+    #[error("line {line}: {why}")]
+    Columns { line: usize, why: String },
+    #[error(
+        "line {line}: cannot tell whether {cells} is a header: pass --header or --no-header (or --skip-lines for a title)"
+    )]
+    Header { line: usize, cells: String },
+    #[error("{} out of {rows}: correct the input, or pass --skip-invalid", counted(*.invalid, "invalid row"))]
+    Invalid { invalid: usize, rows: usize },
+    #[error("no row is valid")]
+    AllInvalid,
+    #[error(
+        "all long numeric IDs, such as {0}, end in zeros, as if a spreadsheet had rounded them: export the column as \
+         text (if they are real IDs, pass --verbatim-ids)"
+    )]
+    Zeroed(String),
+}
+
+/// A validated input.
+pub(super) struct Input {
+    pub(super) plan: Plan,
+    pub(super) rows: usize,
+    pub(super) invalid: usize,
+    /// The rows whose profile or time is null.
+    pub(super) null: usize,
+}
+
+/// Reads `source` to its end. `report` receives the messages for the user.
+pub(super) fn read(
+    source: impl Read,
+    options: &InputOptions,
+    now_ms: u64,
+    mut report: impl FnMut(String),
+) -> Result<Input, InputError> {
+    let dialect = if options.kind.is_list() { Dialect::Ids } else { Dialect::Values };
+    let InputOptions { separator, encoding, skip_lines, .. } = *options;
+    let mut table = Table::new(source, dialect, ReadOptions { separator, encoding, skip_lines })?;
+    if let Some(line) = table.title_end {
+        report(format!("skipping a title that ends in line {line}"));
+    }
+    let first = table.next_record()?.ok_or(InputError::Empty)?;
+    let ambiguous = || InputError::Header { line: first.line, cells: list(first.texts()) };
+    // An unknown first row is data if other rows have both its ids.
+    let (is_header, mut is_confirmed) = match first_row(&table, options) {
+        FirstRow::Header => (true, [true; 2]),
+        FirstRow::Data => (false, [true; 2]),
+        FirstRow::Unknown if options.kind.is_list() => (false, [false; 2]),
+        FirstRow::Unknown | FirstRow::Ambiguous => return Err(ambiguous()),
+    };
+    let mut columns =
+        Columns::choose(options, &first, is_header).map_err(|why| InputError::Columns { line: first.line, why })?;
+    if is_header {
+        report(columns.describe(options.kind, &first));
+    }
+    let mut input = Input { plan: Plan::new(options.kind), rows: 0, invalid: 0, null: 0 };
+    let (mut next, mut known_keys) = (Some(first.clone()), table.keys.len());
+    while let Some(row) = next {
+        if !(is_header && row.repeats(&first)) {
+            input.add(&row, &columns, options, now_ms, &mut report);
+        }
+        if is_confirmed != [true; 2] && !row.repeats(&first) {
+            for (is_confirmed, at) in is_confirmed.iter_mut().zip(columns.required) {
+                *is_confirmed |= columns.required.iter().any(|other| row.text(*other) == first.text(at));
+            }
+        }
+        if input.rows > ROWS_MAX {
+            return Err(InputError::TooLong);
+        }
+        next = table.next_record()?;
+        for (at, key) in table.keys.iter().enumerate().skip(known_keys) {
+            if options.kind == Kind::Profiles && options.columns.is_empty() {
+                report(format!("also reading the meta key {key:?}"));
+                columns.meta.push((key.clone(), at));
+            }
+        }
+        known_keys = table.keys.len();
+    }
+    if is_confirmed == [true; 2] { input.finish(options) } else { Err(ambiguous()) }
+}
+
+fn first_row(table: &Table<'_>, options: &InputOptions) -> FirstRow {
+    let names_columns = options.columns.iter().take(2).any(|column| column.trim().parse::<usize>().is_err());
+    if options.no_header && table.keys.is_empty() {
+        FirstRow::Data
+    } else if options.header || names_columns {
+        FirstRow::Header
+    } else {
+        table.first_row
+    }
+}
+
+impl Input {
+    fn add(
+        &mut self,
+        row: &Row,
+        columns: &Columns,
+        options: &InputOptions,
+        now_ms: u64,
+        report: &mut impl FnMut(String),
+    ) {
+        self.rows += 1;
+        if let Err(why) = self.add_valid(row, columns, options, now_ms) {
+            self.invalid += 1;
+            if self.invalid <= LISTED_MAX || options.skip_invalid {
+                report(format!("line {}: {why}", row.line));
+            }
+        } else if self.rows - self.invalid == 1 && options.kind.is_list() {
+            report(format!("line {} means: {}", row.line, meaning(columns.required.map(|at| row.text(at)), options)));
+        }
+    }
+
+    fn add_valid(&mut self, row: &Row, columns: &Columns, options: &InputOptions, now_ms: u64) -> Result<(), String> {
+        check_shape(row, columns, options)?;
+        let id = |n: usize| values::id(row.text(columns.required[n]), options.kind.columns()[n], options);
+        let (plan, owner) = (&mut self.plan, id(0)?);
+        let number = plan.ids.number(owner);
+        match options.kind {
+            Kind::Contacts | Kind::Blocks | Kind::Groups => {
+                let entry = plan.ids.number(id(1)?);
+                if entry == number && options.kind != Kind::Groups {
+                    return Err(format!("both users are {owner}"));
+                }
+                plan.add_entry(number, entry);
+                if options.mutual {
+                    plan.add_entry(entry, number);
+                }
+            }
+            Kind::Profiles => match values::profile(row, columns, options)? {
+                Some(profile) => plan
+                    .add_profile(number, &profile, row.line)
+                    .map_err(|line| format!("{owner} has a different profile in line {line}"))?,
+                None => self.null += 1,
+            },
+            Kind::LastSeen => match row.cells.get(columns.required[1]).filter(|cell| !cell.is_null()) {
+                Some(cell) => plan.add_time(number, values::time(&cell.text, options, now_ms)?),
+                None => self.null += 1,
+            },
+        }
+        Ok(())
+    }
+
+    fn finish(mut self, options: &InputOptions) -> Result<Self, InputError> {
+        if self.invalid > 0 && self.invalid == self.rows {
+            return Err(InputError::AllInvalid);
+        }
+        if self.invalid > 0 && !options.skip_invalid {
+            return Err(InputError::Invalid { invalid: self.invalid, rows: self.rows });
+        }
+        if let Some(id) = values::zeroed_id(&self.plan.ids).filter(|_| !options.verbatim_ids) {
+            return Err(InputError::Zeroed(id.to_owned()));
+        }
+        self.plan.finish();
+        Ok(self)
+    }
+}
+
+fn check_shape(row: &Row, columns: &Columns, options: &InputOptions) -> Result<(), String> {
+    let is_name = |n: usize| row.text(columns.required[n]).eq_ignore_ascii_case(options.kind.columns()[n]);
+    let why = match &row.error {
+        Some(error) => return Err(error.clone()),
+        None if row.cells.len() > columns.width => "more columns than in the first row",
+        None if !row.has_empty_end && columns.required.iter().any(|at| *at >= row.cells.len()) => "too few columns",
+        None if is_name(0) && is_name(1) && !options.verbatim_ids => {
+            return Err(format!(
+                "this is a header: if the lines above are a title, pass --skip-lines {}",
+                row.line - 1
+            ));
+        }
+        None => return Ok(()),
+    };
+    Err(format!("{why}: {} (check the quotes, or pass --separator)", list(row.texts())))
+}
+
+/// What a row of two ids does, so that the user notices swapped columns.
+fn meaning([owner, entry]: [&str; 2], options: &InputOptions) -> String {
+    match (options.kind, options.mutual) {
+        (Kind::Contacts, false) => format!("{entry} may see {owner} (for both directions, pass --mutual)"),
+        (Kind::Contacts, true) => format!("{owner} and {entry} may see each other"),
+        (Kind::Blocks, false) => format!("{owner} blocks {entry}"),
+        (Kind::Blocks, true) => format!("{owner} and {entry} block each other"),
+        _ => format!("{entry} is a member of the group {owner}"),
+    }
+}

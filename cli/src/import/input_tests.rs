@@ -1,0 +1,185 @@
+//! Tables of file variants: those that load, with their result, and those that are rejected, with the cause.
+
+use super::{input, options::InputOptions};
+use clap::Parser;
+
+const NOW_MS: u64 = 1_800_000_000_000;
+
+#[derive(Parser)]
+struct Line {
+    #[command(flatten)]
+    input: InputOptions,
+}
+
+/// The requests for `content`, or all messages if it is rejected.
+fn import(args: &str, content: &[u8]) -> Result<String, String> {
+    let options = Line::try_parse_from(format!("import {args} file").split(' ')).unwrap().input;
+    let mut messages = Vec::new();
+    let input = input::read(content, &options, NOW_MS, |message| messages.push(message));
+    let plan = input.map_err(|error| format!("{}\n{error}", messages.join("\n")))?.plan;
+    let mut requests = Vec::new();
+    for owner in &plan.owners {
+        for mut request in plan.requests(*owner) {
+            request.body.sort_all_objects();
+            requests.push(format!("{} {}", plan.ids.text(*owner), request.body));
+        }
+    }
+    Ok(requests.join(" "))
+}
+
+#[track_caller]
+fn assert_all_load(wanted: &str, variants: &[(&str, &str)]) {
+    let results = variants.iter().map(|(args, text)| (args, text, import(args, text.as_bytes())));
+    let wrong: Vec<_> = results.filter(|(_, _, result)| result.as_deref() != Ok(wanted)).collect();
+    assert!(wrong.is_empty(), "expected {wanted}: {wrong:#?}");
+}
+
+const CONTACTS: &str = r#"007 {"add":["auth0|5"]} ann {"add":["007"]}"#;
+
+#[test]
+fn exports_of_contacts_load_without_options() {
+    let variants = [
+        // psql: default, --tuples-only, --csv and \copy.
+        " user_id | friend_id \n---------+-----------\n 007     | auth0|5\n ann     | 007\n(2 rows)\n\n",
+        " 007     | auth0|5\n ann     | 007\n\n",
+        "id,friend_id,user_id,created_at\n1,auth0|5,007,2024-01-01 10:00:00+00\n2,007,ann,\n",
+        "007\tauth0|5\nann\t007\n",
+        // mysql: --batch, --table, and without column names.
+        "user_id\tfriend_id\n007\tauth0|5\nann\t007\n",
+        "+-----+---------+\n| x   | y       |\n+-----+---------+\n| 007 | auth0|5 |\n| ann | 007     |\n+-----+---------+\n2 rows in set (0.00 sec)\n",
+        "+-----+---------+\n| 007 | auth0|5 |\n| ann | 007     |\n+-----+---------+\n",
+        // Spreadsheets.
+        "\u{feff}User ID,Friend ID\r\n007,auth0|5\r\nann,007\r\n",
+        "sep=;\r\nuser;other;;\r\n=\"007\";auth0|5;;\r\n;;;\r\nann;007;;\r\n",
+        "user,other\r007,auth0|5\rann,007",
+        "Friends,\nExported,2024-01-01\n,\nuser,other\n007,auth0|5\nann,007\n",
+        "All our friends\n007,auth0|5\nann,007\n",
+        ",,\n,user,other\n,007,auth0|5\n,ann,007\n",
+        // Scripts and editors.
+        "\"other\", \"user\"\n\"auth0|5\", \"007\" \n\n 007 , ann\n",
+        "# friends, all\nuser,other\n007,auth0|5\n\u{feff}user,other\nann,007\nann,007\n",
+        "user,note,other\n007,\"a, \"\"b\"\"\nc,d,e\",auth0|5\nann,5\" disk,007\n",
+        "{\"user\":\"007\",\"other\":\"auth0|5\"}\n{\"other\":\"007\",\"user\":\"ann\",\"x\":1}\n",
+        "[\"007\",\"auth0|5\"]\n[\"ann\",\"007\"]\n",
+    ];
+    assert_all_load(CONTACTS, &variants.map(|text| ("contacts", text)));
+    let text = "\u{feff}user\tother\r\n007\tauth0|5\r\nann\t007\r\n";
+    for to_bytes in [u16::to_le_bytes, u16::to_be_bytes] {
+        let bytes: Vec<u8> = text.encode_utf16().flat_map(to_bytes).collect();
+        assert_eq!(import("contacts", &bytes).as_deref(), Ok(CONTACTS));
+        assert_eq!(import("contacts", &bytes[2..]).as_deref(), Ok(CONTACTS), "without a byte-order mark");
+    }
+    assert_all_load("", &[("blocks", "user,other\n"), ("blocks", " user | other \n------+-------\n(0 rows)\n")]);
+}
+
+#[test]
+fn headers_and_columns_are_detected_or_selected() {
+    assert_all_load(
+        r#"1 {"add":["123456789012345678901"]}"#,
+        &[
+            ("contacts", "Benutzer;Freund\n1;123456789012345678901\n"),
+            ("contacts", "user_id|friend_id\n1|123456789012345678901\n(1 row)\n"),
+            ("contacts", "{\"user\":1,\"other\":123456789012345678901}"),
+            ("contacts", "user1 user2\n1 123456789012345678901\n"),
+            ("blocks", "blocked_id,blocker_id\n123456789012345678901,1\n"),
+            ("groups", "user_id,team_id\n123456789012345678901,1\n"),
+            ("contacts --columns 3,2", "9,123456789012345678901,1\n"),
+            ("contacts --columns followee,follower", "follower,followee\n123456789012345678901,1\n"),
+            ("contacts --separator : --skip-lines 1", "a:b\n1:123456789012345678901\n"),
+            ("contacts --skip-invalid", "user,other\n\"2,3\n1,123456789012345678901\n\"4\",NULL\n"),
+        ],
+    );
+    assert_all_load(
+        r#"ann {"add":["nan"]} nan {"add":["ann"]}"#,
+        &[
+            ("contacts --verbatim-ids", "ann,nan\nnan,ann\n"),
+            ("contacts --verbatim-ids --mutual --no-header", "ann,nan\n"),
+            ("contacts --verbatim-ids --mutual --header", "wer,wen\nann,nan\n"),
+        ],
+    );
+    let late = format!("ann,bob\n{}bob,ann\n", "cy,dee\n".repeat(300));
+    assert!(import("contacts", late.as_bytes()).is_ok(), "the ids of the first row recur after the sample");
+}
+
+#[test]
+fn profiles_keep_their_text() {
+    let wanted = r#"7 {"meta":{"team":"a\\b"},"name":"\"Zoë\" O, N"}"#;
+    assert_all_load(
+        wanted,
+        &[
+            ("profiles", "user,name,team,x\n7,\"\"\"Zoë\"\" O, N\",a\\b,NULL\n8,,,\n"),
+            ("profiles", " user | name | team \n---+---+---\n 7 | \"Zoë\" O, N | a\\b\n 8 |      | \n(2 rows)\n"),
+            ("profiles --backslash escape --columns 1,2,team=4", "7\t\"Zoë\" O, N\thash\ta\\\\b\n8\t\\N\tx\t\\N\n"),
+            ("profiles", r#"{"user":7,"name":"\"Zoë\" O, N","meta":{"team":"a\\b"},"x":null}"#),
+        ],
+    );
+    let excel = b"user;name;team\r\n7;\"\"\"Zo\xEB\"\" O, N\";a\\b\r\n";
+    assert!(import("profiles", excel).unwrap_err().contains("--encoding"));
+    assert_eq!(import("profiles --encoding windows-1252", excel).as_deref(), Ok(wanted));
+}
+
+#[test]
+fn every_form_of_a_time_gives_the_same_time() {
+    assert_all_load(
+        r#"ann {"at":1732400040000}"#,
+        &[
+            ("last-seen", "ann,1732400040.000000\nann,1732400000\nbob,NULL\ncy,\n"),
+            ("last-seen", "user,time\nann,1732400040000\n"),
+            ("last-seen", "last_seen_at,id\n1732400040000000,ann\n"),
+            ("last-seen", "ann,2024-11-23T22:14:00.000Z\n"),
+            ("last-seen", "ann\t2024-11-23 23:14:00+01\n"),
+            ("last-seen", "ann|2024-11-24 03:44:00+05:30\n"),
+            ("last-seen", "ann,2024-11-23 22:14:00 UTC\n"),
+            ("last-seen --utc-offset -05:00", "ann\t2024-11-23 17:14:00\n"),
+            ("last-seen --utc-offset +00:00 --time-format %m/%d/%Y%t%H:%M", "ann,11/23/2024 22:14\n"),
+        ],
+    );
+}
+
+#[test]
+fn a_rejection_names_the_line_and_the_cause_or_the_option() {
+    let mut wrong = Vec::new();
+    for (args, text, place, cause) in [
+        ("contacts", "wer,wen\nann,bob\n", "line 1: ", "--header or --no-header"),
+        ("contacts", "wer,wen\nann,bob\nwer,wen\n", "line 1: ", "--header or --no-header"),
+        ("contacts", "user1,user2\nuser7,user9\n", "line 1: ", "--header or --no-header"),
+        ("contacts", "1,2\nuser,other\n", "line 2: ", "this is a header"),
+        ("contacts", "1,2,3\n", "line 1: ", "--columns"),
+        ("contacts", "auth0|1|auth0|2\n", "line 1: ", "--separator"),
+        ("contacts", "follower_id,followee_id\n1,2\n", "line 1: ", "--columns"),
+        ("blocks", "user_id,blocked_by\n1,2\n", "line 1: ", "--columns"),
+        ("groups", "user_id,guild\n1,2\n", "line 1: ", "--columns"),
+        ("contacts --columns user,pal", "user,other\n1,2\n", "line 1: ", "no column \"pal\""),
+        ("contacts", "1,2\n\n3,NULL\n", "line 3: ", "null marker"),
+        ("contacts", "1\t2\n\\N\t3\n", "line 2: ", "null marker"),
+        ("contacts", "1,2\n1.23E+17,3\n", "line 2: ", "rounded"),
+        ("contacts", "1;2\n1,23E+17;3\n", "line 2: ", "rounded"),
+        ("contacts", "1,2.0\n", "line 1: ", "rounded"),
+        ("contacts", "123456789012345000,923456789012345000\n", "", "end in zeros"),
+        ("contacts", "1,2\n#N/A,3\n", "line 2: ", "spreadsheet error"),
+        ("contacts", "1,2\n3,3\n", "line 2: ", "both users"),
+        ("contacts", "1,2\n3,4,5\n", "line 2: ", "more columns"),
+        ("contacts", "3\n1,2\n", "line 1: ", "too few columns"),
+        ("contacts", "user,other,x\n1,2,\"a\nb\"\nme,2,c\n", "line 4: ", "user id must be"),
+        ("groups", "#general,1\nacme,2\n", "line 1: ", "group id must be"),
+        ("contacts", "{\"user\":1,\"other\":2}\n{\"user\":1,", "line 2: ", "invalid JSON"),
+        ("contacts", "[{\"user\":1,\"other\":2}]", "", "jq"),
+        ("contacts", "PK\x03\x04", "", "save the sheet as CSV"),
+        ("contacts", "\n", "", "empty"),
+        ("profiles", "id,name,password\n1,Ann,x\n", "line 1: ", "\"password\" would be visible"),
+        ("profiles", "1,Ann\n1,Anne\n", "line 2: ", "different profile in line 1"),
+        ("profiles", "1,\"Ann\n2,Bob\n", "line 1: ", "unmatched quote"),
+        ("profiles", "1\ta\\\\b\n", "line 1: ", "--backslash"),
+        ("last-seen", "ann,2024-11-23 22:14:00\n", "line 1: ", "--utc-offset"),
+        ("last-seen", "ann,1/2/24 10:00\n", "line 1: ", "--time-format"),
+        ("last-seen", "ann,45619.5\n", "line 1: ", "count of days"),
+        ("last-seen", "ann,1.7324E+12\n", "line 1: ", "rounded"),
+        ("last-seen", "ann,1900000000\n", "line 1: ", "future"),
+    ] {
+        match import(args, text.as_bytes()) {
+            Err(messages) if messages.lines().any(|line| line.starts_with(place) && line.contains(cause)) => {}
+            result => wrong.push((text, cause, result)),
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
