@@ -144,6 +144,8 @@ fn a_rejection_names_the_line_and_the_cause_or_the_option() {
         ("contacts", "wer,wen\nann,bob\nwer,wen\n", "line 1: ", "--header or --no-header"),
         ("contacts", "user1,user2\nuser7,user9\n", "line 1: ", "--header or --no-header"),
         ("contacts", "1,2\nuser,other\n", "line 2: ", "this is a header"),
+        ("contacts", "owner,pal\nann,owner\n", "line 1: ", "--header or --no-header"),
+        ("contacts", "-[ RECORD 1 ]\nuser  | 1\nother | 2\n", "", "psql --csv"),
         ("contacts", "1,2,3\n", "line 1: ", "--columns"),
         ("contacts", "auth0|1|auth0|2\n", "line 1: ", "--separator"),
         ("contacts", "follower_id,followee_id\n1,2\n", "line 1: ", "--columns"),

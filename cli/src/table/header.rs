@@ -29,7 +29,7 @@ pub(super) fn locate(rows: &[&Row]) -> (usize, FirstRow) {
         return (at, FirstRow::Header);
     }
     for (at, row) in top.iter().enumerate() {
-        let is_named = names(row) >= 2 && !row.texts().any(|text| text.contains(|c: char| c.is_ascii_digit()));
+        let is_named = names(row) >= 2 && !has_digit(row);
         let is_set_apart = at > 0 && top[at - 1].line + 1 < row.line;
         let is_title = |title: &&Row| {
             let is_prose = title.text(0).contains(' ') || title.text(0).ends_with(':');
@@ -58,11 +58,16 @@ fn classify(rows: &[&Row]) -> FirstRow {
         (2.., true) => FirstRow::Ambiguous,
         (2, false) if is_like_rest => FirstRow::Ambiguous,
         (2, false) => FirstRow::Header,
+        (1, false) if is_like_rest && !has_digit(first) => FirstRow::Ambiguous,
         (_, true) => FirstRow::Data,
         _ if is_like_rest => FirstRow::Data,
         _ if first.filled().count() >= 2 && names + contrasts >= 2 => FirstRow::Header,
         _ => FirstRow::Unknown,
     }
+}
+
+fn has_digit(row: &Row) -> bool {
+    row.texts().any(|text| text.contains(|c: char| c.is_ascii_digit()))
 }
 
 /// How many cells are usual column names.

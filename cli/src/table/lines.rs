@@ -27,6 +27,8 @@ pub(crate) enum TableError {
     Workbook,
     #[error("the input is JSON, but not JSON Lines: convert an array with `jq -c '.[]'`, or objects with `jq -c .`")]
     JsonDocument,
+    #[error("the input has one field per line: export it with `psql --csv` or `mysql --batch`")]
+    Expanded,
 }
 
 /// The lines of an input, without their endings.

@@ -168,6 +168,9 @@ fn detect(lines: &mut Lines<'_>, splitter: &mut Splitter) -> Result<Separator, T
     if sample.first().is_some_and(|line| json::is_document(line)) {
         return Err(TableError::JsonDocument);
     }
+    if sample.first().is_some_and(|line| line.starts_with("-[ RECORD ") || line.contains("* 1. row *")) {
+        return Err(TableError::Expanded);
+    }
     let is_json = 2 * sample.iter().filter(|line| json::is_row(line)).count() >= sample.len().max(1);
     Ok(if is_json { Separator::Json } else { splitter.detect(&sample) })
 }
