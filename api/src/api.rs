@@ -14,12 +14,13 @@ use crate::{
     problem::Problem,
     service::PresenceService,
     sse::resume::Streams,
+    token_check,
     websocket::socket_writer::SocketWriters,
 };
 use bytes::Bytes;
 use ipnet::IpNet;
 use rollcall_config::{Http, Limits, Presence, table::network};
-use rollcall_presence::{Intent, groups::ActiveGroups};
+use rollcall_presence::groups::ActiveGroups;
 use std::{
     fmt,
     sync::OnceLock,
@@ -207,14 +208,16 @@ impl Api {
     pub(crate) async fn sync_claims(&self, identity: &Identity) -> Result<(), Problem> {
         self.sync_groups(identity).await?;
         let (user, synced) = (&identity.user, &self.0.synced_profiles);
-        if let Some(claim) = identity.profile.as_deref().filter(|claim| !synced.contains(user, claim.issued_at_s))
+        if let Some(profile) = identity.profile.as_deref()
+            && !synced.contains(user, profile.claim.issued_at_s)
             && self.rates().user(identity, Cost::default()).is_ok()
         {
             let (service, owner, intent) =
-                (self.options().service.clone(), user.clone(), Intent::ClaimProfile(claim.clone()));
+                (self.options().service.clone(), user.clone(), profile.intent(self.service().protocol_version()));
+            let writing = async move { service.write(&owner, intent, None).await };
             // The request is served either way. After a failure, a request tries again once the entry has expired.
-            let _ = timeout(PROFILE_WAIT, tokio::spawn(async move { service.write(&owner, intent, None).await })).await;
-            synced.insert(user, claim.issued_at_s, None);
+            let _ = timeout(PROFILE_WAIT, tokio::spawn(token_check::scope(identity.user_token(), writing))).await;
+            synced.insert(user, profile.claim.issued_at_s, None);
         }
         Ok(())
     }

@@ -26,6 +26,7 @@ pub mod service;
 mod sse;
 mod starting;
 pub mod stats;
+pub mod token_check;
 pub mod warnings;
 mod websocket;
 pub mod wire;

@@ -6,6 +6,7 @@
 use crate::{openapi::refs, service::ServiceError};
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, StatusCode, header};
+use rollcall_presence::restrictions::Denial;
 use serde::Serialize;
 use std::borrow::Cow;
 use utoipa::ToSchema;
@@ -22,6 +23,9 @@ pub(crate) enum Code {
     #[serde(rename = "unauthenticated")]
     ClaimRejected,
     Forbidden,
+    /// The user is banned.
+    #[serde(rename = "forbidden")]
+    Banned,
     UnsupportedMediaType,
     PayloadTooLarge,
     InvalidRequest,
@@ -66,7 +70,7 @@ impl Code {
             Self::NotFound | Self::UnknownSession | Self::UserDeleted => StatusCode::NOT_FOUND,
             Self::MethodNotAllowed => StatusCode::METHOD_NOT_ALLOWED,
             Self::Unauthenticated | Self::ClaimRejected => StatusCode::UNAUTHORIZED,
-            Self::Forbidden => StatusCode::FORBIDDEN,
+            Self::Forbidden | Self::Banned => StatusCode::FORBIDDEN,
             Self::UnsupportedMediaType => StatusCode::UNSUPPORTED_MEDIA_TYPE,
             Self::PayloadTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
             Self::InvalidRequest => StatusCode::BAD_REQUEST,
@@ -86,7 +90,7 @@ impl Code {
             Self::NotFound => "Not found",
             Self::MethodNotAllowed => "Method not allowed",
             Self::Unauthenticated | Self::ClaimRejected => "Not authenticated",
-            Self::Forbidden => "Forbidden",
+            Self::Forbidden | Self::Banned => "Forbidden",
             Self::UnsupportedMediaType => "Unsupported media type",
             Self::PayloadTooLarge => "Body too large",
             Self::InvalidRequest => "Invalid request",
@@ -107,7 +111,7 @@ impl Code {
             Self::NotFound => "not_found",
             Self::MethodNotAllowed => "method_not_allowed",
             Self::Unauthenticated | Self::ClaimRejected => "unauthenticated",
-            Self::Forbidden => "forbidden",
+            Self::Forbidden | Self::Banned => "forbidden",
             Self::UnsupportedMediaType => "unsupported_media_type",
             Self::PayloadTooLarge => "payload_too_large",
             Self::InvalidRequest | Self::RequestTimeout | Self::HeadersTooLarge => "invalid_request",
@@ -153,6 +157,9 @@ pub(crate) struct ProblemBody<'a> {
     /// Present with `unknown_session` if the user was deleted in the last day and has not returned.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     user_deleted: bool,
+    /// Present with `forbidden` if the user is banned. Do not retry.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    banned: bool,
 }
 
 impl Problem {
@@ -181,6 +188,7 @@ impl Problem {
             code: self.code,
             request_id,
             user_deleted: self.code == Code::UserDeleted,
+            banned: self.code == Code::Banned,
         };
         // A struct of strings and numbers always serializes.
         let json = serde_json::to_vec(&body).unwrap_or_default();
@@ -213,6 +221,8 @@ impl From<ServiceError> for Problem {
             ServiceError::UnknownSession => Self::new(Code::UnknownSession, detail),
             ServiceError::UserDeleted => Self::new(Code::UserDeleted, detail),
             ServiceError::KeyReused | ServiceError::Conflict(_) => Self::new(Code::Conflict, detail),
+            ServiceError::Denied(Denial::Banned) => Self::new(Code::Banned, detail),
+            ServiceError::Denied(Denial::Revoked | Denial::Undated) => Self::new(Code::ClaimRejected, detail),
             ServiceError::NotInRoom => Self::new(Code::InvalidRequest, detail),
             ServiceError::NotAMember => Self::new(Code::Forbidden, detail),
             ServiceError::LimitExceeded { .. } | ServiceError::TooManyGroups { .. } => {

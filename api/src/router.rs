@@ -9,10 +9,10 @@ use crate::{
     openapi::{self, RouteDescription, descriptions},
     problem::{Code, Problem},
     routes::{
-        cluster, groups, health, lists, metrics, pages, presence, privacy, profile, rooms, sessions, status,
-        users_by_status,
+        activity, bans, cluster, groups, health, lists, metrics, pages, presence, privacy, profile, rooms, sessions,
+        status, users_by_status, visibility,
     },
-    sse, websocket,
+    sse, token_check, websocket,
 };
 use axum::{
     Router,
@@ -22,10 +22,7 @@ use axum::{
     routing::{MethodFilter, MethodRouter, on},
 };
 use bytes::Bytes;
-use futures::{
-    FutureExt,
-    future::{Join, Map, Ready, join, ready},
-};
+use futures::future::BoxFuture;
 use http::{HeaderValue, Method, header};
 use std::sync::LazyLock;
 
@@ -55,7 +52,7 @@ impl Route {
             Method::DELETE => MethodFilter::DELETE,
             _ => MethodFilter::GET,
         };
-        let call = Box::new(move |meter| on(filter, Metered { handler, meter }));
+        let call = Box::new(move |meter| on(filter, Wrapped { handler, meter }));
         Self { path, method, describe, ops: false, audited: false, call }
     }
 
@@ -101,6 +98,7 @@ pub(crate) fn table() -> Vec<Route> {
     let mut all = users();
     all.extend(lists());
     all.extend(groups());
+    all.extend(backends());
     all.extend([
         post("/v1/presence/query", presence::query, descriptions::query),
         get("/v1/connect", websocket::connect, descriptions::connect),
@@ -170,6 +168,18 @@ fn lists() -> Vec<Route> {
     ]
 }
 
+fn backends() -> Vec<Route> {
+    vec![
+        post("/v1/activity/query", activity::query, openapi::backends::query_activity),
+        get("/v1/users/{user}/visibility/{viewer}", visibility::get, openapi::backends::visibility),
+        get("/v1/users/{user}/ban", bans::get, openapi::backends::get_ban),
+        put("/v1/users/{user}/ban", bans::put, openapi::backends::ban).audited(),
+        delete("/v1/users/{user}/ban", bans::delete, openapi::backends::unban).audited(),
+        post("/v1/users/{user}/revoke-tokens", bans::revoke_tokens, openapi::backends::revoke_tokens).audited(),
+        put("/v1/users/{user}/last-seen", presence::put_last_seen, openapi::backends::set_last_seen),
+    ]
+}
+
 fn groups() -> Vec<Route> {
     vec![
         get("/v1/groups/{group}", groups::size, openapi::groups::size),
@@ -210,24 +220,30 @@ fn build(api: &Api, include: impl Fn(&Route) -> bool) -> Router {
     router.fallback(no_route).method_not_allowed_fallback(no_method).with_state(api.clone())
 }
 
-/// A handler that attaches its route's counters to the response. The envelope updates them once the response is complete.
+/// Wraps every handler: completes the [`token_check`], and attaches the route's counters to the response.
+/// The envelope updates them once the response is complete.
 #[derive(Clone)]
-struct Metered<H> {
+struct Wrapped<H> {
     handler: H,
     meter: Meter,
 }
 
-impl<H: Handler<T, Api>, T: 'static> Handler<T, Api> for Metered<H> {
-    type Future = Map<Join<H::Future, Ready<Meter>>, fn((Response, Meter)) -> Response>;
+impl<H: Handler<T, Api>, T: 'static> Handler<T, Api> for Wrapped<H> {
+    type Future = BoxFuture<'static, Response>;
 
     fn call(self, request: Request, api: Api) -> Self::Future {
-        join(self.handler.call(request, api), ready(self.meter)).map(metered)
+        let (service, meter) = (api.options().service.clone(), self.meter);
+        let handling = self.handler.call(request, api);
+        Box::pin(token_check::scope(None, async move {
+            let mut response = handling.await;
+            let failure = response.extensions().get::<Problem>().map(|problem| problem.code);
+            if let Err(denied) = token_check::finish(&*service, failure).await {
+                response = denied.into_response();
+            }
+            response.extensions_mut().insert(meter);
+            response
+        }))
     }
-}
-
-fn metered((mut response, meter): (Response, Meter)) -> Response {
-    response.extensions_mut().insert(meter);
-    response
 }
 
 /// `GET /openapi.json`

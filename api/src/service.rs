@@ -30,9 +30,10 @@ use futures::stream::BoxStream;
 use rollcall_presence::{
     Activity, CommandReply, Device, GroupId, HistoryEntry, Intent, ListKind, MemberId, Meta, NodeName, PartitionId,
     Privacy, Profile, PublicPresence, RequestKey, RoomId, SessionId, SessionKind, SessionStatus, SessionUpdate, Status,
-    StatusSetting, UnixMs, UserId, Viewer, groups::ActiveGroups,
+    StatusSetting, UnixMs, UserId, Viewer, groups::ActiveGroups, restrictions::UserToken,
 };
 use serde::Serialize;
+use std::collections::BTreeSet;
 use utoipa::ToSchema;
 
 /// A presence as a viewer may see it.
@@ -63,6 +64,53 @@ pub struct LiveSession {
     pub last_heartbeat: UnixMs,
     /// Its metadata.
     pub meta: Meta,
+    /// False in its grace period, and for a stream that is not open on its gateway's current connection.
+    pub connected: bool,
+}
+
+/// The connected sessions of a user, regardless of invisibility and privacy.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UserActivity {
+    /// Whether any session is connected.
+    pub is_connected: bool,
+    /// The distinct devices of those that are active, sorted.
+    pub devices: Vec<Device>,
+    /// Whether the manual status or a session status is `dnd`.
+    pub dnd: bool,
+    /// True if the user's home could not confirm this.
+    pub stale: bool,
+}
+
+/// The first rule that decides whether a viewer may see a user.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum VisibilityReason {
+    /// The viewer is the user.
+    #[serde(rename = "self")]
+    Own,
+    /// The user blocks the viewer.
+    BlockedByUser,
+    /// The viewer blocks the user.
+    BlockedByViewer,
+    /// Every user may see every other.
+    Everyone,
+    /// The viewer is in the user's contacts.
+    Contact,
+    /// They share a group.
+    Group,
+    /// Nothing permits the view.
+    NotAContact,
+}
+
+/// Why a viewer may see a user, or not.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Explanation {
+    /// The rule that decides.
+    pub reason: VisibilityReason,
+    /// The groups that they share, sorted.
+    pub groups: Vec<GroupId>,
+    /// Whether the user's manual status is `invisible`.
+    pub is_invisible: bool,
 }
 
 /// One page of an ordered list.
@@ -151,6 +199,21 @@ pub trait PresenceService: Send + Sync + 'static {
 
     /// The live sessions of a user, oldest first.
     async fn sessions(&self, user: &UserId) -> Result<Vec<LiveSession>, ServiceError>;
+
+    /// Whether `users` are at a device, in the given order, duplicates included.
+    async fn activity(&self, users: &[UserId]) -> Result<Vec<UserActivity>, ServiceError>;
+
+    /// Why `viewer` may see `user` through the groups in `scope`, or not.
+    async fn explain(&self, user: &UserId, viewer: &UserId, scope: &GroupScope) -> Result<Explanation, ServiceError>;
+
+    /// When the ban of a user ends, if there is one.
+    async fn banned_until(&self, user: &UserId) -> Result<Option<UnixMs>, ServiceError>;
+
+    /// Fails with `Denied` if the token is revoked or its user is banned. Without the user's home, a replica decides.
+    async fn check_token(&self, token: UserToken) -> Result<(), ServiceError>;
+
+    /// The users of a room's listed, visible members.
+    async fn room_users(&self, room: &RoomId) -> Result<BTreeSet<UserId>, ServiceError>;
 
     /// The manual status and the presence of a user.
     async fn status(&self, user: &UserId) -> Result<(StatusSetting, VisiblePresence), ServiceError>;

@@ -122,7 +122,7 @@ impl Restorer {
         while let Some((len, item)) = Item::read(items).map_err(reread)? {
             let is_void = checked.canceled.iter().any(|void| void.contains(&at));
             at += len as u64;
-            if is_void || !matches!(item, Item::User { .. }) {
+            if is_void || !matches!(item, Item::User { .. } | Item::Restrictions(..)) {
                 continue;
             }
             if batch.len() + len > BATCH_MAX_BYTES {

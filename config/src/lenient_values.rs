@@ -70,7 +70,7 @@ fn normalize_key(given: Value) -> Value {
         let given = std::mem::replace(value, Value::from(""));
         *value = match (name.as_str(), given) {
             ("algorithm", given) => normalize(&ALGORITHMS, given),
-            ("default" | "groups_escape" | "groups_from_keys", given) => {
+            ("default" | "groups_escape" | "groups_from_keys" | "profile_remove_missing", given) => {
                 normalize(&Constraint::Flag { recommended: None }, given)
             }
             ("groups_mode", given) => normalize(&Constraint::OneOf(&["all", "active"]), given),

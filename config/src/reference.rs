@@ -68,6 +68,7 @@ const PROVIDERS: &str = "\
 #   rooms_claim     The claim that grants rooms: rooms by default. If it is empty, no claim does.
 #   name_claim      Optional. The claim that sets the name in the user's profile.
 #   profile_claims  Optional. The claims that are copied into the meta of the user's profile.
+#   profile_remove_missing  If true, a name or profile claim that is missing or null removes the value.
 #   rooms           Optional. Like `auth.rooms`, for this provider.
 #   prefix          Precedes the provider's user and group ids. Required if there are several providers.
 #   ca_file         Optional. A PEM file with more certificates to trust for this provider.

@@ -218,6 +218,7 @@ impl AuthKey {
             rooms_claim: None,
             name_claim: None,
             profile_claims: Vec::new(),
+            profile_remove_missing: false,
         }
     }
 }
@@ -404,6 +405,9 @@ section! {
         /// Whether users can edit their own profiles. If `false`, only services and the claims of tokens set them.
         users_edit_profiles: bool = true, Constraint::Flag { recommended: None },
             "Turn it off when names come from tokens, so that users cannot pose as someone else";
+        /// Whether a user who may join a room can read the names and pictures of its listed members.
+        room_profiles: bool = false, Constraint::Flag { recommended: None },
+            "Turn it on when strangers meet in rooms. It also shows a name to users whom the member has blocked";
     }
 }
 

@@ -46,6 +46,9 @@ macro_rules! with_token_rules {
             /// The claims that are copied into the `meta` of the user's profile.
             #[serde(default)]
             pub profile_claims: Vec<String>,
+            /// Whether a name or profile claim that is missing or `null` removes the value.
+            #[serde(default)]
+            pub profile_remove_missing: bool,
         }
 
         impl $name {
@@ -65,6 +68,7 @@ macro_rules! with_token_rules {
                     rooms_claim: self.rooms_claim.clone(),
                     name_claim: self.name_claim.clone(),
                     profile_claims: self.profile_claims.clone(),
+                    profile_remove_missing: self.profile_remove_missing,
                 }
             }
         }

@@ -106,6 +106,7 @@ impl Stage {
         let session = Some(NewSession { device: Device::new("web").unwrap(), resume });
         self.service
             .connect(ConnectRequest {
+                token: None,
                 viewer,
                 session,
                 group_scope: GroupScope::All,

@@ -9,6 +9,7 @@ mod history_entries;
 mod lists;
 mod profile;
 mod restore;
+mod restrictions;
 mod sessions;
 mod time_correction;
 
@@ -24,9 +25,11 @@ use crate::{
     ledger::Ledger,
     limits::HISTORY_DROP_MAX,
     outcome::{ChangedRow, CommandReply, Outcome, Rejection},
+    profile_claim::MissingClaims,
     public::{self, PublicPresence},
     record::{Profile, SessionUpdate, StatusSetting, UserRecord},
     restored::{RestorePart, RestoreProgress},
+    restrictions::Restrictions,
     status::{ManualStatus, Status},
 };
 use alloc::vec::Vec;
@@ -53,6 +56,8 @@ pub trait Relations {
 
     /// The user's groups and mark.
     fn groups(&self) -> UserGroups;
+    /// The user's ban and revoked tokens.
+    fn restrictions(&self) -> Restrictions;
 
     /// The progress of the user's restore, if one is in progress.
     fn restoring(&self) -> Option<RestoreProgress>;
@@ -299,14 +304,20 @@ impl<R: Relations> Transaction<'_, R> {
             Intent::ChangeGroups { add, remove, max } => self.change_groups(add, remove, *max),
             Intent::SetGroups { groups, issued_at_s, max } => self.set_groups(groups, *issued_at_s, *max),
             Intent::UseGroups { claim, max } => self.use_groups(claim, *max),
-            Intent::DeleteUser => Ok(self.delete_groups()),
+            Intent::DeleteUser => {
+                self.prune_restrictions(true);
+                Ok(self.delete_groups())
+            }
+            Intent::Restrict(change) => self.restrict(*change),
+            Intent::ImportLastSeen(at) => Ok(self.import_last_seen(*at)),
             Intent::PutPrivacy(privacy) => {
                 self.record.privacy = *privacy;
                 Ok(CommandReply::Privacy(*privacy))
             }
             Intent::PutProfile(profile) => Ok(self.set_profile(Some(profile.clone()), self.now / 1_000)),
             Intent::DeleteProfile => Ok(self.set_profile(None, self.now / 1_000)),
-            Intent::ClaimProfile(claim) => Ok(self.claim_profile(claim)),
+            Intent::ClaimProfile(claim) => Ok(self.claim_profile(claim, &MissingClaims::default())),
+            Intent::MirrorProfile(claim, missing) => Ok(self.claim_profile(claim, missing)),
             Intent::DropExpired => Ok(self.drop_expired()),
             Intent::Restore(part) => self.restore(part),
         }
@@ -316,6 +327,7 @@ impl<R: Relations> Transaction<'_, R> {
         let kept = self.record.history_first..self.record.history_next;
         self.drop_history_before(self.first_kept(kept, HISTORY_DROP_MAX));
         self.drop_expired_groups();
+        self.prune_restrictions(false);
         CommandReply::Done
     }
 

@@ -15,9 +15,10 @@ use crate::{
     limits,
     meta::Meta,
     occupancy::OccupancyUpdate,
-    profile_claim::ProfileClaim,
+    profile_claim::{MissingClaims, PROTOCOL_WITH_MISSING_CLAIMS, ProfileClaim},
     record::{Activity, ConnectionRef, Privacy, Profile, SessionKind, SessionStatus, SessionUpdate},
     restored::RestorePart,
+    restrictions::{PROTOCOL_WITH_RESTRICTIONS, RestrictionChange},
     status::ManualStatus,
     webhook::{PROTOCOL_WITH_WEBHOOK_STATE, WebhookUpdate},
 };
@@ -343,6 +344,12 @@ pub enum Intent {
     Stream(StreamRef, Box<StreamCommand>),
     /// Opens a session. At the limit, it displaces the first of these that is still in its grace period.
     OpenDisplacing(Box<Opening>, Vec<Displaceable>),
+    /// Changes the user's ban or revoked tokens.
+    Restrict(RestrictionChange),
+    /// Sets the last-seen time of a user who never had a session.
+    ImportLastSeen(UnixMs),
+    /// Like `ClaimProfile`, and removes what the token lacks.
+    MirrorProfile(ProfileClaim, MissingClaims),
 }
 
 impl Intent {
@@ -384,6 +391,8 @@ impl Intent {
             Self::UpdateOccupancy(_) => PROTOCOL_WITH_ROOM_EVENTS,
             Self::OpenSessionWithMeta(..) | Self::UpdateSession(..) => PROTOCOL_WITH_SESSION_META,
             Self::ClaimProfile(_) => PROTOCOL_WITH_PROFILE_CLAIMS,
+            Self::MirrorProfile(..) => PROTOCOL_WITH_MISSING_CLAIMS,
+            Self::Restrict(_) | Self::ImportLastSeen(_) => PROTOCOL_WITH_RESTRICTIONS,
             Self::OpenDisplacing(..) => PROTOCOL_WITH_DISPLACEMENT,
             Self::Lease(LeaseCommand::Claim(..) | LeaseCommand::Install(..)) => PROTOCOL_WITH_MAJORITY_LEASES,
             Self::Stream(_, command) if matches!(**command, StreamCommand::Expire(_)) => PROTOCOL_WITH_MAJORITY_LEASES,

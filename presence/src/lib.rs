@@ -29,6 +29,7 @@ pub mod public;
 pub mod record;
 pub mod release;
 pub mod restored;
+pub mod restrictions;
 pub mod ring;
 pub mod status;
 pub mod visibility;

@@ -23,6 +23,10 @@ pub const PROFILE_NAME_MAX_BYTES: usize = 128;
 pub const PROFILE_META_MAX_BYTES: usize = 4_096;
 /// Longest `expires_in_s`, seconds: a year.
 pub const EXPIRES_IN_MAX_S: u64 = 31_536_000;
+/// How long tokens stay revoked by default, seconds: a day, which outlasts usual tokens.
+pub const REVOCATION_KEEP_S: u64 = 86_400;
+/// How far ahead the cutoff of a revocation may be, ms: enough for an issuer's clock. It cannot be lowered again.
+pub const REVOCATION_AHEAD_MAX_MS: u64 = 60_000;
 /// Maximum ids in one bulk call of a list.
 pub const LIST_CHANGE_MAX_IDS: usize = 1_000;
 /// Maximum ids in one query.

@@ -10,6 +10,7 @@ use crate::{
     public::PublicPresence,
     record::{Privacy, Profile, Session, StatusSetting},
     restored::{RestoreOutcome, RestorePart, RestoreProgress},
+    restrictions::{Denial, Restrictions},
 };
 use alloc::{boxed::Box, vec::Vec};
 use bincode::{Decode, Encode};
@@ -36,6 +37,8 @@ pub enum CommandReply {
     Profile(Profile),
     /// What happened to a part of a restore.
     Restored(RestoreOutcome),
+    /// The user's ban and revoked tokens.
+    Restrictions(Restrictions),
 }
 
 /// Why a command was rejected. A rejected command changes nothing.
@@ -69,6 +72,9 @@ pub enum Rejection {
     /// The entry was proposed under a protocol version that this node does not support.
     #[error("protocol version {0} is not supported by this node; upgrade it")]
     UnsupportedProtocol(u16),
+    /// The user is banned, or the token of the request is revoked.
+    #[error(transparent)]
+    Denied(Denial),
 }
 
 /// What a limit counts.
@@ -147,6 +153,13 @@ pub enum ChangedRow {
     },
     /// All groups of the user, and the mark, after any of that has changed.
     Groups(UserGroups),
+    /// The user's ban and revoked tokens.
+    Restrictions {
+        /// Their new state.
+        restrictions: Restrictions,
+        /// Whether the user's connections must close, also those without a session.
+        disconnects: bool,
+    },
 }
 
 /// Everything that one command did.

@@ -7,7 +7,7 @@ use crate::{
     meta::Meta,
     record::{Profile, UserRecord},
 };
-use alloc::boxed::Box;
+use alloc::{boxed::Box, vec::Vec};
 use bincode::{Decode, Encode};
 
 /// The claims of a token that belong in its user's profile.
@@ -21,11 +21,24 @@ pub struct ProfileClaim {
     pub issued_at_s: u64,
 }
 
+/// The first protocol version in which a token removes [`MissingClaims`].
+pub const PROTOCOL_WITH_MISSING_CLAIMS: u16 = 7;
+
+/// The parts of a profile that a token removes, because it lacks their claims.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct MissingClaims {
+    /// Whether it removes the name.
+    pub name: bool,
+    /// The keys of the profile's `meta`, each as a JSON string.
+    pub keys: Vec<Box<str>>,
+}
+
 impl ProfileClaim {
     /// The profile after this claim; `None` if it stays. The group `mark` is all that a deletion leaves of a user.
     #[must_use]
     pub fn applied_to(
         &self,
+        missing: &MissingClaims,
         stored: Option<Profile>,
         record: Option<&UserRecord>,
         mark: Option<GroupMark>,
@@ -40,6 +53,10 @@ impl ProfileClaim {
         }
         let stored = stored.unwrap_or_else(Profile::empty);
         let mut meta = stored.meta.clone();
+        let is_kept = |(key, _): &(&str, &str)| missing.keys.iter().all(|other| **other != **key);
+        if !meta.members().iter().all(is_kept) {
+            meta = Meta::from_members(meta.members().into_iter().filter(is_kept), PROFILE_META_MAX_BYTES)?;
+        }
         for member in self.meta.members() {
             let members = meta.members();
             if !members.contains(&member)
@@ -48,6 +65,7 @@ impl ProfileClaim {
                 meta = extended;
             }
         }
-        Some(Profile { name: self.name.clone().or_else(|| stored.name.clone()), meta }).filter(|new| *new != stored)
+        let name = self.name.clone().or_else(|| stored.name.clone().filter(|_| !missing.name));
+        Some(Profile { name, meta }).filter(|new| *new != stored)
     }
 }

@@ -312,6 +312,13 @@ impl Profile {
     pub fn empty() -> Self {
         Self { name: None, meta: Meta::empty() }
     }
+
+    /// What strangers in the same room may see: the name and the picture.
+    #[must_use]
+    pub fn shown_in_rooms(self) -> Self {
+        let picture = self.meta.members().into_iter().filter(|(key, _)| *key == "\"picture\"");
+        Self { name: self.name, meta: Meta::from_members(picture, PROFILE_META_MAX_BYTES).unwrap_or_else(Meta::empty) }
+    }
 }
 
 /// When the user was shown online and offline. Invisibility is applied here already, privacy is not. Only

@@ -58,7 +58,9 @@ impl Reply {
         assert_eq!(problem["status"], status, "{self:?}");
         assert!(problem["title"].as_str().is_some_and(|t| !t.is_empty()), "{self:?}");
         assert_eq!(problem["request_id"].as_str(), self.header("x-request-id"), "{self:?}");
-        let fields = 6 + usize::from(code == "unknown_session" && problem["user_deleted"] == true);
+        let fields = 6
+            + usize::from(code == "unknown_session" && problem["user_deleted"] == true)
+            + usize::from(code == "forbidden" && problem["banned"] == true);
         assert_eq!(problem.as_object().map(serde_json::Map::len), Some(fields), "{self:?}");
         assert!(status != 401 || self.header("www-authenticate") == Some("Bearer"), "{self:?}");
         problem["detail"].as_str().unwrap_or_else(|| panic!("no detail in {self:?}")).to_owned()

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 /// How long a warning outlasts the last such token. That is longer than the usual interval between a user's tokens.
 const RAISED_FOR: Duration = Duration::from_secs(2 * 3_600);
 
-/// The warnings that tokens have raised: at most two for each key or provider.
+/// The warnings that tokens have raised: at most one per cause for each key or provider.
 #[derive(Debug, Default)]
 pub(super) struct ClaimWarnings {
     warnings: Warnings,
@@ -32,6 +32,15 @@ impl ClaimWarnings {
             IgnoredGroups::ListedElsewhere => format!(
                 "tokens of {source} say that their groups are listed elsewhere (_claim_names or hasgroups), so they change no \
                  membership: have the issuer send fewer groups, or manage these users' groups with service calls"
+            ),
+            IgnoredGroups::LongNames => format!(
+                "skipping groups in tokens of {source} whose names are too long; an id has at most 128 bytes, including the \
+                 prefix and 3 for each escaped byte (6 for a Cyrillic letter). Shorten the names, have the issuer send ids \
+                 instead, or exclude these groups with groups_allow"
+            ),
+            IgnoredGroups::ReservedNames => format!(
+                "skipping invalid group ids in tokens of {source}; a name cannot be empty, `.`, `..` or `me`. Rename these \
+                 groups, or exclude them with groups_allow"
             ),
             IgnoredGroups::InvalidNames => format!(
                 "skipping invalid group ids in tokens of {source}; an id is 1 to 128 bytes of A-Z a-z 0-9 . _ ~ @ + - | =. Set \

@@ -95,15 +95,20 @@ impl<'a> ClaimMap<'a> {
         self.non_null(claim)?.map(|time| seconds(claim, &time)).transpose()
     }
 
-    /// The second in which the token was issued. It is rounded down: a token must never count as later than a removal that followed it.
+    /// When the token was issued. It is rounded down: a token must never count as later than a removal that followed it.
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
         reason = "a float's cast to an integer saturates"
     )]
-    pub(super) fn issued_at(&self) -> Result<Option<u64>, ClaimError> {
+    pub(super) fn issued_at_ms(&self) -> Result<Option<UnixMs>, ClaimError> {
         let exact = self.non_null("iat")?.and_then(|time| time.as_f64());
-        Ok(self.time("iat")?.and(exact).map(|s| s as u64))
+        Ok(self.time("iat")?.and(exact).map(|s| (s * 1e3) as u64))
+    }
+
+    /// The same in whole seconds.
+    pub(super) fn issued_at(&self) -> Result<Option<u64>, ClaimError> {
+        Ok(self.issued_at_ms()?.map(|ms| ms / 1_000))
     }
 
     /// The user id in `claim`, after `prefix`.

@@ -6,7 +6,7 @@ use super::{
     group_scope::GroupScope,
 };
 use rollcall_config::token_rules::{GroupsMode, TokenRules};
-use rollcall_presence::GroupId;
+use rollcall_presence::{GroupId, limits::USER_ID_MAX_BYTES};
 use serde_json::Value;
 use std::{
     fmt::Write as _,
@@ -34,6 +34,10 @@ pub(super) enum IgnoredGroups {
     ListedElsewhere,
     /// Some names are not group ids.
     InvalidNames,
+    /// Some names are too long for a group id.
+    LongNames,
+    /// Some names are empty or reserved, which escaping does not change.
+    ReservedNames,
 }
 
 /// What a token means for groups.
@@ -97,7 +101,7 @@ impl GroupRules {
         names.retain(|name| self.allows(name));
         let mut groups: Vec<GroupId> =
             names.iter().filter_map(|name| self.id(prefix.unwrap_or_default(), name)).collect();
-        let ignored = (groups.len() < names.len()).then_some(IgnoredGroups::InvalidNames);
+        let ignored = (groups.len() < names.len()).then(|| self.why_skipped(prefix.unwrap_or_default(), &names));
         groups.sort_unstable();
         groups.dedup();
         if groups.len() > limit as usize {
@@ -128,6 +132,18 @@ impl GroupRules {
     fn allows(&self, name: &str) -> bool {
         let matches = |entry: &String| entry.strip_suffix('*').map_or(entry == name, |start| name.starts_with(start));
         self.allow.as_ref().is_none_or(|entries| entries.iter().any(matches))
+    }
+
+    fn why_skipped(&self, prefix: &str, names: &[String]) -> IgnoredGroups {
+        let mut skipped = names.iter().filter(|name| self.id(prefix, name).is_none());
+        let is_long = |name: &String| prefix.len() + escape(name).len() > USER_ID_MAX_BYTES;
+        if !self.escapes && !skipped.clone().all(is_long) {
+            IgnoredGroups::InvalidNames
+        } else if skipped.any(is_long) {
+            IgnoredGroups::LongNames
+        } else {
+            IgnoredGroups::ReservedNames
+        }
     }
 
     /// The id of the group with this name, if that is valid.
@@ -190,7 +206,11 @@ mod tests {
             assert_eq!(escape(&name) == name, name != "x~" && GroupId::new(&name).is_ok(), "{name:?}");
         }
         let too_long = read(json!({"groups_escape": true}), json!({"g": " ".repeat(43)}));
-        assert_eq!(too_long.ignored, Some(IgnoredGroups::InvalidNames));
+        assert_eq!(too_long.ignored, Some(IgnoredGroups::LongNames));
+        let ignored = |escapes: bool, name: &str| read(json!({"groups_escape": escapes}), json!({"g": name})).ignored;
+        assert_eq!(ignored(false, &"я".repeat(21)), Some(IgnoredGroups::InvalidNames));
+        assert_eq!(ignored(false, &"я".repeat(22)), Some(IgnoredGroups::LongNames), "escaping would not help");
+        assert_eq!(ignored(true, ""), Some(IgnoredGroups::ReservedNames));
     }
 
     #[test]

@@ -295,6 +295,7 @@ mod tests {
             policy: Arc::clone(&keys.active.read().set.find(Some("a")).unwrap().policy),
             groups: None,
             profile: None,
+            issued_at: None,
             group_scope: crate::service::GroupScope::All,
         };
         let trusts = |auth: Auth| keys.reload(&auth, None).map(|()| keys.trusts(&identity)).unwrap();

@@ -4,26 +4,47 @@ use super::claims::ClaimMap;
 use crate::http::meta;
 use rollcall_config::token_rules::TokenRules;
 use rollcall_presence::{
-    Meta,
+    Intent, Meta,
     limits::{PROFILE_META_MAX_BYTES, PROFILE_NAME_MAX_BYTES},
-    profile_claim::ProfileClaim,
+    profile_claim::{MissingClaims, PROTOCOL_WITH_MISSING_CLAIMS, ProfileClaim},
 };
 use serde_json::{Map, Value};
 
-/// The names of those claims.
+/// What a token changes in its user's profile.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct TokenProfile {
+    pub(crate) claim: ProfileClaim,
+    missing: Option<MissingClaims>,
+}
+
+impl TokenProfile {
+    pub(crate) fn intent(&self, protocol_version: u16) -> Intent {
+        match self.missing.clone().filter(|_| protocol_version >= PROTOCOL_WITH_MISSING_CLAIMS) {
+            Some(missing) => Intent::MirrorProfile(self.claim.clone(), missing),
+            None => Intent::ClaimProfile(self.claim.clone()),
+        }
+    }
+}
+
+/// The claims that set the profile.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct ProfileRules {
     name: Option<String>,
     meta: Vec<String>,
+    removes_missing: bool,
 }
 
 impl ProfileRules {
     pub(super) fn new(rules: &TokenRules) -> Self {
-        Self { name: rules.name_claim.clone(), meta: rules.profile_claims.clone() }
+        Self {
+            name: rules.name_claim.clone(),
+            meta: rules.profile_claims.clone(),
+            removes_missing: rules.profile_remove_missing,
+        }
     }
 
-    /// `None` if the token has none of them, or no `iat`.
-    pub(super) fn read(&self, claims: &ClaimMap<'_>) -> Option<ProfileClaim> {
+    /// `None` if the token changes nothing, or has no `iat`.
+    pub(super) fn read(&self, claims: &ClaimMap<'_>) -> Option<TokenProfile> {
         let value = |claim: &String| claims.non_null(claim).ok().flatten();
         let is_valid =
             |name: &&str| (1..=PROFILE_NAME_MAX_BYTES).contains(&name.len()) && !name.contains(char::is_control);
@@ -36,9 +57,23 @@ impl ProfileRules {
                 Err(_) => drop(object.remove(claim)),
             }
         }
-        if name.is_none() && meta.is_none() {
+        let missing = self.missing(claims);
+        if name.is_none() && meta.is_none() && missing.is_none() {
             return None;
         }
-        Some(ProfileClaim { name, meta: meta.unwrap_or_else(Meta::empty), issued_at_s: claims.issued_at().ok()?? })
+        let claim =
+            ProfileClaim { name, meta: meta.unwrap_or_else(Meta::empty), issued_at_s: claims.issued_at().ok()?? };
+        Some(TokenProfile { claim, missing })
+    }
+
+    fn missing(&self, claims: &ClaimMap<'_>) -> Option<MissingClaims> {
+        let is_missing = |claim: &String| self.removes_missing && matches!(claims.non_null(claim), Ok(None));
+        let keys = self
+            .meta
+            .iter()
+            .filter(|claim| is_missing(claim))
+            .map(|claim| Value::from(claim.as_str()).to_string().into());
+        let missing = MissingClaims { name: self.name.as_ref().is_some_and(is_missing), keys: keys.collect() };
+        (missing != MissingClaims::default()).then_some(missing)
     }
 }

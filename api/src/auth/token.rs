@@ -12,12 +12,13 @@ use super::{
     key_policy::KeyPolicy,
     key_set::{HMAC_MIN_BYTES, KeySet, LOCAL_KID, Provider, jwt_algorithm, secret_of},
     permitted_rooms::PermittedRooms,
+    profile_claims::TokenProfile,
     signature_cache::{SignatureCache, TokenDigest},
 };
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use jsonwebtoken::{DecodingKey, EncodingKey, Header, crypto, encode};
 use rollcall_config::{Limits, Scope};
-use rollcall_presence::{GroupId, RoomId, UnixMs, UserId, Viewer, profile_claim::ProfileClaim};
+use rollcall_presence::{GroupId, RoomId, UnixMs, UserId, Viewer, restrictions::UserToken};
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 use std::{sync::Arc, time::Duration};
 
@@ -90,6 +91,8 @@ pub(crate) struct Identity {
     pub(crate) rooms: PermittedRooms,
     /// The first ms at which the token is expired, leeway included.
     pub(crate) until: UnixMs,
+    /// The token's `iat`, if it has a valid one.
+    pub(crate) issued_at: Option<UnixMs>,
     /// Identifies the key that signed the token.
     pub(crate) key: Arc<KeyFingerprint>,
     /// The settings of that key when the token was verified.
@@ -99,13 +102,19 @@ pub(crate) struct Identity {
     /// Which of the user's stored groups the token may use.
     pub(crate) group_scope: GroupScope,
     /// What the token sets in its user's profile.
-    pub(crate) profile: Option<Arc<ProfileClaim>>,
+    pub(crate) profile: Option<Arc<TokenProfile>>,
 }
 
 impl Identity {
     /// The identity as a viewer, for the permission checks at the homes.
     pub(crate) fn viewer(&self) -> Viewer {
         Viewer { user: self.user.clone(), service: self.service }
+    }
+
+    /// What bans and revocations are checked against. `None` unless the scope is just `user`.
+    pub(crate) fn user_token(&self) -> Option<UserToken> {
+        (self.own && !self.service && !self.monitor)
+            .then(|| UserToken { user: self.user.clone(), issued_at: self.issued_at })
     }
 
     /// The identity of a stream of the gateway that has this one: only the scope `user`, with the rooms of the gateway's key.
@@ -297,6 +306,7 @@ pub(super) fn verify(
     let (until, policy) = (claimed.until, policy.clone());
     let identity = Identity {
         user: claimed.user,
+        issued_at: claims.issued_at_ms().ok().flatten(),
         own,
         service,
         admin,

@@ -116,20 +116,36 @@ impl<'a> ObjectMembers<'a> {
 
     /// A list of user ids, in the order given, duplicates kept; `None` if absent.
     pub(crate) fn users(&mut self, name: &str) -> Result<Option<Vec<UserId>>, Problem> {
-        let Some(texts) = self.parsed::<Vec<String>>(name, USER_IDS_RULE)? else {
-            return Ok(None);
-        };
-        let ids: Result<Vec<_>, _> = texts.iter().map(|t| UserId::new(t)).collect();
-        ids.map(Some).map_err(|e| Problem::invalid(name, e))
+        self.ids(name, USER_IDS_RULE, UserId::new)
     }
 
     /// A list of room ids, in the order given, duplicates kept; `None` if absent.
     pub(crate) fn rooms(&mut self, name: &str) -> Result<Option<Vec<RoomId>>, Problem> {
-        let Some(texts) = self.parsed::<Vec<String>>(name, "must be an array of room ids as strings")? else {
-            return Ok(None);
-        };
-        let ids: Result<Vec<_>, _> = texts.iter().map(|text| RoomId::new(text)).collect();
-        ids.map(Some).map_err(|e| Problem::invalid(name, e))
+        self.ids(name, "must be an array of room ids as strings", RoomId::new)
+    }
+
+    /// A list of identifiers; `None` if absent. A rejection names the position of the first bad one.
+    pub(crate) fn ids<T>(
+        &mut self,
+        name: &str,
+        rule: &str,
+        new: fn(&str) -> Result<T, InvalidId>,
+    ) -> Result<Option<Vec<T>>, Problem> {
+        let Some(json) = self.raw(name) else { return Ok(None) };
+        let texts: Vec<String> = serde_json::from_str(json).map_err(|error| {
+            let entries: Vec<&RawValue> = serde_json::from_str(json).unwrap_or_default();
+            match entries.iter().position(|entry| serde_json::from_str::<String>(entry.get()).is_err()) {
+                Some(at) => {
+                    invalid_member(&format!("{name}[{at}]"), &error, "must be a string; put numeric ids in quotes")
+                }
+                None => invalid_member(name, &error, rule),
+            }
+        })?;
+        let ids = texts
+            .iter()
+            .enumerate()
+            .map(|(at, text)| new(text).map_err(|e| Problem::invalid(&format!("{name}[{at}]"), e)));
+        ids.collect::<Result<_, _>>().map(Some)
     }
 
     /// A list of node names, in the order given; `None` if absent.
@@ -219,13 +235,25 @@ fn invalid_member(name: &str, error: &serde_json::Error, rule: &str) -> Problem 
 }
 
 /// The users that the body of a bulk call adds, and those that it removes. Duplicates count once.
-pub(crate) fn add_and_remove(mut body: ObjectMembers<'_>) -> Result<(Vec<UserId>, Vec<UserId>), Problem> {
-    let add: BTreeSet<UserId> = body.users("add")?.unwrap_or_default().into_iter().collect();
-    let remove: BTreeSet<UserId> = body.users("remove")?.unwrap_or_default().into_iter().collect();
+/// Neither may name the `owner` of the list.
+pub(crate) fn add_and_remove(
+    mut body: ObjectMembers<'_>,
+    owner: Option<&UserId>,
+) -> Result<(Vec<UserId>, Vec<UserId>), Problem> {
+    let (added, removed) = (body.users("add")?.unwrap_or_default(), body.users("remove")?.unwrap_or_default());
     body.finish()?;
+    for (name, ids) in [("add", &added), ("remove", &removed)] {
+        if let Some(at) = ids.iter().position(|id| Some(id) == owner) {
+            return Err(Problem::invalid(&format!("{name}[{at}]"), "must not be the user's own id"));
+        }
+    }
+    let (add, remove) = (BTreeSet::from_iter(added), BTreeSet::from_iter(removed.iter().cloned()));
     check_id_count("add and remove together", add.len() + remove.len(), limits::LIST_CHANGE_MAX_IDS)?;
-    if let Some(both) = add.intersection(&remove).next() {
-        return Err(Problem::invalid("remove", format_args!("{both} cannot be in both add and remove")));
+    if let Some((at, both)) = removed.iter().enumerate().find(|(_, id)| add.contains(*id)) {
+        return Err(Problem::invalid(
+            &format!("remove[{at}]"),
+            format_args!("{both} cannot be in both add and remove"),
+        ));
     }
     Ok((add.into_iter().collect(), remove.into_iter().collect()))
 }

@@ -272,6 +272,7 @@ mod tests {
             policy: std::sync::Arc::default(),
             groups: None,
             profile: None,
+            issued_at: None,
             group_scope: crate::service::GroupScope::All,
         }
     }

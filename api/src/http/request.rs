@@ -9,6 +9,7 @@ use crate::{
     auth::{self, token::Identity},
     problem::{Code, Problem},
     service::{GroupScope, PresenceService},
+    token_check,
 };
 use axum::{
     body::Body,
@@ -209,6 +210,11 @@ impl Call {
         self.known("other", &segment(&self.parts, OTHER_AT))
     }
 
+    /// `{viewer}` of the path.
+    pub(crate) fn named_viewer(&self) -> Result<UserId, Problem> {
+        self.known("viewer", &segment(&self.parts, OTHER_AT))
+    }
+
     /// Parses `text` as a user id that every node can read. `name` is the field for the error message.
     pub(crate) fn known(&self, name: &str, text: &str) -> Result<UserId, Problem> {
         UserId::new(text).map_err(|e| Problem::invalid(name, e.rule))
@@ -304,6 +310,7 @@ async fn admit(
     typed: Option<ContentTypeCheck>,
 ) -> Result<Arc<Identity>, Problem> {
     let identity = auth::authenticate(&api.options().keys, &parts.headers).await?;
+    token_check::begin(identity.user_token());
     let authorized = authorize(parts, &identity, permission);
     if let Some(entry) = parts.extensions.get::<AuditEntry>() {
         entry.set_caller(&identity, authorized.is_ok());

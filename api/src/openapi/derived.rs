@@ -18,6 +18,8 @@ use utoipa::{
 #[openapi(components(schemas(
     problem::ProblemBody<'_>,
     repair::RepairStatus,
+    routes::activity::Activities,
+    routes::bans::Ban,
     routes::cluster::Finalized,
     routes::groups::UserGroups,
     routes::lists::Blocks<'_>,
@@ -34,6 +36,7 @@ use utoipa::{
     routes::sessions::OpenedSession<'_>,
     routes::sessions::Sessions,
     routes::status::StatusJson<'_>,
+    routes::visibility::VisibilityJson<'_>,
     service::RestoreCounts,
     websocket::outbound::ContactsFrame<'_>,
     websocket::outbound::ErrorFrame<'_>,

@@ -157,7 +157,7 @@ pub(crate) fn profile() -> RouteDescription {
 pub(crate) fn query_profiles() -> RouteDescription {
     call(Token, "settings", "queryProfiles", "Get the profiles of multiple users")
         .text("A profile is empty if the caller is not allowed to see the user's presence.")
-        .body("PresenceQuery", true)
+        .body("ProfileQuery", true)
         .responses(200, "The profiles, in request order.", Json("Profiles"))
 }
 

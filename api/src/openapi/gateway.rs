@@ -4,7 +4,10 @@ use super::{
     descriptions::websocket,
     frames::{request_id, response_id},
     operation::{RouteDescription, call},
-    schema::{Shape, boolean, constant, list, list_of_at_most, named, request, response, string, string_enum, tagged},
+    schema::{
+        Shape, boolean, constant, list, list_of_at_most, named, request, response, string, string_enum, tagged,
+        with_optional,
+    },
     shapes::count,
 };
 use crate::http::request::Permission;
@@ -94,6 +97,7 @@ fn from_server() -> [(&'static str, Shape); 6] {
         ("resume", string("The token that resumes this gateway.")),
     ];
     let failed = [("stream", named("StreamId")), ("code", named("ProblemCode")), ("detail", string("An explanation."))];
+    let banned = boolean("Present with `forbidden` if the user is banned. Do not retry.");
     let opened = [
         ("type", constant("opened")),
         ("id", response_id()),
@@ -105,7 +109,7 @@ fn from_server() -> [(&'static str, Shape); 6] {
     let closed = [("type", constant("closed")), ("streams", entries("StreamId")), ("reason", named("ClosedReason"))];
     [
         ("GatewayWelcomeFrame", response("The first frame to a gateway.", welcome)),
-        ("FailedStream", response("A stream that could not be opened.", failed)),
+        ("FailedStream", with_optional(response("A stream that could not be opened.", failed), "banned", banned)),
         ("OpenedFrame", response("The response to `open`. The streams in `new` have a new session.", opened)),
         ("DeliveredFrame", response("A frame for one or more streams.", inner)),
         ("DeliverFrame", response("Frames for streams, in order per stream.", deliver)),

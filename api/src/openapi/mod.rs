@@ -3,6 +3,7 @@
 //! The schemas of responses are derived from their types. Those of requests use the constants that the handlers check.
 //! `schemathesis` compares the document with the real responses.
 
+pub(crate) mod backends;
 mod derived;
 pub(crate) mod descriptions;
 mod enums;
@@ -52,6 +53,7 @@ pub(crate) fn json(routes: Vec<(&'static str, Method, RouteDescription)>) -> Byt
             "Manual status, contacts, blocks, privacy and profile. Writes are committed on a quorum before the \
              response",
         ),
+        ("bans", "Lock users out, and revoke their tokens"),
         ("cluster", "Inspect and manage the cluster"),
         ("pages", "Health checks, metrics and web pages. No token is required"),
     ];
@@ -65,10 +67,18 @@ pub(crate) fn json(routes: Vec<(&'static str, Method, RouteDescription)>) -> Byt
     let mut components = ComponentsBuilder::new()
         .schemas_from_iter(derived::all())
         .security_scheme(operation::BEARER, SecurityScheme::Http(bearer));
-    for (name, shape) in
-        [shapes::all(), enums::all(), frames::all(), gateway::all(), groups::all(), rooms::all(), roster_frames::all()]
-            .into_iter()
-            .flatten()
+    for (name, shape) in [
+        shapes::all(),
+        backends::all(),
+        enums::all(),
+        frames::all(),
+        gateway::all(),
+        groups::all(),
+        rooms::all(),
+        roster_frames::all(),
+    ]
+    .into_iter()
+    .flatten()
     {
         components = components.schema(name, shape);
     }

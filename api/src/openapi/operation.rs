@@ -276,6 +276,7 @@ fn path_parameters(path: &str) -> Vec<Parameter> {
                 pattern(USER_IN_PATH, 1, limits::USER_ID_MAX_BYTES, "A user ID, or `me` for the token's subject.")
             }
             "other" => pattern(USER, 1, limits::USER_ID_MAX_BYTES, "The other user's ID."),
+            "viewer" => pattern(USER, 1, limits::USER_ID_MAX_BYTES, "The viewer's ID."),
             "group" => pattern(GROUP, 1, limits::USER_ID_MAX_BYTES, "A group ID."),
             "room" => pattern(ROOM, 1, limits::USER_ID_MAX_BYTES, "A room ID."),
             "session" => pattern("^[A-Za-z0-9._~-]+$", 1, limits::SESSION_ID_MAX_BYTES, "A session ID."),

@@ -51,6 +51,11 @@ pub(crate) fn pattern(pattern: &str, min: usize, max: usize, text: &str) -> Shap
     string.description(Some(text)).into()
 }
 
+/// A string of any length that matches a pattern.
+pub(crate) fn unbounded_pattern(pattern: &str, text: &str) -> Shape {
+    typed(Type::String).pattern(Some(pattern)).description(Some(text)).into()
+}
+
 /// The schema with an example, which viewers and mock servers show.
 pub(crate) fn example(value: impl Into<Value>, shape: Shape) -> Shape {
     examples([value.into()], shape)
@@ -140,6 +145,14 @@ pub(crate) fn map(of: Shape, text: &str) -> Shape {
 pub(crate) fn response<const N: usize>(text: &str, members: [(&str, Shape); N]) -> Shape {
     let object = typed(Type::Object).description(Some(text));
     members.into_iter().fold(object, |o, (n, s)| o.property(n, s).required(n)).into()
+}
+
+/// Adds a member that may be absent to a [`response`].
+pub(crate) fn with_optional(mut shape: Shape, name: &str, member: Shape) -> Shape {
+    if let RefOr::T(Schema::Object(object)) = &mut shape {
+        object.properties.insert(name.into(), member);
+    }
+    shape
 }
 
 /// An object in a request. Members that are not listed here are rejected.

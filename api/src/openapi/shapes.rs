@@ -107,14 +107,6 @@ fn lists() -> Vec<(&'static str, Shape)> {
         |text| one_of(text, [list_of_at_most(limits::LIST_CHANGE_MAX_IDS, named("UserId")), super::schema::null()]);
     vec![
         (
-            "PresenceQuery",
-            request(
-                "The users to look up.",
-                &["users"],
-                [("users", list_of_at_most(limits::QUERY_MAX_IDS, named("UserId")))],
-            ),
-        ),
-        (
             "ListChanges",
             request(
                 "Changes to a list, with up to 1,000 IDs in total. An ID cannot appear in both fields, and cannot \

@@ -63,7 +63,7 @@ pub(crate) async fn remove_member(State(api): State<Api>, request: Request) -> H
 pub(crate) async fn change_members(State(api): State<Api>, request: Request) -> HandlerResult {
     let call = Call::write(api, request, Permission::Service).await?;
     let group = call.group()?;
-    let (add, remove) = add_and_remove(call.members()?)?;
+    let (add, remove) = add_and_remove(call.members()?, None)?;
     if let Some(entry) = call.audit() {
         for (name, users) in [("add", &add), ("remove", &remove)].into_iter().filter(|(_, users)| !users.is_empty()) {
             entry.add_parameter(name, Vec::from_iter(users.iter().map(UserId::as_str)).join(","));

@@ -101,10 +101,7 @@ async fn remove(list: ListKind, api: Api, request: Request) -> HandlerResult {
 async fn change(list: ListKind, api: Api, request: Request) -> HandlerResult {
     let call = admit_write(list, api, request).await?;
     let user = call.user()?;
-    let (add, remove) = add_and_remove(call.members()?)?;
-    for (field, ids) in [("add", &add), ("remove", &remove)] {
-        ids.iter().try_for_each(|other| reject_self(field, &user, other))?;
-    }
+    let (add, remove) = add_and_remove(call.members()?, Some(&user))?;
     let changes = ListChanges { list, add, remove };
     match write(&call, &user, changes).await? {
         CommandReply::Total(total) => json(StatusCode::OK, &Total { total }),

@@ -1,5 +1,7 @@
 //! The handlers of all routes, with one file for each resource.
 
+pub(crate) mod activity;
+pub(crate) mod bans;
 pub(crate) mod cluster;
 pub(crate) mod cursor;
 pub(crate) mod groups;
@@ -14,3 +16,4 @@ pub(crate) mod rooms;
 pub(crate) mod sessions;
 pub(crate) mod status;
 pub(crate) mod users_by_status;
+pub(crate) mod visibility;

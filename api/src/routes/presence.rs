@@ -1,10 +1,11 @@
-//! Reads presences, one or many, and a user's history, and deletes users.
+//! Reads presences, one or many, and a user's history, imports last-seen times, and deletes users.
 
-use super::cursor;
+use super::{cursor, visibility::acting_viewer};
 use crate::{
     api::Api,
+    clock::now_ms,
     http::{
-        json_object::{INTEGER_MAX, check_id_count},
+        json_object::{INTEGER_MAX, ObjectMembers, check_id_count},
         request::{Call, HandlerResult, Permission, json, no_content},
     },
     openapi::refs,
@@ -68,9 +69,8 @@ pub(crate) async fn presence(State(api): State<Api>, request: Request) -> Handle
     }
 }
 
-/// Reads the users of a query, and charges for them.
-pub(super) fn queried_users(call: &Call) -> Result<Vec<UserId>, Problem> {
-    let mut body = call.members()?;
+/// Reads the users of a query as the last member of its body, and charges for them.
+pub(super) fn queried_users(call: &Call, mut body: ObjectMembers<'_>) -> Result<Vec<UserId>, Problem> {
     let users = body.users("users")?.ok_or_else(|| Problem::invalid("users", "is required"))?;
     body.finish()?;
     check_id_count("users", users.len(), limits::QUERY_MAX_IDS)?;
@@ -81,8 +81,10 @@ pub(super) fn queried_users(call: &Call) -> Result<Vec<UserId>, Problem> {
 /// `POST /v1/presence/query`
 pub(crate) async fn query(State(api): State<Api>, request: Request) -> HandlerResult {
     let call = Call::write(api, request, Permission::Token).await?;
-    let users = queried_users(&call)?;
-    let seen = call.service().presences(&call.viewer(), call.group_scope(), &users).await?;
+    let mut body = call.members()?;
+    let (viewer, scope) = acting_viewer(&call, &mut body)?;
+    let users = queried_users(&call, body)?;
+    let seen = call.service().presences(&viewer, &scope, &users).await?;
     let presences = seen.iter().map(|s| PresenceJson::new(&s.presence, s.stale)).collect();
     json(StatusCode::OK, &Presences { presences })
 }
@@ -103,6 +105,19 @@ pub(crate) async fn history(State(api): State<Api>, request: Request) -> Handler
     call.charge_results(items.len());
     let next = next.map(cursor::before_entry);
     json(StatusCode::OK, &History { entries: items.iter().map(EntryJson::from).collect(), next })
+}
+
+/// `PUT /v1/users/{user}/last-seen`
+pub(crate) async fn put_last_seen(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Service).await?;
+    let (user, mut body) = (call.user()?, call.members()?);
+    let at = body.integer("at", 0, INTEGER_MAX)?.ok_or_else(|| Problem::invalid("at", "is required"))?;
+    body.finish()?;
+    if at > now_ms() {
+        return Err(Problem::invalid("at", "must not be in the future; it is in Unix milliseconds"));
+    }
+    call.service().write(&user, Intent::ImportLastSeen(at), call.key()?).await?;
+    no_content()
 }
 
 /// `DELETE /v1/users/{user}`

@@ -1,16 +1,17 @@
 //! Reads and sets a user's profile: durable metadata that is separate from the presence.
 
-use super::presence::queried_users;
+use super::{presence::queried_users, visibility::acting_viewer};
 use crate::{
     api::Api,
     http::request::{Call, HandlerResult, Permission, json, no_content, unexpected},
     openapi::refs,
     problem::Problem,
+    service::GroupScope,
     wire::raw,
 };
 use axum::extract::{Request, State};
 use http::StatusCode;
-use rollcall_presence::{CommandReply, Intent, Profile, limits};
+use rollcall_presence::{CommandReply, Intent, Profile, RoomId, UserId, Viewer, limits};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
@@ -59,14 +60,44 @@ pub(crate) async fn get(State(api): State<Api>, request: Request) -> HandlerResu
 /// `POST /v1/profiles/query`
 pub(crate) async fn query(State(api): State<Api>, request: Request) -> HandlerResult {
     let call = Call::write(api, request, Permission::Token).await?;
-    let users = queried_users(&call)?;
-    let seen = call.service().profiles(&call.viewer(), call.group_scope(), &users).await?;
+    let mut body = call.members()?;
+    let (viewer, scope) = acting_viewer(&call, &mut body)?;
+    let room = body.id("room", RoomId::new)?;
+    let users = queried_users(&call, body)?;
+    let mut seen = call.service().profiles(&viewer, &scope, &users).await?;
+    if let Some(room) = room.filter(|_| call.api().options().presence.room_profiles)
+        && may_join(&call, &room).await?
+    {
+        show_members(&call, &room, &users, &mut seen).await?;
+    }
     let profiles = users.iter().zip(&seen).map(|(user, Profile { name, meta })| UserProfile {
         user,
         name: name.as_deref(),
         meta: raw(meta.as_json()),
     });
     json(StatusCode::OK, &Profiles { profiles: profiles.collect() })
+}
+
+async fn may_join(call: &Call, room: &RoomId) -> Result<bool, Problem> {
+    let identity = call.identity();
+    if identity.may_join(room) {
+        return Ok(true);
+    }
+    let Some(group) = identity.group_for_room(room) else { return Ok(false) };
+    let scope = GroupScope::Only([group].into());
+    Ok(!call.service().user_groups(&identity.user, &scope, None, 1).await?.items.is_empty())
+}
+
+/// Fills in the name and the picture of those `users` who are in `room`, and whose profile the viewer has not `seen`.
+async fn show_members(call: &Call, room: &RoomId, users: &[UserId], seen: &mut [Profile]) -> Result<(), Problem> {
+    let (members, empty) = (call.service().room_users(room).await?, Profile::empty());
+    let (users, hidden): (Vec<_>, Vec<_>) =
+        users.iter().cloned().zip(seen).filter(|(user, seen)| members.contains(user) && **seen == empty).unzip();
+    let service = Viewer { service: true, ..call.viewer() };
+    for (hidden, whole) in hidden.into_iter().zip(call.service().profiles(&service, &GroupScope::All, &users).await?) {
+        *hidden = whole.shown_in_rooms();
+    }
+    Ok(())
 }
 
 async fn admit_write(api: Api, request: Request) -> Result<Call, Problem> {

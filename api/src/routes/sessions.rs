@@ -68,11 +68,14 @@ struct Session {
     /// When the session was last known to be alive, in Unix milliseconds.
     #[schema(value_type = u64, examples(json!(refs::TIME)))]
     last_heartbeat: UnixMs,
+    /// False during the grace period, and for a stream that is not open on its gateway's current connection.
+    connected: bool,
 }
 
 impl From<LiveSession> for Session {
     fn from(live: LiveSession) -> Self {
-        let LiveSession { session, device, activity, session_status, kind, opened, last_heartbeat, meta } = live;
+        let LiveSession { session, device, activity, session_status, kind, opened, last_heartbeat, meta, connected } =
+            live;
         let SessionStatus { status, text } = session_status;
         Self {
             session,
@@ -84,6 +87,7 @@ impl From<LiveSession> for Session {
             kind,
             opened,
             last_heartbeat,
+            connected,
         }
     }
 }

@@ -11,6 +11,7 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 use rollcall_presence::{
     Activity, Device, GroupId, Meta, NodeName, RoomId, SessionId, SessionUpdate, StatusSetting, UnixMs, UserId, Viewer,
+    restrictions::UserToken,
 };
 use std::{
     sync::Arc,
@@ -30,6 +31,8 @@ pub struct ConnectRequest {
     pub watch_contacts: bool,
     /// Whether the connection is sent the user's own manual status, initially and after each change.
     pub setting: bool,
+    /// Its token, unless that is exempt from bans and revocations.
+    pub token: Option<UserToken>,
 }
 
 /// The session that a connection opens or resumes.

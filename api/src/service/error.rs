@@ -1,6 +1,6 @@
 //! The errors of the service. `problem.rs` maps them to HTTP responses.
 
-use rollcall_presence::{UserId, outcome::Capacity};
+use rollcall_presence::{UserId, outcome::Capacity, restrictions::Denial};
 
 /// Why the service rejected a call or failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -11,6 +11,9 @@ pub enum ServiceError {
     /// The same, and the user was deleted recently and has not returned.
     #[error("the session has ended because its user was deleted; opening a new one would create the user again")]
     UserDeleted,
+    /// The user is banned, or the token is revoked; nothing changed.
+    #[error(transparent)]
+    Denied(Denial),
     /// The idempotency key was used for another request; nothing changed.
     #[error("the idempotency key was already used for a different request")]
     KeyReused,

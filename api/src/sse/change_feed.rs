@@ -46,6 +46,7 @@ pub(super) async fn open(api: Api, call: &Call, from: FeedStart) -> Result<Chang
     call.charge_all(Cost::write(0))?;
     let identity = call.identity().clone();
     let observer = ConnectRequest {
+        token: None,
         viewer: call.viewer(),
         group_scope: call.group_scope().clone(),
         session: None,

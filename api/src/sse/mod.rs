@@ -18,6 +18,7 @@ use crate::{
     },
     problem::{Code, Problem},
     service::{ConnectRequest, Connection, ServiceError},
+    token_check,
 };
 use axum::{
     body::Body,
@@ -75,6 +76,7 @@ pub(crate) async fn events(State(api): State<Api>, request: Request) -> HandlerR
         session: None,
         watch_contacts: users.is_none(),
         setting: false,
+        token: call.identity().user_token(),
     };
     let service = api.options().service.clone();
     // This runs in a separate task, because a client that disconnects now must not stop the opening halfway.
@@ -84,6 +86,7 @@ pub(crate) async fn events(State(api): State<Api>, request: Request) -> HandlerR
         Ok::<_, ServiceError>((connection, initial_state))
     });
     let (connection, initial_state) = opened.await.ok_or(ServiceError::Internal)??;
+    token_check::settle();
     let mut random = [0; 8];
     getrandom::fill(&mut random).map_err(|_| Problem::new(Code::Internal, "cannot generate a random event id"))?;
     let stream = u64::from_le_bytes(random);

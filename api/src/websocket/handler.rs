@@ -29,6 +29,7 @@ use crate::{
     http::rates::Cost,
     problem::Problem,
     service::{ConnectRequest, Connection, Delivery, GoodbyeReason, ServiceError, Welcome},
+    token_check,
 };
 use backlog::Backlog;
 use futures::{FutureExt as _, future::BoxFuture};
@@ -294,7 +295,8 @@ impl ConnectionHandler {
     fn write(&self, intent: Intent) -> PendingRequest {
         let (service, user): (_, UserId) =
             (self.client.api.options().service.clone(), self.client.identity.user.clone());
-        Box::pin(async move { Completed::Write(service.write(&user, intent, None).await.map(drop)) })
+        let writing = async move { Completed::Write(service.write(&user, intent, None).await.map(drop)) };
+        Box::pin(token_check::scope(self.client.identity.user_token(), writing))
     }
 
     fn verify_token(&self, token: String) -> PendingRequest {

@@ -36,6 +36,7 @@ use crate::{
     },
     problem::{Code, Problem},
     service::{ConnectRequest, Connection, NewSession, ServiceError, Welcome},
+    token_check,
 };
 use axum::extract::{Request, State};
 use connection_handle::ConnectionHandle;
@@ -108,6 +109,9 @@ where
             Err(problem) => Err(problem),
         },
     };
+    // Already here, because a browser must get a denial in a frame.
+    let failure = admitted.as_ref().err().map(|problem| problem.code);
+    let admitted = token_check::finish(api.service(), failure).await.and(admitted);
     match (admitted, handshake_response) {
         (Ok(admitted), Some(response)) => {
             tokio::spawn(serve(api, upgrade, admitted, slot));
@@ -165,6 +169,7 @@ async fn check_handshake(
             return Err(origin_not_allowed());
         }
     };
+    token_check::begin(identity.user_token());
     require_user_scope(&identity)?;
     if permission == Permission::Service && !identity.service {
         return Err(Problem::new(Code::Forbidden, "insufficient scope: this call requires `service`"));
@@ -194,6 +199,7 @@ async fn admit(api: Api, identity: Arc<Identity>, query: Option<String>) -> Resu
     // This runs in a separate task, because a client that disconnects now must not stop the opening halfway.
     let connected = spawn_detached(async move { service.connect(connect_request).await });
     let (welcome, connection) = connected.await.ok_or(ServiceError::Internal)??;
+    token_check::settle();
     Ok(Admitted { identity, request, ping_ms, welcome, connection })
 }
 
@@ -216,6 +222,7 @@ fn connect_request(identity: &Identity, query: &Query) -> Result<ConnectRequest,
     let setting = query.get("setting").is_some() && one_of("setting", "true", "false")?;
     Ok(ConnectRequest {
         viewer: identity.viewer(),
+        token: identity.user_token(),
         group_scope: identity.group_scope.clone(),
         session,
         watch_contacts,

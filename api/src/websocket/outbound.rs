@@ -6,7 +6,7 @@
 
 use crate::{
     openapi::refs,
-    problem::Problem,
+    problem::{Code, Problem},
     routes::status::ManualStatusJson,
     service::{GoodbyeReason, Welcome},
     wire::EncodedPresence,
@@ -115,11 +115,21 @@ pub(crate) struct ErrorFrame<'a> {
     detail: &'a str,
     /// Milliseconds to wait before retrying.
     after_ms: Option<u64>,
+    /// Present with `forbidden` if the user is banned. Do not retry.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    banned: bool,
 }
 
 pub(crate) fn error(id: Option<i64>, problem: &Problem) -> Frame {
     let Problem { code, detail, after_ms } = problem;
-    object(&ErrorFrame { r#type: "error", id, code: code.name(), detail, after_ms: *after_ms })
+    object(&ErrorFrame {
+        r#type: "error",
+        id,
+        code: code.name(),
+        detail,
+        after_ms: *after_ms,
+        banned: *code == Code::Banned,
+    })
 }
 
 /// Users who were removed from the contacts and are no longer watched.

@@ -19,6 +19,9 @@ pub(super) async fn verify(api: Api, token: String, user: UserId, sees_all: bool
             "the new token must be for the same user and keep the scope that this connection requires",
         ));
     }
+    if let Some(token) = identity.user_token() {
+        api.service().check_token(token).await?;
+    }
     api.sync_claims(&identity).await?;
     Ok(identity)
 }

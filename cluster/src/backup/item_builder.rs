@@ -12,7 +12,10 @@ use crate::{
         key::{self, UserRowKind},
     },
 };
-use rollcall_presence::{BackupRecord, HistoryEntry, Profile, RestorePart, UnixMs, UserGroups, UserId, UserRecord};
+use rollcall_presence::{
+    BackupRecord, HistoryEntry, Profile, RestorePart, UnixMs, UserGroups, UserId, UserRecord,
+    restrictions::Restrictions,
+};
 use std::io;
 
 /// What a list entry counts toward the size of a part besides its id, bytes: more than its length and time take.
@@ -27,6 +30,7 @@ struct PendingUser {
     /// The newest history entries of a packed user. They come with the record, but belong after the chunks.
     tail: Vec<HistoryEntry>,
     profile: Option<Profile>,
+    restrictions: Option<Restrictions>,
     part: RestorePart,
     /// The size of the lists and history in `part`.
     part_bytes: usize,
@@ -98,6 +102,8 @@ impl ItemBuilder {
                 (open.part.history_first, open.part.history_next) = (record.history_first, record.history_next);
                 open.record = Some(record);
             }
+        } else if is(UserRowKind::Restrictions) {
+            open.restrictions = Some(format::decode(value).map_err(corrupt)?);
         } else if is(UserRowKind::Groups) {
             if let Some(sealed) = open.push_piece(value)? {
                 self.add_groups(format::decode(&sealed).map_err(corrupt)?);
@@ -151,7 +157,9 @@ impl ItemBuilder {
             kept.last_contact = kept.last_contact.map(|heard| heard.max(self.alive_until));
             self.emit_part(Some(kept));
         }
-        self.open = None;
+        if let Some(PendingUser { id, restrictions: Some(restrictions), .. }) = self.open.take() {
+            self.add(&Item::Restrictions(id, restrictions));
+        }
     }
 
     /// Emits the current part as an item.
@@ -195,6 +203,7 @@ impl PendingUser {
             id: parse_user_id(user)?,
             record: None,
             tail: Vec::new(),
+            restrictions: None,
             profile: None,
             part,
             part_bytes: 0,

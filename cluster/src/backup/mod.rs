@@ -14,7 +14,9 @@ pub use wrapper::Wrapper;
 
 use crate::store::envelope::{self, ContentKind, EnvelopeError, HEADER_BYTES};
 use bincode::{Decode, Encode};
-use rollcall_presence::{PartitionId, RestorePart, UnixMs, UserId, codec, limits::RESTORED_PART_MAX_BYTES};
+use rollcall_presence::{
+    PartitionId, RestorePart, UnixMs, UserId, codec, limits::RESTORED_PART_MAX_BYTES, restrictions::Restrictions,
+};
 use std::io::{self, Read};
 use thiserror::Error;
 
@@ -53,6 +55,8 @@ pub enum Item {
     Failed(String),
     /// The last item.
     End(BackupTotals),
+    /// The ban and the revoked tokens of a user, who need not exist. They follow the user's parts.
+    Restrictions(UserId, Restrictions),
 }
 
 /// The counts of a backup's content.
@@ -185,6 +189,7 @@ mod tests {
             (Item::Section { partition: PartitionId(3), revision: 4 }, "010304"),
             (Item::User { user: UserId::new("al").unwrap(), part }, "0202616c010000000000000000"),
             (Item::CancelSection, "03"),
+            (Item::Restrictions(UserId::new("al").unwrap(), Restrictions::default()), "0602616c0000"),
             (Item::Failed("w".into()), "040177"),
             (Item::End(BackupTotals { users: 5, history: 6 }), "050506"),
         ];

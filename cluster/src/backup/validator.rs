@@ -85,6 +85,9 @@ impl BackupValidator {
                 let held = BackupTotals { users: u64::from(is_last), history: part.history.len() as u64 };
                 section.held = section.held.plus(held);
             }
+            Item::Restrictions(..) => {
+                self.section.as_ref().ok_or(BackupError::OutOfOrder("a ban appears outside any partition"))?;
+            }
             Item::CancelSection => {
                 let section = self
                     .section

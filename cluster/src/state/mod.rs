@@ -17,6 +17,7 @@ pub(crate) mod pieces;
 pub(crate) mod read_error;
 pub(crate) mod republish;
 pub(crate) mod resident;
+mod restrictions;
 pub(crate) mod rows;
 pub(crate) mod shared_state;
 pub(crate) mod step;

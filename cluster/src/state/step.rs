@@ -22,7 +22,7 @@ use rollcall_presence::{
     ChangedRow, Command, CommandReply, Entry, GatewayId, HistoryEntry, Intent, KeyTable, ListKind, Outcome,
     PROTOCOL_VERSION, PROTOCOL_WITH_DELETIONS, PROTOCOL_WITH_GROUPS, PROTOCOL_WITH_PACKED_ROWS, Profile, Relations,
     RestorePart, RestoreProgress, UnixMs, UserGroups, UserId, UserRecord, apply, apply_to_lease, gateway::Lease,
-    webhook::PROTOCOL_WITH_WEBHOOK_STATE,
+    restrictions::Restrictions, webhook::PROTOCOL_WITH_WEBHOOK_STATE,
 };
 use std::{cell::RefCell, io, sync::Arc};
 
@@ -137,6 +137,10 @@ impl Relations for Lists<'_, '_> {
 
     fn groups(&self) -> UserGroups {
         self.unless_failed(self.state.rows.user_groups(self.user))
+    }
+
+    fn restrictions(&self) -> Restrictions {
+        self.unless_failed(self.state.rows.restrictions(self.user))
     }
 
     fn restoring(&self) -> Option<RestoreProgress> {
@@ -287,6 +291,7 @@ fn store_packed(
         | ChangedRow::Restoring(_)
         | ChangedRow::Part { .. }
         | ChangedRow::Member { .. }
+        | ChangedRow::Restrictions { .. }
         | ChangedRow::Groups(_) => store_row(rows, user, row),
     }
 }
@@ -312,6 +317,7 @@ fn store_row(rows: &mut Rows, user: &UserId, row: &ChangedRow) -> Result<(), Rea
         ChangedRow::Part { part, kept } => rows.set_long(&key::part(user, *part), kept.as_deref()),
         ChangedRow::Profile(profile) => rows.set_long(&key::user_row(user, UserRowKind::Profile), profile.as_ref()),
         ChangedRow::Member { group, added } => rows.index_member(group, user, added.is_some()),
+        ChangedRow::Restrictions { restrictions, .. } => rows.store_restrictions(user, *restrictions),
         ChangedRow::Groups(groups) => rows.store_user_groups(user, groups),
     }
 }

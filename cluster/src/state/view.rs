@@ -19,6 +19,7 @@ use rollcall_presence::{
     UserRecord,
     gateway::Lease,
     occupancy::{Occupancy, Occupant, RoomEvent},
+    restrictions::Restrictions,
     webhook::{RejectedUser, WebhookState},
 };
 use std::sync::Arc;
@@ -151,6 +152,14 @@ impl<'a> View<'a> {
         self.state.rows.user_groups(user)
     }
 
+    /// The user's ban and revoked tokens, which may have expired.
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    pub fn restrictions(&self, user: &UserId) -> Result<Restrictions, ReadError> {
+        self.state.rows.restrictions(user)
+    }
+
     /// At most `limit` of this partition's members of `group`, after `after`, in byte order.
     ///
     /// # Errors
@@ -240,7 +249,7 @@ impl<'a> View<'a> {
         }
         let groups = self.user_groups(user)?;
         *listed += groups.list.len();
-        Ok(groups.is_ahead(now))
+        Ok(groups.is_ahead(now) || self.restrictions(user)?.is_ahead(now))
     }
 
     /// Searches up to `limit` users after `after`, in byte order, for rows that [`DropExpired`](rollcall_presence::Intent::DropExpired)
@@ -280,6 +289,7 @@ impl<'a> View<'a> {
             if oldest.is_some_and(|at| at.saturating_add(history_age_ms) <= now)
                 || keys.is_some_and(|keys| keys.has_expired(now))
                 || (stored.record.is_none() && rows.user_groups(&user)?.has_expired(now))
+                || (stored.record.is_none() && rows.restrictions(&user).map(|all| all.at(now) != all)?)
                 || is_ahead
             {
                 found.users.retain(|other| *other != user);

@@ -176,6 +176,8 @@ pub(crate) enum UserRowKind {
     HistoryChunk = 9,
     /// The groups and their mark.
     Groups = 10,
+    /// The ban and the revoked tokens.
+    Restrictions = 11,
 }
 
 /// The placement, in the state of the placement group.

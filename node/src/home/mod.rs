@@ -16,7 +16,7 @@ pub mod replica;
 mod requests;
 pub(crate) mod rooms;
 mod rosters;
-mod sessions;
+pub(crate) mod sessions;
 pub mod storage;
 mod term;
 mod users_by_status;

@@ -1,9 +1,15 @@
 //! The reads that a home serves from its store: manual statuses, lists, history, presences, and its half of each visibility decision.
 
-use super::{effective_settings::EffectiveSettings, rosters::members::read_members, term::ListChanges};
+use super::{
+    effective_settings::EffectiveSettings,
+    rosters::members::read_members,
+    sessions::activity::{self, Connectivity},
+    term::ListChanges,
+};
 use crate::{
     home::{actors::mailbox::Mailbox, replica::Replica},
     wire::{
+        activity::ActivityReport,
         group_members::MembersRequest,
         request::{CheckedUser, Grant, GroupViewer, HomeError, HomeReply, HomeRequest, Permission},
     },
@@ -11,9 +17,10 @@ use crate::{
 use parking_lot::RwLock;
 use rollcall_cluster::{NotHosted, ReadError, Subject, View, Viewed};
 use rollcall_presence::{
-    ChangedRow, ListKind, Outcome, PublicPresence, UserId, UserRecord, Viewer,
+    ChangedRow, Intent, ListKind, Outcome, PublicPresence, Rejection, UserId, UserRecord, Viewer,
     limits::CONTACTS_MAX,
-    profile_claim::ProfileClaim,
+    profile_claim::MissingClaims,
+    restrictions::UserToken,
     visibility::{Visibility, shares_group, subject_allows, viewer_allows},
 };
 use std::{collections::BTreeMap, sync::Arc};
@@ -47,6 +54,9 @@ impl Reads {
     /// the partition's actor must respond.
     #[must_use]
     pub(crate) fn read_now(&self, request: &HomeRequest) -> Option<Result<HomeReply, HomeError>> {
+        if let HomeRequest::WithToken(with) = request {
+            return self.read_now(&with.request).map(|reply| self.check_token(&with.token).and(reply));
+        }
         if !is_read(request)
             || self.replica.is_suspended()
             || self.lacks_visibility_for(request)
@@ -80,10 +90,26 @@ impl Reads {
     /// # Errors
     /// `NoHome` for reads that must not be stale, and where there is no replica.
     pub(crate) fn read_stale(&self, request: &HomeRequest) -> Result<HomeReply, HomeError> {
+        if let HomeRequest::WithToken(with) = request {
+            self.check_token(&with.token)?;
+        }
+        let request = request.inner();
         if !may_be_stale(request) || self.lacks_visibility_for(request) {
             return Err(HomeError::NoHome);
         }
         self.read_as(request, true)
+    }
+
+    /// Rejects a token that is revoked, or whose user is banned.
+    pub(super) fn check_token(&self, token: &UserToken) -> Result<(), HomeError> {
+        let restrictions = self.replica.group.read(|view| view.restrictions(&token.user))??;
+        Ok(restrictions.check(token, self.replica.clock.unix_ms()).map_err(Rejection::Denied)?)
+    }
+
+    /// The records of `users`. They are not loaded into memory: most recipients of a push are offline.
+    pub(super) fn records(&self, users: &[UserId]) -> Result<Vec<UserRecord>, HomeError> {
+        let read = |view: &View<'_>, user| Ok(view.record(user)?.unwrap_or_else(UserRecord::unknown));
+        self.replica.group.read(|view| view.batch(|| users.iter().map(|user| read(view, user)).collect()))?
     }
 
     fn read_as(&self, request: &HomeRequest, stale: bool) -> Result<HomeReply, HomeError> {
@@ -105,6 +131,13 @@ impl Reads {
             }
             HomeRequest::Profile { viewer, user } => {
                 self.profile(&viewer.user, user, |subject| self.allows(viewer, subject))
+            }
+            HomeRequest::Activity(users) => {
+                let report = |record: &UserRecord| ActivityReport {
+                    stale: true,
+                    ..activity::report(record, Connectivity::stored)
+                };
+                Ok(HomeReply::Activity(self.records(users)?.iter().map(report).collect()))
             }
             HomeRequest::Members(request) => read_members(&self.replica, request),
             HomeRequest::History { user, from, to, before, limit } => {
@@ -166,11 +199,18 @@ impl Reads {
         Ok(HomeReply::Profile(self.replica.group.read(|view| view.as_viewer(viewer, user, read))??.permitted.flatten()))
     }
 
-    /// Whether a token's claim would change the user's profile.
-    pub(super) fn changes_profile(&self, user: &UserId, claim: &ProfileClaim) -> Result<bool, HomeError> {
+    /// Whether `intent` is a token's claim that would leave the user's profile as it is.
+    pub(super) fn repeats_profile(&self, user: &UserId, intent: &Intent) -> Result<bool, HomeError> {
+        let none = MissingClaims::default();
+        let (claim, missing) = match intent {
+            Intent::ClaimProfile(claim) => (claim, &none),
+            Intent::MirrorProfile(claim, missing) => (claim, missing),
+            _ => return Ok(false),
+        };
         self.replica.group.read(|view| {
             let (record, mark) = (view.resident_record(user)?, view.user_groups(user)?.mark);
-            Ok(claim.applied_to(view.profile(user)?, record.as_deref(), mark, self.replica.clock.unix_ms()).is_some())
+            let now = self.replica.clock.unix_ms();
+            Ok(claim.applied_to(missing, view.profile(user)?, record.as_deref(), mark, now).is_none())
         })?
     }
 
@@ -212,11 +252,11 @@ impl Reads {
         Ok(HomeReply::Contacts { contacts, revision })
     }
 
-    pub(super) fn visibility(&self) -> Visibility {
+    pub(crate) fn visibility(&self) -> Visibility {
         self.effective.read().visibility.unwrap_or(Visibility::Contacts)
     }
 
-    pub(super) fn knows_visibility(&self) -> bool {
+    pub(crate) fn knows_visibility(&self) -> bool {
         self.effective.read().visibility.is_some()
     }
 
@@ -247,7 +287,7 @@ const CONTACTS_READ_MAX: usize = 20 * CONTACTS_MAX as usize;
 
 /// Whether the request is served from the store alone.
 fn is_read(request: &HomeRequest) -> bool {
-    may_be_stale(request)
+    (may_be_stale(request) && !matches!(request, HomeRequest::Activity(_)))
         || matches!(
             request,
             HomeRequest::Privacy(_)
@@ -262,6 +302,7 @@ fn is_read(request: &HomeRequest) -> bool {
 /// Whether a replica may serve the request without the home. Such a response is marked as stale.
 #[must_use]
 pub fn may_be_stale(request: &HomeRequest) -> bool {
+    let request = request.inner();
     if let HomeRequest::Members(request) = request {
         return matches!(**request, MembersRequest::WouldChange { .. } | MembersRequest::ClaimEffect { .. });
     }
@@ -273,6 +314,8 @@ pub fn may_be_stale(request: &HomeRequest) -> bool {
             | HomeRequest::CheckBlocks { .. }
             | HomeRequest::CheckViewer { .. }
             | HomeRequest::GroupPresences { .. }
+            | HomeRequest::Restrictions(_)
+            | HomeRequest::Activity(_)
     )
 }
 
@@ -327,6 +370,10 @@ fn read_own_data(view: &View<'_>, request: &HomeRequest, stale: bool) -> Result<
         }
         HomeRequest::List { user, list, after, limit } => {
             HomeReply::List(view.list(user, *list, after.as_ref(), *limit as usize)?)
+        }
+        HomeRequest::Restrictions(users) => {
+            let all = view.batch(|| users.iter().map(|user| view.restrictions(user)).collect::<Result<_, _>>());
+            HomeReply::Restrictions(all?, stale)
         }
         HomeRequest::Lease(gateway) => HomeReply::Lease(view.lease(*gateway)?),
         _ => HomeReply::Done,

@@ -6,7 +6,7 @@ use super::{
         responder::{HomeResult, Responder},
     },
     partition::HomePartition,
-    sessions::gateways,
+    sessions::{activity, gateways},
     term::TermEvent,
     users_by_status::users_by_status,
 };
@@ -15,12 +15,15 @@ use crate::{
     wire::{
         announcement::HeldSession,
         grace::{GraceReply, GraceRequest, LostConnection},
-        request::{HomeError, HomeReply, HomeRequest, Open, Opened},
+        request::{HomeError, HomeReply, HomeRequest, ListedSession, Open, Opened},
         user_state::UserState,
     },
 };
 use futures::TryFutureExt as _;
-use rollcall_presence::{CommandReply, Intent, NodeInstance, RequestKey, SessionUpdate, UserId, UserRecord};
+use rollcall_presence::{
+    CommandReply, EndCause, Intent, NodeInstance, RequestKey, SessionUpdate, UserId, UserRecord,
+    restrictions::UserToken,
+};
 use std::{sync::Arc, time::Duration};
 use tokio::task::JoinSet;
 
@@ -37,9 +40,15 @@ impl HomePartition {
     /// # Errors
     /// [`HomeError`]. A write may still take effect only after `OutcomeUnknown`.
     pub async fn serve(self: &Arc<Self>, request: HomeRequest) -> Result<HomeReply, HomeError> {
-        if self.is_suspended() || self.reads.lacks_visibility_for(&request) {
+        if self.is_suspended() || self.reads.lacks_visibility_for(request.inner()) {
             return Err(HomeError::NoHome);
         }
+        let (token, request) = match request {
+            HomeRequest::WithToken(with) => (Some(with.token), with.request),
+            request => (None, request),
+        };
+        // A leader has applied every acknowledged ban. If it was replaced, the request itself fails or is marked as stale.
+        token.iter().try_for_each(|token| self.reads.check_token(token))?;
         match request {
             HomeRequest::Write { user, intent, key } => self.write(user, intent, key).await,
             HomeRequest::Heartbeat { user, session, activity, key } => {
@@ -57,7 +66,9 @@ impl HomePartition {
                 self.heartbeat(user, Heartbeat { session, update: *update, key }).await
             }
             HomeRequest::Streams(gateway, from) => gateways::streams(self, gateway, from).await,
-            HomeRequest::Open(open) => Ok(HomeReply::Opened(Box::new(self.open(*open).await?))),
+            HomeRequest::Open(open) => self.open_with_token(*open, token).await,
+            HomeRequest::Activity(users) => self.activity(users).await,
+            HomeRequest::ConnectedSessions(user) => self.connected_sessions(user).await,
             HomeRequest::Track { instance, users } => self.track(instance, users).await.map(HomeReply::Tracked),
             HomeRequest::Lost(connections) => self.lost(connections).await,
             HomeRequest::Follow { user, at } => {
@@ -121,9 +132,7 @@ impl HomePartition {
     }
 
     pub(super) async fn write(&self, user: UserId, intent: Intent, key: Option<RequestKey>) -> HomeResult {
-        if let Intent::ClaimProfile(claim) = &intent
-            && !self.reads.changes_profile(&user, claim)?
-        {
+        if self.reads.repeats_profile(&user, &intent)? {
             return Ok(HomeReply::Written(CommandReply::Done)); // nearly every token repeats what is stored
         }
         self.call(|reply| LeaderMsg::Forward { user, message: Box::new(UserMsg::Write { intent, key, reply }) }).await
@@ -134,6 +143,50 @@ impl HomePartition {
         // another home ends the session.
         self.confirm_lease().await?;
         self.call(|reply| LeaderMsg::Heartbeat { user, heartbeat: Box::new(heartbeat), reply: Box::new(reply) }).await
+    }
+
+    async fn activity(&self, users: Vec<UserId>) -> HomeResult {
+        self.confirm_lease().await?;
+        let records = self.reads.records(&users)?;
+        let reporting = self.mailbox.ask(move |state, cx| {
+            let reachable = cx.nodes.reachable();
+            let report =
+                |(user, record)| activity::report(record, |session| state.connectivity(user, session, &reachable, cx));
+            HomeReply::Activity(users.iter().zip(&records).map(report).collect())
+        });
+        reporting.await
+    }
+
+    async fn connected_sessions(&self, user: UserId) -> HomeResult {
+        self.confirm_lease().await?;
+        let record = self.record(&user)?;
+        let listing = self.mailbox.ask(move |state, cx| {
+            let with_flag = |listed: ListedSession| {
+                let is_connected = state.connectivity(&user, &listed.session, &[], cx).is_connected;
+                (listed, is_connected)
+            };
+            HomeReply::ConnectedSessions(
+                state.sessions.list(&user, &record, cx.now).into_iter().map(with_flag).collect(),
+            )
+        });
+        listing.await
+    }
+
+    /// Checks the token again once the connection is registered: a revocation that was applied in between did not close it.
+    async fn open_with_token(self: &Arc<Self>, open: Open, token: Option<UserToken>) -> HomeResult {
+        let opened = self.open(open).await?;
+        if let Some(token) = token
+            && let Err(denied) = self.reads.check_token(&token)
+        {
+            if let Some(session) = opened.session {
+                let (attachment, last_contact) = (Some(session.attachment), session.last_contact);
+                let end = Intent::EndSession { session: session.id, attachment, cause: EndCause::Closed, last_contact };
+                // If this fails, the session ends after its grace period.
+                let _ = Box::pin(self.write(token.user, end, None)).await;
+            }
+            return Err(denied);
+        }
+        Ok(HomeReply::Opened(Box::new(opened)))
     }
 
     /// Remembers a connection, opens its session, and reads what it needs first.

@@ -13,13 +13,14 @@ use crate::{
         connections::opening,
         gateways,
         node::Node,
-        reads::{change_feed::ChangeFeed, presences::Reads},
+        reads::{activity, change_feed::ChangeFeed, presences::Reads, visibility},
         rosters::membership::Membership,
     },
+    home::sessions::activity::Connectivity,
     webhooks::Webhooks,
     wire::{
         call::{self, Call},
-        request::ListedSession,
+        request::{HomeError, ListedSession},
     },
 };
 use async_trait::async_trait;
@@ -31,8 +32,9 @@ use rollcall_api::{
     repair::RepairStatus,
     rooms::{MemberPage, RoomPage, RoomSummary, RoomTotal},
     service::{
-        ConnectRequest, ConnectedGateway, Connection, GatewayRequest, GroupPage, GroupScope, HistoryQuery, LiveSession,
-        Page, PresenceService, RestoreCounts, ServiceError, StatusQuery, UserPosition, VisiblePresence, Welcome,
+        ConnectRequest, ConnectedGateway, Connection, Explanation, GatewayRequest, GroupPage, GroupScope, HistoryQuery,
+        LiveSession, Page, PresenceService, RestoreCounts, ServiceError, StatusQuery, UserActivity, UserPosition,
+        VisiblePresence, Welcome,
     },
     stats::NodeStats,
     wire::{ClusterEvents, ClusterFigures, ClusterStatus, GroupSize, Located},
@@ -43,8 +45,9 @@ use rollcall_presence::{
     CommandReply, GroupId, HistoryEntry, Intent, ListKind, MemberId, MemberState, NodeName, Privacy, Profile,
     PublicPresence, RequestKey, RoomId, SessionId, SessionUpdate, StatusSetting, UnixMs, UserId, Viewer,
     groups::ActiveGroups,
+    restrictions::{PROTOCOL_WITH_RESTRICTIONS, UserToken},
 };
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 /// The presence service of one node.
 pub struct NodeService {
@@ -118,8 +121,14 @@ impl PresenceService for NodeService {
     }
 
     async fn sessions(&self, user: &UserId) -> Result<Vec<LiveSession>, ServiceError> {
-        let sessions = self.request(user, call::sessions(user.clone())).await?;
-        let live = |ListedSession { session, last_seen }| LiveSession {
+        let sessions = if self.protocol_version() >= PROTOCOL_WITH_RESTRICTIONS {
+            self.request(user, call::connected_sessions(user.clone())).await?
+        } else {
+            let sessions = self.request(user, call::sessions(user.clone())).await?;
+            sessions.iter().map(|listed| (listed.clone(), Connectivity::stored(&listed.session).is_connected)).collect()
+        };
+        let live = |(ListedSession { session, last_seen }, connected)| LiveSession {
+            connected,
             meta: session.meta(),
             session: session.id,
             device: session.device,
@@ -130,6 +139,40 @@ impl PresenceService for NodeService {
             last_heartbeat: last_seen,
         };
         Ok(sessions.into_iter().map(live).collect())
+    }
+
+    async fn activity(&self, users: &[UserId]) -> Result<Vec<UserActivity>, ServiceError> {
+        activity::read(&self.node, users).await
+    }
+
+    async fn explain(&self, user: &UserId, viewer: &UserId, scope: &GroupScope) -> Result<Explanation, ServiceError> {
+        visibility::explain(&self.node, user, viewer, scope).await
+    }
+
+    async fn banned_until(&self, user: &UserId) -> Result<Option<UnixMs>, ServiceError> {
+        if self.protocol_version() < PROTOCOL_WITH_RESTRICTIONS {
+            return Ok(None);
+        }
+        let (all, false) = self.request(user, call::restrictions(vec![user.clone()])).await? else {
+            return Err(HomeError::NoHome.into());
+        };
+        Ok(all.first().and_then(|restrictions| restrictions.at(self.node.clock.unix_ms()).banned_until))
+    }
+
+    async fn check_token(&self, token: UserToken) -> Result<(), ServiceError> {
+        if self.protocol_version() >= PROTOCOL_WITH_RESTRICTIONS {
+            // The request reads nothing: it only carries the token.
+            self.node
+                .homes
+                .request_with_token(&token.user.clone(), Some(token), call::restrictions(Vec::new()))
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn room_users(&self, room: &RoomId) -> Result<BTreeSet<UserId>, ServiceError> {
+        self.node.admission.admit_request()?;
+        self.node.rooms.room_users(room).await
     }
 
     async fn status(&self, user: &UserId) -> Result<(StatusSetting, VisiblePresence), ServiceError> {

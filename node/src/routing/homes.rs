@@ -18,14 +18,17 @@ use crate::{
         call::{self, Call},
         change_feed::{ChangesReply, ChangesRequest},
         peer::{PeerMessage, PeerReply, PeerRequest},
-        request::{HomeError, HomeReply, HomeRequest},
+        request::{HomeError, HomeReply, HomeRequest, WithToken},
         room::{RoomReply, RoomRequest},
     },
 };
 use parking_lot::Mutex;
-use rollcall_api::{FailedRequest, NotifyHome, record_failed_home};
+use rollcall_api::{FailedRequest, NotifyHome, record_failed_home, token_check};
 use rollcall_cluster::Role;
-use rollcall_presence::{NodeName, PartitionId, Rejection, RoomId, UserId, partition_of, partition_of_room};
+use rollcall_presence::{
+    NodeName, PartitionId, Rejection, RoomId, UserId, partition_of, partition_of_room,
+    restrictions::{PROTOCOL_WITH_RESTRICTIONS, UserToken},
+};
 use std::{
     sync::{
         Arc,
@@ -145,12 +148,31 @@ impl Homes {
     }
 
     /// Sends a request to the home of `user`. If there is no home, waits a little for one.
+    /// If the current task serves a token of that user, the home checks it first.
     ///
     /// # Errors
     /// [`HomeError`]. A write may still take effect only after `OutcomeUnknown`.
-    pub async fn request<R>(&self, user: &UserId, call: Call<R>) -> Result<R, HomeError> {
+    pub fn request<R>(&self, user: &UserId, call: Call<R>) -> impl Future<Output = Result<R, HomeError>> {
+        self.request_with_token(user, token_check::token_of(user), call)
+    }
+
+    /// The same with a given token of `user`.
+    pub(crate) async fn request_with_token<R>(
+        &self,
+        user: &UserId,
+        token: Option<UserToken>,
+        mut call: Call<R>,
+    ) -> Result<R, HomeError> {
         tracing::trace!(target: "rollcall::path", hop = "Homes::request");
-        call.reply.extract(self.request_home(self.of(user), call.request).await?)
+        let has_token = token.is_some();
+        if let Some(token) = token.filter(|_| self.peers.protocol_version() >= PROTOCOL_WITH_RESTRICTIONS) {
+            call.request = HomeRequest::WithToken(Box::new(WithToken { token, request: call.request }));
+        }
+        let reply = self.request_home(self.of(user), call.request).await?;
+        if has_token {
+            token_check::settle();
+        }
+        call.reply.extract(reply)
     }
 
     /// Continues a request that has `waited` for the home of `partition` already.
@@ -341,19 +363,22 @@ impl Homes {
 
     /// The response while no home can be reached: from a replica here or on another node, and marked as stale.
     async fn without_home(&self, partition: &Arc<HomePartition>, request: HomeRequest) -> Result<HomeReply, HomeError> {
-        if !may_be_stale(&request) {
+        // A replica can deny a token even if it cannot serve the request.
+        if !may_be_stale(&request) && !matches!(request, HomeRequest::WithToken(_)) {
             return Err(HomeError::NoHome);
         }
         match partition.reads.read_stale(&request) {
-            Err(HomeError::NoHome) => {}
+            Err(HomeError::NoHome) if may_be_stale(&request) || partition.group().read(|_| ()).is_err() => {}
             reply => return reply,
         }
         let peer_request = PeerRequest::Replica { partition: partition.id(), request };
         let placement = self.peers.placement();
         for node in placement.replicas_of(partition.id()).filter(|node| **node != self.peers.this().node) {
             let deadline = Duration::from_millis(STALE_AFTER_MS);
-            if let Ok(PeerReply::Home(Ok(reply))) = self.peers.request(node, &peer_request, deadline).await {
-                return Ok(reply);
+            if let Ok(PeerReply::Home(reply @ (Ok(_) | Err(HomeError::Rejected(_))))) =
+                self.peers.request(node, &peer_request, deadline).await
+            {
+                return reply;
             }
         }
         Err(HomeError::NoHome)
@@ -523,7 +548,7 @@ fn reply_or_hint(reply: PeerReply) -> Result<PeerReply, Option<NodeName>> {
 /// Whether a request can safely be executed twice: reads, liveness signals, and writes with an idempotency key.
 fn is_idempotent(request: &HomeRequest) -> bool {
     !matches!(
-        request,
+        request.inner(),
         HomeRequest::Write { key: None, .. }
             | HomeRequest::Heartbeat { activity: Some(_), key: None, .. }
             | HomeRequest::HeartbeatWithStatus { key: None, .. }

@@ -3,6 +3,7 @@
 //! On the wire, all requests share one enum and all replies another. This is the only place that matches the two.
 
 use super::{
+    activity::ActivityReport,
     announcement::HeldSession,
     change_feed::{ChangesReply, ChangesRequest},
     grace::{GraceReply, GraceRequest},
@@ -15,7 +16,7 @@ use super::{
 use rollcall_presence::{
     CommandReply, ConnectionRef, GatewayId, GroupId, HistoryEntry, Intent, ListKind, MemberId, NodeInstance, Privacy,
     Profile, PublicPresence, RequestKey, RestoreOutcome, RoomId, SessionId, SessionUpdate, Status, StatusSetting,
-    UnixMs, UserId, Viewer, gateway::Lease, groups::ActiveGroups,
+    UnixMs, UserId, Viewer, gateway::Lease, groups::ActiveGroups, restrictions::Restrictions,
 };
 
 /// A request whose reply is an `R`.
@@ -168,6 +169,21 @@ pub(crate) fn presences(viewer: Viewer, subjects: Vec<UserId>) -> Call<(Vec<Publ
 /// The user's live sessions.
 pub(crate) fn sessions(user: UserId) -> Call<Vec<ListedSession>> {
     call!(HomeRequest::Sessions(user), HomeReply::Sessions(sessions) => sessions)
+}
+
+/// The same, each with whether it is connected.
+pub(crate) fn connected_sessions(user: UserId) -> Call<Vec<(ListedSession, bool)>> {
+    call!(HomeRequest::ConnectedSessions(user), HomeReply::ConnectedSessions(sessions) => sessions)
+}
+
+/// Whether each user is at a device.
+pub(crate) fn activity(users: Vec<UserId>) -> Call<Vec<ActivityReport>> {
+    call!(HomeRequest::Activity(users), HomeReply::Activity(reports) => reports)
+}
+
+/// The ban and the revoked tokens of each user, and whether they are stale.
+pub(crate) fn restrictions(users: Vec<UserId>) -> Call<(Vec<Restrictions>, bool)> {
+    call!(HomeRequest::Restrictions(users), HomeReply::Restrictions(all, stale) => (all, stale))
 }
 
 /// The user's manual status and presence, and whether they are stale.

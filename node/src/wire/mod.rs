@@ -1,5 +1,6 @@
 //! What nodes send each other: requests to homes, updates from homes, and the envelopes around them.
 
+pub mod activity;
 pub mod announcement;
 pub mod batch;
 pub mod call;

@@ -480,3 +480,30 @@ fn the_messages_of_protocol_6_have_pinned_bytes() {
     check(RoomRequest::AllMembers(room(), None, 5), "0b01720005");
     check(RoomReply::AllMembers(6, Vec::new()), "090600");
 }
+
+#[test]
+fn tokens_and_activity_keep_their_bytes_and_tokens_cannot_nest() {
+    use crate::wire::{activity::ActivityReport, request::WithToken};
+    use rollcall_presence::restrictions::{Restrictions, UserToken};
+    let with_token = |request| {
+        HomeRequest::WithToken(Box::new(WithToken {
+            token: UserToken { user: user("a"), issued_at: Some(7) },
+            request,
+        }))
+    };
+    let request = with_token(HomeRequest::Restrictions(vec![user("b")]));
+    let report = ActivityReport { is_connected: true, devices: Vec::new(), dnd: false, stale: true };
+    for (bytes, expected) in [
+        (codec::encode(&request), "210161010722010162"),
+        (codec::encode(&HomeRequest::Activity(Vec::new())), "2300"),
+        (codec::encode(&HomeRequest::ConnectedSessions(user("a"))), "240161"),
+        (codec::encode(&HomeReply::Restrictions(vec![Restrictions::default()], true)), "1901000001"),
+        (codec::encode(&HomeReply::Activity(vec![report])), "1a0101000001"),
+        (codec::encode(&HomeReply::ConnectedSessions(Vec::new())), "1b00"),
+        (codec::encode(&Update::Restricted { number: 6 }), "0c06"),
+    ] {
+        assert_eq!(hex(&bytes), expected);
+    }
+    assert_eq!(codec::decode(&codec::encode(&request)), Ok(request.clone()));
+    assert!(codec::decode::<HomeRequest>(&codec::encode(&with_token(request))).is_err());
+}

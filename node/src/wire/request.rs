@@ -4,6 +4,7 @@
 
 pub use super::permission::Permission;
 use super::{
+    activity::ActivityReport,
     change_feed::{ChangesReply, ChangesRequest},
     grace::{GraceReply, GraceRequest, LostConnection},
     group_members::{MembersReply, MembersRequest},
@@ -12,11 +13,17 @@ use super::{
     room::{RoomReply, RoomRequest, RoomUpdate},
     user_state::UserState,
 };
-use bincode::{Decode, Encode};
+use bincode::{
+    Decode, Encode,
+    de::{Decoder, read::Reader as _},
+    error::DecodeError,
+};
 use rollcall_presence::{
     Activity, CommandReply, ConnectionRef, Device, GatewayId, GroupId, HistoryEntry, Intent, ListKind, NodeInstance,
     Privacy, Profile, PublicPresence, Rejection, RequestKey, Session, SessionId, SessionStatus, SessionUpdate, Status,
-    StatusSetting, UnixMs, UserId, Viewer, gateway::Lease,
+    StatusSetting, UnixMs, UserId, Viewer,
+    gateway::Lease,
+    restrictions::{Restrictions, UserToken},
 };
 
 /// A user, and whether the viewer blocks it.
@@ -276,6 +283,47 @@ pub enum HomeRequest {
     Lease(GatewayId),
     /// A page of a gateway's open streams, from this number on.
     Streams(GatewayId, i64),
+    /// Serve a request, unless the token is denied.
+    WithToken(Box<WithToken>),
+    /// The bans and revoked tokens of these users, all of this partition.
+    Restrictions(Vec<UserId>),
+    /// Whether these users, all of this partition, are at a device.
+    Activity(Vec<UserId>),
+    /// Like `Sessions`, with whether each is connected.
+    ConnectedSessions(UserId),
+}
+
+impl HomeRequest {
+    /// The request itself, without the token that it may come with.
+    #[must_use]
+    pub fn inner(&self) -> &Self {
+        if let Self::WithToken(with) = self { &with.request } else { self }
+    }
+}
+
+/// A request on behalf of a token, to the home of its user.
+#[derive(Debug, Clone, PartialEq, Eq, Encode)]
+pub struct WithToken {
+    /// The token.
+    pub token: UserToken,
+    /// Any request without a token.
+    pub request: HomeRequest,
+}
+
+/// The tag of [`HomeRequest::WithToken`].
+const WITH_TOKEN_TAG: u8 = 33;
+
+bincode::impl_borrow_decode!(WithToken);
+
+impl<C> Decode<C> for WithToken {
+    fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
+        let token = Decode::decode(decoder)?;
+        // Nesting could overflow the stack. A byte above 250 begins a longer encoding of any tag.
+        if matches!(decoder.reader().peek_read(1), None | Some([WITH_TOKEN_TAG | 251..=u8::MAX])) {
+            return Err(DecodeError::Other("nested token"));
+        }
+        Ok(Self { token, request: Decode::decode(decoder)? })
+    }
 }
 
 /// The response of a subject's home about one subject.
@@ -390,6 +438,12 @@ pub enum HomeReply {
     Lease(Option<Lease>),
     /// To `Streams`, in the order of their numbers.
     Streams(Vec<(i64, UserId)>),
+    /// To `Restrictions`, in request order, and whether the home could not confirm its lease.
+    Restrictions(Vec<Restrictions>, bool),
+    /// To `Activity`, in request order.
+    Activity(Vec<ActivityReport>),
+    /// To `ConnectedSessions`.
+    ConnectedSessions(Vec<(ListedSession, bool)>),
 }
 
 /// Why a home did not execute a request.
@@ -494,4 +548,9 @@ pub enum Update {
     },
     /// A tracked user has changed.
     User(Box<UserState>),
+    /// The user of an observer was banned, or had tokens revoked. Only the node knows whether its token is exempt.
+    Restricted {
+        /// The connection's number.
+        number: u64,
+    },
 }

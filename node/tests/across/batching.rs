@@ -240,8 +240,14 @@ async fn a_home_leaves_out_known_presences_and_watches_that_its_term_has_registe
 async fn an_opening_lasts_until_the_contacts_are_watched() {
     let (stage, first) = stage(|settings| settings.limits.connects_in_flight = 1).await;
     let viewer = Viewer { user: user_in(0, 0), service: false };
-    let request =
-        ConnectRequest { viewer, session: None, group_scope: GroupScope::All, watch_contacts: true, setting: false };
+    let request = ConnectRequest {
+        token: None,
+        viewer,
+        session: None,
+        group_scope: GroupScope::All,
+        watch_contacts: true,
+        setting: false,
+    };
     let connect = async || stage.service(HERE).connect(request.clone()).await.map(|(_, connection)| connection);
     let mut opening = connect().await.unwrap();
     assert!(matches!(connect().await, Err(ServiceError::Unavailable { .. })));

@@ -41,7 +41,14 @@ impl Client {
         setting: bool,
     ) -> Result<Self, ServiceError> {
         let viewer = Viewer { user: user.clone(), service: false };
-        let request = ConnectRequest { viewer, session, group_scope: GroupScope::All, watch_contacts: false, setting };
+        let request = ConnectRequest {
+            token: None,
+            viewer,
+            session,
+            group_scope: GroupScope::All,
+            watch_contacts: false,
+            setting,
+        };
         let (welcome, connection) = stage.service(at).connect(request).await?;
         let (held, reported) = (HashMap::new(), Vec::new());
         Ok(Self { welcome, connection, held, settings: Vec::new(), reported, goodbye: None })

@@ -45,6 +45,7 @@ async fn open_connections(node: &RunningNode) -> Vec<Box<dyn Connection>> {
         let viewer = Viewer { user: UserId::new(&format!("user{}", connections.len())).unwrap(), service: false };
         match service
             .connect(ConnectRequest {
+                token: None,
                 viewer,
                 session: None,
                 group_scope: GroupScope::All,

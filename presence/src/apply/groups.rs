@@ -7,6 +7,7 @@ use crate::{
     id::GroupId,
     outcome::{Capacity, ChangedRow, CommandReply, Rejection},
     restored::RestorePart,
+    restrictions::PROTOCOL_WITH_RESTRICTIONS,
 };
 use alloc::{collections::BTreeMap, vec::Vec};
 
@@ -81,7 +82,11 @@ impl<R: Relations> Transaction<'_, R> {
     pub(super) fn delete_groups(&mut self) -> CommandReply {
         let stored = self.relations.groups();
         self.rows.extend(stored.ids().map(|group| ChangedRow::Member { group: group.clone(), added: None }));
-        let left = UserGroups { list: Vec::new(), ..stored }.marked(self.now / 1_000, true);
+        let mut left = UserGroups { list: Vec::new(), ..stored }.marked(self.now / 1_000, true);
+        if self.relations.protocol_version() >= PROTOCOL_WITH_RESTRICTIONS {
+            // The tokens that added these groups have not moved the mark, and their clock may be ahead.
+            left.removed.extend(left.expiring.keys().map(|group| (group.clone(), self.now)));
+        }
         self.rows.push(ChangedRow::Groups(left.clamped(self.now).pruned()));
         CommandReply::Done
     }

@@ -4,7 +4,7 @@ use super::{Relations, Transaction};
 use crate::{
     PROTOCOL_WITH_PROFILE_CLAIMS,
     outcome::{ChangedRow, CommandReply},
-    profile_claim::ProfileClaim,
+    profile_claim::{MissingClaims, ProfileClaim},
     record::Profile,
 };
 
@@ -20,9 +20,9 @@ impl<R: Relations> Transaction<'_, R> {
         profile.map_or(CommandReply::Done, CommandReply::Profile)
     }
 
-    pub(super) fn claim_profile(&mut self, claim: &ProfileClaim) -> CommandReply {
+    pub(super) fn claim_profile(&mut self, claim: &ProfileClaim, missing: &MissingClaims) -> CommandReply {
         let (stored, mark) = (self.relations.profile(), self.relations.groups().mark);
-        if let Some(profile) = claim.applied_to(stored, Some(&self.record), mark, self.now) {
+        if let Some(profile) = claim.applied_to(missing, stored, Some(&self.record), mark, self.now) {
             self.set_profile(Some(profile), claim.issued_at_s);
         }
         CommandReply::Done

@@ -6,9 +6,11 @@ use crate::{
     command::{EndCause, Intent},
     displacement::Displaceable,
     id::SessionId,
+    limits::HISTORY_MAX_ENTRIES,
     outcome::{Capacity, CommandReply, Rejection},
     record::{ConnectionRef, Session, SessionKind, SessionMeta, SessionUpdate},
-    status::ManualStatus,
+    restrictions::Denial,
+    status::{ManualStatus, TrueStatus},
 };
 use alloc::boxed::Box;
 
@@ -46,6 +48,9 @@ impl<R: Relations> Transaction<'_, R> {
     pub(super) fn add_session(&mut self, opened: Session) -> Result<CommandReply, Rejection> {
         if let Some(open) = self.record.session(&opened.id) {
             return Ok(CommandReply::Session(open.clone())); // a node retried the request because it got no response
+        }
+        if self.relations.restrictions().at(self.now).banned_until.is_some() {
+            return Err(Rejection::Denied(Denial::Banned));
         }
         let max = self.policy.sessions_max;
         if self.record.sessions.len() >= max as usize {
@@ -119,6 +124,26 @@ impl<R: Relations> Transaction<'_, R> {
         self.update_last_seen(heard);
         self.ended.push(session.id);
         Ok(CommandReply::Done)
+    }
+
+    /// Shows a user who never had a session as offline since `at`. Like any last-seen time, it does not move back.
+    pub(super) fn import_last_seen(&mut self, at: UnixMs) -> CommandReply {
+        if !self.has_had_session() {
+            let shown = &mut self.record.shown;
+            shown.last_seen = shown.last_seen.max(Some(at.min(self.now)));
+            shown.since = shown.last_seen;
+        }
+        CommandReply::Done
+    }
+
+    /// The history tells, also of an invisible user. Where it is incomplete, any time that viewers were shown counts as a session.
+    fn has_had_session(&self) -> bool {
+        let record = &self.record;
+        let first = record.history_first.max(record.history_next.saturating_sub(HISTORY_MAX_ENTRIES.into()));
+        let mut entries = (first..record.history_next).rev().filter_map(|seq| self.relations.history(seq));
+        !record.sessions.is_empty()
+            || (first > 0 && record.shown.since.is_some())
+            || entries.any(|entry| entry.status != TrueStatus::Offline || !entry.reason.is_manual_status_change())
     }
 
     /// Updates `last_seen`, unless the user is invisible.

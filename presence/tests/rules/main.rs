@@ -29,6 +29,7 @@ mod replicas;
 mod replication;
 mod restored_bytes;
 mod restoring;
+mod restrictions;
 mod step;
 mod time_correction;
 mod webhook;

@@ -4,7 +4,7 @@ use crate::step::{Attachment, Step, USERS, Wish, key, user};
 use rollcall_presence::{
     ChangedRow, Command, GroupId, HistoryEntry, Intent, KeyTable, Ledger, ListKind, Outcome, Policy, Profile,
     PublicPresence, Relations, RestorePart, RestoreProgress, UnixMs, UserGroups, UserId, UserRecord, apply,
-    command::HISTORY_AGE_NEVER,
+    command::HISTORY_AGE_NEVER, restrictions::Restrictions,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,6 +22,7 @@ pub(crate) struct Stored {
     pub(crate) keys: KeyTable,
     pub(crate) lists: BTreeMap<(ListKind, UserId), UnixMs>,
     pub(crate) groups: UserGroups,
+    pub(crate) restrictions: Restrictions,
     /// The groups whose index has the user.
     pub(crate) members: BTreeSet<GroupId>,
     pub(crate) history: BTreeMap<u64, HistoryEntry>,
@@ -77,6 +78,10 @@ impl Relations for Lists<'_> {
 
     fn groups(&self) -> UserGroups {
         self.0.groups.clone()
+    }
+
+    fn restrictions(&self) -> Restrictions {
+        self.0.restrictions
     }
 
     fn restoring(&self) -> Option<RestoreProgress> {
@@ -247,6 +252,7 @@ fn store(stored: &mut Stored, row: &ChangedRow) {
         ChangedRow::Member { group, added: Some(_) } => assert!(stored.members.insert(group.clone()), "joined twice"),
         ChangedRow::Member { group, added: None } => assert!(stored.members.remove(group), "was not a member"),
         ChangedRow::Groups(groups) => stored.groups.clone_from(groups),
+        ChangedRow::Restrictions { restrictions, .. } => stored.restrictions = *restrictions,
         ChangedRow::Profile(profile) => stored.profile.clone_from(profile),
         ChangedRow::Restoring(mark) => stored.restoring = *mark,
         ChangedRow::Part { part, kept: Some(kept) } => {

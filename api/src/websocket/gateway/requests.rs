@@ -2,7 +2,7 @@
 
 use super::limits::{OPEN_FRAMES_MAX, OPERATION_BYTES};
 use crate::{
-    problem::Problem,
+    problem::{Code, Problem},
     websocket::outbound::{self, Frame},
 };
 use serde::Serialize;
@@ -24,6 +24,8 @@ struct FailedStream {
     stream: i64,
     code: &'static str,
     detail: String,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    banned: bool,
 }
 
 /// It serializes as the `opened` frame.
@@ -45,7 +47,13 @@ pub(super) struct Request {
 
 impl Request {
     pub(super) fn fail(&mut self, stream: i64, problem: Problem) {
-        self.failed.push(FailedStream { stream, code: problem.code.name(), detail: problem.detail.into_owned() });
+        let banned = problem.code == Code::Banned;
+        self.failed.push(FailedStream {
+            stream,
+            code: problem.code.name(),
+            detail: problem.detail.into_owned(),
+            banned,
+        });
     }
 
     pub(super) fn response(&self) -> Option<Frame> {

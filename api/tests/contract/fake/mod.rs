@@ -13,9 +13,9 @@ use rollcall_api::{
     change_feed::{FeedStart, FeedUpdate},
     rooms::{MemberPage, RoomPage, RoomSummary, RoomTotal},
     service::{
-        ConnectRequest, ConnectedGateway, Connection, Disconnect, GatewayRequest, GoodbyeReason, GroupPage, GroupScope,
-        HistoryQuery, LiveSession, Page, PresenceService, RestoreCounts, ServiceError, StatusQuery, UserPosition,
-        VisiblePresence, Welcome,
+        ConnectRequest, ConnectedGateway, Connection, Disconnect, Explanation, GatewayRequest, GoodbyeReason,
+        GroupPage, GroupScope, HistoryQuery, LiveSession, Page, PresenceService, RestoreCounts, ServiceError,
+        StatusQuery, UserActivity, UserPosition, VisiblePresence, Welcome,
     },
     stats::NodeStats,
     wire::{ClusterFigures, ClusterStatus, GroupSize, Located},
@@ -23,10 +23,11 @@ use rollcall_api::{
 use rollcall_presence::{
     Activity, CommandReply, Device, GroupId, HistoryEntry, Intent, ListKind, ManualStatus, MemberId, Meta, NodeName,
     PROTOCOL_VERSION, PartitionId, Privacy, Profile, PublicPresence, RequestKey, RoomId, SessionId, SessionKind,
-    SessionUpdate, StatusSetting, UnixMs, UserId, Viewer, groups::ActiveGroups,
+    SessionUpdate, StatusSetting, UnixMs, UserId, Viewer, groups::ActiveGroups, restrictions::UserToken,
 };
 use std::{
     collections::BTreeMap,
+    collections::BTreeSet,
     sync::{
         Arc, Weak,
         atomic::{AtomicU64, Ordering},
@@ -195,6 +196,26 @@ impl PresenceService for Fake {
     }
 
     async fn sessions(&self, _: &UserId) -> Result<Vec<LiveSession>, ServiceError> {
+        unreachable!("{NOT_REQUESTED}")
+    }
+
+    async fn activity(&self, _: &[UserId]) -> Result<Vec<UserActivity>, ServiceError> {
+        unreachable!("{NOT_REQUESTED}")
+    }
+
+    async fn explain(&self, _: &UserId, _: &UserId, _: &GroupScope) -> Result<Explanation, ServiceError> {
+        unreachable!("{NOT_REQUESTED}")
+    }
+
+    async fn banned_until(&self, _: &UserId) -> Result<Option<UnixMs>, ServiceError> {
+        unreachable!("{NOT_REQUESTED}")
+    }
+
+    async fn check_token(&self, _: UserToken) -> Result<(), ServiceError> {
+        Ok(())
+    }
+
+    async fn room_users(&self, _: &RoomId) -> Result<BTreeSet<UserId>, ServiceError> {
         unreachable!("{NOT_REQUESTED}")
     }
 

@@ -4,6 +4,7 @@ use rollcall_api::service::ServiceError;
 use rollcall_presence::{
     Command, CommandReply, HistoryEntry, Intent, KeyTable, Ledger, ListKind, Policy, PublicPresence, Rejection,
     Relations, RequestKey, RestorePart, RestoreProgress, UnixMs, UserGroups, UserId, UserRecord, apply,
+    restrictions::Restrictions,
 };
 use std::collections::BTreeMap;
 
@@ -37,6 +38,10 @@ impl Relations for Nothing {
 
     fn groups(&self) -> UserGroups {
         UserGroups::default()
+    }
+
+    fn restrictions(&self) -> Restrictions {
+        Restrictions::default()
     }
 
     fn restoring(&self) -> Option<RestoreProgress> {

@@ -14,6 +14,7 @@ use rand_chacha::ChaCha8Rng;
 use rollcall_presence::{
     BackupRecord, ChangedRow, Command, Correction, Entry, HistoryEntry, Intent, KeyTable, Ledger, ListKind, Outcome,
     Policy, Relations, RestorePart, RestoreProgress, UnixMs, UserGroups, UserId, UserRecord, apply,
+    restrictions::Restrictions,
 };
 use std::collections::BTreeMap;
 
@@ -52,6 +53,10 @@ impl Relations for User {
     fn groups(&self) -> UserGroups {
         UserGroups::default()
     }
+    fn restrictions(&self) -> Restrictions {
+        Restrictions::default()
+    }
+
     fn restoring(&self) -> Option<RestoreProgress> {
         None
     }

@@ -12,7 +12,10 @@ use crate::{
 use futures::{StreamExt, TryStreamExt, stream};
 use rollcall_api::service::{RestoreCounts, ServiceError};
 use rollcall_cluster::backup::{Item, Wrapper};
-use rollcall_presence::{EventReport, Intent, RestoreOutcome, RestorePart, UnixMs, UserId};
+use rollcall_presence::{
+    EventReport, Intent, RestoreOutcome, RestorePart, UnixMs, UserId,
+    restrictions::{PROTOCOL_WITH_RESTRICTIONS, RestrictionChange, Restrictions},
+};
 
 /// Restores the users in `body`, which contains items of a backup.
 ///
@@ -21,6 +24,9 @@ use rollcall_presence::{EventReport, Intent, RestoreOutcome, RestorePart, UnixMs
 /// After `Unavailable` some users may be restored, and the request can safely be repeated.
 pub(crate) async fn restore(node: &Node, body: &[u8], overwrite: bool) -> Result<RestoreCounts, ServiceError> {
     let users = users(body, overwrite, node.clock.unix_ms()).map_err(ServiceError::Malformed)?;
+    if users.iter().any(|user| user.restrictions.is_some()) {
+        node.require_protocol(PROTOCOL_WITH_RESTRICTIONS)?;
+    }
     if !users.is_empty() {
         node.homes.peers().links().report(EventReport::Restoring { overwrite }).await;
     }
@@ -38,6 +44,7 @@ pub(crate) async fn restore(node: &Node, body: &[u8], overwrite: bool) -> Result
 struct RestoredUser {
     user: UserId,
     parts: Vec<RestorePart>,
+    restrictions: Option<Restrictions>,
 }
 
 /// The users in the request, or the reason why the request is wrong.
@@ -50,6 +57,10 @@ fn users(mut body: &[u8], overwrite: bool, now: UnixMs) -> Result<Vec<RestoredUs
         let (len, item) =
             Item::split_off(body).map_err(|e| e.to_string())?.ok_or("the last backup item is truncated")?;
         body = &body[len..];
+        if let Item::Restrictions(user, restrictions) = item {
+            users.push(RestoredUser { user, parts: Vec::new(), restrictions: Some(restrictions) });
+            continue;
+        }
         let Item::User { user, part } = item else {
             return Err("the body must contain only the user items of a backup".into());
         };
@@ -65,7 +76,7 @@ fn users(mut body: &[u8], overwrite: bool, now: UnixMs) -> Result<Vec<RestoredUs
         let part = RestorePart { overwrite, ..part };
         match users.last_mut().filter(|last| last.user == user) {
             Some(last) => last.parts.push(part),
-            None => users.push(RestoredUser { user, parts: vec![part] }),
+            None => users.push(RestoredUser { user, parts: vec![part], restrictions: None }),
         }
     }
     Ok(users)
@@ -73,7 +84,11 @@ fn users(mut body: &[u8], overwrite: bool, now: UnixMs) -> Result<Vec<RestoredUs
 
 /// Restores the parts of a user. Returns the result of the last part, if it is among them.
 async fn restore_user(homes: &Homes, restored: RestoredUser) -> Result<Option<RestoreOutcome>, ServiceError> {
-    let RestoredUser { user, parts } = restored;
+    let RestoredUser { user, parts, restrictions } = restored;
+    if let Some(restrictions) = restrictions {
+        let intent = Intent::Restrict(RestrictionChange::Restore(restrictions));
+        homes.request(&user, call::write(user.clone(), intent, None)).await?;
+    }
     let mut done = None;
     for part in parts {
         let is_last = part.last.is_some();

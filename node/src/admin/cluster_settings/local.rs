@@ -137,7 +137,10 @@ fn rule_values(rules: &TokenRules) -> [(&'static str, String); 12] {
         rooms_claim: _,
         name_claim,
         profile_claims,
+        profile_remove_missing,
     } = rules;
+    // Not an entry of its own, so that the default has the same text as on older nodes.
+    let removal = if *profile_remove_missing { " with profile_remove_missing" } else { "" };
     [
         ("require", condition_list(require)),
         ("reject", condition_list(reject)),
@@ -149,7 +152,7 @@ fn rule_values(rules: &TokenRules) -> [(&'static str, String); 12] {
         ("groups_keep_s", rules.effective_groups_keep_s().to_string()),
         ("rooms", sorted(rooms.iter().cloned())),
         ("name_claim", optional(name_claim.as_deref())),
-        ("profile_claims", sorted(profile_claims.iter().cloned())),
+        ("profile_claims", sorted(profile_claims.iter().cloned()) + removal),
         ("rooms_claim", optional(rules.effective_rooms_claim())),
     ]
 }

@@ -21,7 +21,7 @@ use rollcall_api::{
     service::{ConnectRequest, Connection, ServiceError, Welcome},
     spawn_detached,
 };
-use rollcall_presence::{ConnectionRef, Intent, Rejection, UserId, Viewer};
+use rollcall_presence::{ConnectionRef, Intent, Rejection, UserId, Viewer, restrictions::UserToken};
 use std::sync::Arc;
 
 type Connected = Result<(Welcome, Box<dyn Connection>), ServiceError>;
@@ -32,13 +32,15 @@ pub(crate) struct ConnectionGuard {
     outbox: Arc<Outbox>,
     pub(crate) at: ConnectionRef,
     is_open: bool,
+    /// The token that the home must check.
+    token: Option<UserToken>,
 }
 
 impl ConnectionGuard {
     pub(crate) fn new(node: &Arc<Node>, viewer: Viewer, is_socket: bool) -> Result<Self, ServiceError> {
         let outbox = Outbox::new(viewer);
         let at = node.registry.admit_as(&outbox, node.clock.unix_ms(), is_socket)?;
-        Ok(Self { node: node.clone(), outbox, at, is_open: false })
+        Ok(Self { node: node.clone(), outbox, at, is_open: false, token: None })
     }
 
     /// The request that opens the connection as an observer.
@@ -68,7 +70,7 @@ impl ConnectionGuard {
         node.registry.record_followed(self.at.number, request.follow);
         let epoch = node.sync.settled_epoch(&request.user);
         let Opened { session, resumed, contacts, state } =
-            request_session(&node, &self.outbox, request, priority).await?;
+            request_session(&node, &self.outbox, request, self.token.take(), priority).await?;
         self.is_open = true;
         let mut connection = LiveConnection::new(node.clone(), self.at.clone(), self.outbox.clone(), stream);
         connection.contacts = contacts.zip(epoch);
@@ -123,13 +125,17 @@ async fn open(node: Arc<Node>, request: ConnectRequest, opening: Opening, priori
     let turn = node.gate.turn(priority).await?;
     node.admission.admit_connection()?;
     node.admit_growth(priority == Priority::Resume)?;
-    let ConnectRequest { viewer, group_scope, session, watch_contacts: follow, setting: track } = request;
-    let admitted = ConnectionGuard::new(&node, viewer, true).inspect_err(|error| {
+    let ConnectRequest { viewer, group_scope, session, watch_contacts: follow, setting: track, token } = request;
+    let mut admitted = ConnectionGuard::new(&node, viewer, true).inspect_err(|error| {
         if matches!(error, ServiceError::Unavailable { .. }) {
             node.gate.reject(priority); // a full node is overloaded too
         }
     })?;
     admitted.outbox.set_group_scope(group_scope);
+    if let (None, Some(token)) = (&session, &token) {
+        node.registry.set_observer_token(admitted.at.number, token.clone());
+    }
+    admitted.token = token;
     let minted = token::generate().map_err(|_| ServiceError::Internal)?;
     let offered = session.as_ref().and_then(|new| new.resume.clone());
     let wanted = session.map(|new| RequestedSession {
@@ -155,6 +161,7 @@ async fn request_session(
     node: &Node,
     outbox: &Outbox,
     request: Open,
+    token: Option<UserToken>,
     priority: Priority,
 ) -> Result<Opened, ServiceError> {
     let (user, at, has_session) = (
@@ -168,7 +175,7 @@ async fn request_session(
         node.registry.check_watch_limit(outbox, contacts.iter().map(|contact| &contact.user))?;
     }
     let last_contact = node.clock.unix_ms();
-    let response = node.homes.request(&user, call::open(request)).await;
+    let response = node.homes.request_with_token(&user, token, call::open(request)).await;
     response.map_err(|error| match error {
         HomeError::OutcomeUnknown if has_session => {
             node.lost.record(LostConnection { user, at, last_contact });

@@ -16,7 +16,9 @@ use crate::{
 };
 use parking_lot::Mutex;
 use rollcall_api::service::{GoodbyeReason, ServiceError};
-use rollcall_presence::{ConnectionRef, NodeInstance, PartitionId, UnixMs, UserId, partition_of};
+use rollcall_presence::{
+    ConnectionRef, NodeInstance, PartitionId, UnixMs, UserId, partition_of, restrictions::UserToken,
+};
 use std::{
     collections::{HashMap, HashSet},
     sync::{
@@ -49,6 +51,8 @@ pub struct RegisteredConnection {
     pub follows: bool,
     /// When it was last seen, as reported to its home.
     pub last_contact: UnixMs,
+    /// The token that an observer was opened with, unless it is exempt from bans.
+    pub(crate) observer_token: Option<Box<UserToken>>,
     /// `false` if it is only a part of a gateway's socket.
     is_socket: bool,
 }
@@ -179,6 +183,7 @@ impl ConnectionRegistry {
             session: None,
             follows: false,
             last_contact: now,
+            observer_token: None,
             is_socket,
         };
         table.sockets += usize::from(is_socket);
@@ -295,6 +300,11 @@ impl ConnectionRegistry {
     /// Remembers the session of a connection.
     pub fn set_session(&self, number: u64, session: HeldSession) {
         self.update(number, |of| of.session = Some(session));
+    }
+
+    /// Remembers the token of an observer, which has no session that a ban could end.
+    pub(crate) fn set_observer_token(&self, number: u64, token: UserToken) {
+        self.update(number, |of| of.observer_token = Some(Box::new(token)));
     }
 
     /// Remembers whether a connection follows its user's contacts.
@@ -454,6 +464,11 @@ impl ConnectionRegistry {
             Update::Room(update) => self.rooms.update(*update),
             Update::Replaced { number } => self.close_connection(number, GoodbyeReason::Replaced),
             Update::Revoked { number } => self.close_connection(number, GoodbyeReason::Revoked),
+            Update::Restricted { number } => {
+                if self.table.lock().by_number.get(&number).is_some_and(|of| of.observer_token.is_some()) {
+                    self.close_connection(number, GoodbyeReason::Revoked);
+                }
+            }
             Update::Lost { number } => self.close_connection(number, GoodbyeReason::Isolated),
         }
         None

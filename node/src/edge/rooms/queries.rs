@@ -12,8 +12,12 @@ use rollcall_api::{
     rooms::{EncodedMember, MemberPage, RoomPage, RoomSummary, RoomTotal},
     service::ServiceError,
 };
-use rollcall_presence::{MemberId, NodeInstance, PartitionId, RoomId};
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use rollcall_presence::{MemberId, NodeInstance, PartitionId, RoomId, UserId, limits::PAGE_MAX};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 use tokio::time::Instant;
 
 /// The first `limit` of these members. Each comes with the value of its field `invisible`, if it has that field.
@@ -80,6 +84,20 @@ impl Rooms {
             total,
             stale,
         ))
+    }
+
+    /// The users of a room's listed, visible members.
+    pub(crate) async fn room_users(&self, id: &RoomId) -> Result<BTreeSet<UserId>, ServiceError> {
+        let (partition, mut users, mut after) = (self.registry.rooms().partition_of(id), BTreeSet::new(), None);
+        loop {
+            let request = call::room_members(id.clone(), after, PAGE_MAX as u32);
+            let ((_, members), _) = self.read_rooms(partition, request, None).await?;
+            after = members.get(PAGE_MAX - 1).map(|last| last.member.clone());
+            users.extend(members.into_iter().map(|member| member.user));
+            if after.is_none() {
+                return Ok(users);
+            }
+        }
     }
 
     /// A page of all rooms, the largest first.

@@ -29,7 +29,9 @@ use crate::{
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rollcall_api::service::GoodbyeReason;
-use rollcall_presence::{ConnectionRef, PartitionId, UserId, visibility::viewer_allows};
+use rollcall_presence::{
+    ConnectionRef, PartitionId, UserId, restrictions::PROTOCOL_WITH_RESTRICTIONS, visibility::viewer_allows,
+};
 use std::sync::{Arc, atomic::Ordering};
 
 /// An announcement that has begun.
@@ -185,11 +187,33 @@ impl HomeSync {
         self.announce_rooms(partition, &leader_term).await?;
         // Before the viewers' blocks are checked, so that the partition's users do not wait for that.
         self.on(partition, SyncEvent::Decided { leader_term: leader_term.clone(), number, stale });
+        self.check_observers(partition).await?;
         self.track(&self.registry.tracked_users(partition)).await.map_err(|_| HomeLost)?;
         let fixes = stream::iter(left).map(Ok);
         fixes.try_for_each_concurrent(CONNECTION_FIXES_CONCURRENCY, |correction| self.fix(correction)).await?;
         counter.fetch_add(1, Ordering::Relaxed);
         Ok(SyncEvent::Announced { leader_term, number, stale })
+    }
+
+    /// Closes the observers whose ban or revocation this node has missed.
+    async fn check_observers(&self, partition: PartitionId) -> Result<(), HomeLost> {
+        if self.homes.peers().protocol_version() < PROTOCOL_WITH_RESTRICTIONS {
+            return Ok(());
+        }
+        let connections = self.registry.of_partition(partition).connections.into_iter();
+        let observers: Vec<_> = connections.filter_map(|of| Some((of.number, of.observer_token?))).collect();
+        for page in observers.chunks(SUBJECTS_PER_REQUEST) {
+            let users = page.iter().map(|(_, token)| token.user.clone()).collect();
+            let Ok((all, false)) = self.homes.request_partition(partition, call::restrictions(users)).await else {
+                return Err(HomeLost);
+            };
+            for ((number, token), restrictions) in page.iter().zip(all) {
+                if restrictions.check(token, self.clock.unix_ms()).is_err() {
+                    self.registry.close_connection(*number, GoodbyeReason::Revoked);
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Sends the request that the correction of a connection still needs.

@@ -43,7 +43,7 @@ pub struct HomeSync {
     stale_marks: Mutex<StaleMarks>,
     pub(crate) homes: Arc<Homes>,
     pub(crate) registry: Arc<ConnectionRegistry>,
-    clock: Arc<dyn Clock>,
+    pub(super) clock: Arc<dyn Clock>,
     announce_permits: Arc<Semaphore>,
     /// Whether this node was unreachable, paused or declared dead, and has not announced everything since.
     was_isolated: AtomicBool,

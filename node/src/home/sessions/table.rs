@@ -89,7 +89,7 @@ impl LiveSession {
         matches!(self.kind, Kind::Stream { .. })
     }
 
-    pub(super) fn attachment(&self) -> Option<u32> {
+    pub(crate) fn attachment(&self) -> Option<u32> {
         match self.kind {
             Kind::WebSocket { attachment, .. } | Kind::Stream { attachment, .. } => Some(attachment),
             Kind::Http { .. } => None,

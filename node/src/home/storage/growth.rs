@@ -14,7 +14,8 @@ fn is_dispensable(intent: &Intent) -> bool {
         | Intent::SetSessionStatus { .. }
         | Intent::UpdateSession(..)
         | Intent::PutProfile(_)
-        | Intent::ClaimProfile(_) => true,
+        | Intent::ClaimProfile(_)
+        | Intent::MirrorProfile(..) => true,
         Intent::PutStatus { status, .. } => *status != ManualStatus::Invisible,
         Intent::Stream(_, command) => match &**command {
             StreamCommand::PutStatus(status, ..) => *status != ManualStatus::Invisible,
@@ -49,9 +50,13 @@ fn is_growth(replica: &Replica, user: &UserId, record: &UserRecord, intent: &Int
             add.len() > add.iter().chain(remove).filter(is_listed).count()
         }
         Intent::ChangeGroups { add, .. } => !add.is_empty(),
-        Intent::PutProfile(_) | Intent::ClaimProfile(_) => !record.has_profile,
+        Intent::PutProfile(_) | Intent::ClaimProfile(_) | Intent::MirrorProfile(..) => !record.has_profile,
         // Rejecting the groups of a token would fail every request of a connected user.
-        Intent::PutStatus { .. } | Intent::PutPrivacy(_) | Intent::SetGroups { .. } | Intent::UseGroups { .. } => {
+        Intent::PutStatus { .. }
+        | Intent::PutPrivacy(_)
+        | Intent::ImportLastSeen(_)
+        | Intent::SetGroups { .. }
+        | Intent::UseGroups { .. } => {
             matches!(replica.group.read(|view| view.resident_record(user)), Ok(Ok(None)))
         }
         _ => false,

@@ -3,6 +3,7 @@
 //! It is pure: events go in, effects come out. A new home builds it from the store and from the announcements of the nodes, and drops it
 //! when it loses the leadership.
 
+mod connectivity;
 pub(crate) mod events;
 mod publish;
 #[cfg(test)]

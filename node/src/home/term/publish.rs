@@ -94,6 +94,9 @@ impl TermState {
                 self.close_ended(outcome, cx);
                 self.tracked.forget_if_unused(user, self.connections.of(user));
             }
+            if outcome.rows.iter().any(|row| matches!(row, ChangedRow::Restrictions { disconnects: true, .. })) {
+                self.close_observers(user, cx);
+            }
         }
     }
 
@@ -151,6 +154,14 @@ impl TermState {
                 EndCause::Expired | EndCause::NodeLost => Update::Lost { number },
             };
             self.send(instance, vec![update], cx);
+        }
+    }
+
+    /// They stay registered until their nodes report the end, because those of services remain open.
+    fn close_observers(&mut self, user: &UserId, cx: Context<'_>) {
+        let observers = self.connections.of(user).iter().filter(|c| c.session.is_none());
+        for ConnectionRef { instance, number } in observers.map(|c| c.at.clone()).collect::<Vec<_>>() {
+            self.send(instance, vec![Update::Restricted { number }], cx);
         }
     }
 

@@ -32,8 +32,14 @@ pub(super) async fn run(workload: Arc<Workload>) -> Option<()> {
             Viewer { user: user.clone(), service: false },
             Some(NewSession { device: Device::new("web").ok()?, resume: resume.clone() }),
         );
-        let request =
-            ConnectRequest { viewer, session, group_scope: GroupScope::All, watch_contacts: false, setting: true };
+        let request = ConnectRequest {
+            token: None,
+            viewer,
+            session,
+            group_scope: GroupScope::All,
+            watch_contacts: false,
+            setting: true,
+        };
         let Some(Ok((welcome, mut connection))) = server.call(server.service().connect(request)).await else {
             continue;
         };

@@ -15,6 +15,7 @@ pub(super) async fn storm(workload: &Workload) {
         for user in (0..CONNECTS_IN_FLIGHT).filter_map(|n| UserId::new(&format!("flood{n}")).ok()) {
             let viewer = Viewer { user, service: false };
             let request = ConnectRequest {
+                token: None,
                 viewer,
                 session: None,
                 group_scope: GroupScope::All,

@@ -105,6 +105,7 @@ impl SocketClient {
     async fn connect(&mut self, server: &Server) -> Option<(SessionId, Box<dyn Connection>)> {
         let (workload, world) = (&self.workload, &self.workload.world);
         let request = ConnectRequest {
+            token: None,
             viewer: Viewer { user: self.user.clone(), service: false },
             session: Some(NewSession { device: Device::new("web").ok()?, resume: self.resume.clone() }),
             group_scope: GroupScope::All,

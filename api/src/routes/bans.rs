@@ -1,0 +1,88 @@
+//! Bans users, and revokes their tokens. [`token_check`](crate::token_check) enforces both.
+
+use crate::{
+    api::Api,
+    clock::now_ms,
+    http::{
+        json_object::INTEGER_MAX,
+        request::{Call, HandlerResult, Permission, json, no_content, unexpected},
+    },
+    openapi::refs,
+    problem::Problem,
+};
+use axum::extract::{Request, State};
+use http::StatusCode;
+use rollcall_presence::{
+    CommandReply, Intent, UnixMs,
+    limits::{EXPIRES_IN_MAX_S, REVOCATION_AHEAD_MAX_MS, REVOCATION_KEEP_S},
+    restrictions::{FOREVER, RestrictionChange},
+};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+/// Whether a user is banned.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Ban {
+    /// True while the ban lasts.
+    banned: bool,
+    /// When it ends, in Unix milliseconds. Null if there is none, or if it lasts until it is lifted.
+    #[schema(value_type = Option<u64>, examples(json!(refs::TIME)))]
+    expires_at: Option<UnixMs>,
+}
+
+fn respond(until: Option<UnixMs>) -> HandlerResult {
+    json(StatusCode::OK, &Ban { banned: until.is_some(), expires_at: until.filter(|until| *until != FOREVER) })
+}
+
+fn audit(call: &Call, name: &str, value: Option<u64>) {
+    if let (Some(entry), Some(value)) = (call.audit(), value) {
+        entry.add_parameter(name, value);
+    }
+}
+
+/// `GET /v1/users/{user}/ban`
+pub(crate) async fn get(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::read(api, request, Permission::Service).await?;
+    let user = call.user()?;
+    call.query(&[])?;
+    respond(call.service().banned_until(&user).await?)
+}
+
+/// `PUT /v1/users/{user}/ban`
+pub(crate) async fn put(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Service).await?;
+    let (user, mut body) = (call.user()?, call.members()?);
+    let expires_in_s = body.integer("expires_in_s", 1, EXPIRES_IN_MAX_S)?;
+    body.finish()?;
+    audit(&call, "expires_in_s", expires_in_s);
+    match call.service().write(&user, Intent::Restrict(RestrictionChange::Ban(expires_in_s)), call.key()?).await? {
+        CommandReply::Restrictions(restrictions) => respond(restrictions.banned_until),
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// `DELETE /v1/users/{user}/ban`
+pub(crate) async fn delete(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Service).await?;
+    let user = call.user()?;
+    call.expect_empty()?;
+    call.service().write(&user, Intent::Restrict(RestrictionChange::Unban), call.key()?).await?;
+    no_content()
+}
+
+/// `POST /v1/users/{user}/revoke-tokens`
+pub(crate) async fn revoke_tokens(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Service).await?;
+    let (user, mut body) = (call.user()?, call.members()?);
+    let keep_s = body.integer("keep_s", 1, EXPIRES_IN_MAX_S)?.unwrap_or(REVOCATION_KEEP_S);
+    let issued_before = body.integer("issued_before", 0, INTEGER_MAX)?;
+    body.finish()?;
+    if issued_before > Some(now_ms() + REVOCATION_AHEAD_MAX_MS) {
+        return Err(Problem::invalid("issued_before", "must be at most a minute ahead; it is in Unix milliseconds"));
+    }
+    audit(&call, "keep_s", Some(keep_s));
+    audit(&call, "issued_before", issued_before);
+    let intent = Intent::Restrict(RestrictionChange::Revoke { issued_before, keep_s });
+    call.service().write(&user, intent, call.key()?).await?;
+    no_content()
+}

@@ -1,0 +1,17 @@
+//! What a home reports about whether a user is at a device.
+
+use bincode::{Decode, Encode};
+use rollcall_presence::Device;
+
+/// The connected sessions of a user, regardless of invisibility and privacy.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct ActivityReport {
+    /// Whether any session is connected.
+    pub is_connected: bool,
+    /// The distinct devices of those that are active, sorted.
+    pub devices: Vec<Device>,
+    /// Whether the manual status or a session status is `dnd`.
+    pub dnd: bool,
+    /// Whether the home could not confirm this.
+    pub stale: bool,
+}

@@ -1,0 +1,36 @@
+//! Bans a user, and revokes tokens.
+
+use super::{Relations, Transaction};
+use crate::{
+    command::EndCause,
+    outcome::{ChangedRow, CommandReply, Rejection},
+    restrictions::{RestrictionChange, Restrictions},
+};
+
+impl<R: Relations> Transaction<'_, R> {
+    pub(super) fn restrict(&mut self, change: RestrictionChange) -> Result<CommandReply, Rejection> {
+        let stored = self.relations.restrictions();
+        let restrictions = stored.after(change, self.now);
+        let disconnects = match change {
+            RestrictionChange::Ban(_) | RestrictionChange::Revoke { .. } => true,
+            RestrictionChange::Unban => false,
+            RestrictionChange::Restore(_) => restrictions != stored.pruned(self.now),
+        };
+        while disconnects && let Some(id) = self.record.sessions.first().map(|session| session.id.clone()) {
+            self.end(&id, None, EndCause::Closed, self.now)?;
+        }
+        if disconnects || restrictions != stored {
+            self.rows.push(ChangedRow::Restrictions { restrictions, disconnects });
+        }
+        Ok(CommandReply::Restrictions(restrictions))
+    }
+
+    /// Drops what has expired. A deletion removes all rows of the user, so it stores the rest again.
+    pub(super) fn prune_restrictions(&mut self, is_deletion: bool) {
+        let stored = self.relations.restrictions();
+        let restrictions = stored.pruned(self.now);
+        if restrictions != stored || (is_deletion && stored != Restrictions::default()) {
+            self.rows.push(ChangedRow::Restrictions { restrictions, disconnects: false });
+        }
+    }
+}
