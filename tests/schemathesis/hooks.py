@@ -4,6 +4,7 @@ Loaded by `run` through SCHEMATHESIS_HOOKS. The constraints are documented in do
 """
 
 import json
+import time
 from urllib.parse import unquote
 
 import schemathesis
@@ -28,6 +29,11 @@ def _fits(body, user):
     meta = json.dumps(body.get("meta"), separators=(",", ":"), ensure_ascii=False)
     if len(meta.encode("utf-8", "surrogatepass")) > META_MAX_BYTES:
         return False
+    if body.get("groups") is not None and body.get("as") is None:
+        return False
+    # These times cannot be in the future.
+    if any((body.get(name) or 0) > time.time() * 1000 for name in ("at", "issued_before")):
+        return False
     # An id cannot be in both lists, or be the user's own.
     add, remove = body.get("add") or [], body.get("remove") or []
     if isinstance(add, list) and isinstance(remove, list):
@@ -51,6 +57,9 @@ def filter_case(ctx, case):
     query = case.query or {}
     # Cursors are opaque: only one from an earlier response is valid.
     if "cursor" in query:
+        return False
+    # These group ids are reserved.
+    if {".", "..", "me"} & set(str(query.get("groups")).split(",")):
         return False
     # `watch` cannot be combined with `users`.
     if "watch" in query and "users" in query:

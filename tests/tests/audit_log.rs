@@ -13,8 +13,17 @@ use tokio::{
 
 const TARGET: &str = "rollcall::audit";
 /// The administrative operations outside `/v1/cluster`.
-const SERVICE_ACTIONS: [&str; 6] =
-    ["addGroupMember", "removeGroupMember", "changeGroupMembers", "deleteUser", "deleteGroup", "removeFromRoom"];
+const SERVICE_ACTIONS: [&str; 9] = [
+    "banUser",
+    "unbanUser",
+    "revokeTokens",
+    "addGroupMember",
+    "removeGroupMember",
+    "changeGroupMembers",
+    "deleteUser",
+    "deleteGroup",
+    "removeFromRoom",
+];
 
 /// A node that logs JSON, with a filter that hides all other lines of the audit log's level.
 fn launch() -> Launch {

@@ -10,6 +10,7 @@ mod authentication;
 mod backup;
 mod backup_pipes;
 mod bad_start;
+mod bans;
 mod bench;
 mod capacity;
 mod certificates;

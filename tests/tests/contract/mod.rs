@@ -4,6 +4,7 @@
 //! that reads see writes on any node. Tests that need the same settings share a stage.
 
 mod authentication;
+mod backends;
 mod cluster_endpoints;
 mod connection_endings;
 mod contacts;
@@ -97,6 +98,7 @@ fn with_rosters() -> &'static Stage {
     static STAGE: OnceLock<Stage> = OnceLock::new();
     STAGE.get_or_init(|| {
         let plan = Stage::of(NODES).set("limits.roster", ROSTER_MAX).set("limits.followed_groups", FOLLOWED_MAX);
+        let plan = plan.set("presence.room_profiles", true);
         let plan = plan.set("presence.session_ttl_ms", "1h").set("presence.grace_ms", LONG_GRACE_MS);
         plan.set("auth.rooms", r#"["lobby", "team:{group}:open:*", "team:{group}:general"]"#).start()
     })

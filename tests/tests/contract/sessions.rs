@@ -57,7 +57,7 @@ async fn the_list_has_every_live_session() {
     assert_eq!(mobile["device"], "mobile");
     assert_eq!(mobile["kind"], "websocket");
     for session in &sessions {
-        assert_eq!(session.as_object().map(serde_json::Map::len), Some(9), "{session}");
+        assert_eq!(session.as_object().map(serde_json::Map::len), Some(10), "{session}");
         assert_eq!((&session["status"], &session["text"]), (&json!("online"), &Value::Null), "none of its own");
         for time in ["opened", "last_heartbeat"] {
             let at = session[time].as_u64().unwrap_or(0);

@@ -144,3 +144,20 @@ async fn a_group_that_no_token_names_expires_unless_a_service_added_it() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_token_from_a_clock_that_is_ahead_does_not_restore_the_group_of_a_deleted_user() {
+    let ([user], began_s) = (stage().people(["user"]), now_s());
+    let ahead = |by_s: u64| {
+        holder(
+            Signer::p256()
+                .named("active")
+                .sign(Claims::of(&user.id).with("iat", began_s + by_s).with("org", "acme-skewed")),
+        )
+    };
+    let _ = ahead(9).get(ME).await.must(200);
+    assert_eq!(groups_of(&user.id).await, ["acme-skewed"]);
+    let _ = stage().service().delete(&format!("/v1/users/{}", user.id)).await.must(204);
+    let _ = ahead(10).get(ME).await.must(200);
+    assert!(groups_of(&user.id).await.is_empty());
+}

@@ -59,6 +59,7 @@ fn stage() -> &'static Stage {
             {"kid": "app", "algorithm": "ES256", "file": file, "groups_claim": "teams", "rooms": ["help-*"]},
             {"kid": "active", "algorithm": "ES256", "file": file, "groups_claim": "org", "groups_mode": "active", "rooms": ["{group}:*"]},
             {"kid": "brief", "algorithm": "ES256", "file": file, "groups_claim": "org", "groups_mode": "active", "groups_keep_s": "1s"},
+            {"kid": "mirror", "algorithm": "ES256", "file": file, "name_claim": "name", "profile_claims": ["picture"], "profile_remove_missing": true},
             {"kid": "strict", "algorithm": "ES256", "file": file, "require": {"mfa": true}, "rooms_claim": "chat.rooms"},
         ]);
         let plan = Stage::of(NODES).set("auth.providers", inline(&json!(providers))).set("auth.keys", inline(&keys));

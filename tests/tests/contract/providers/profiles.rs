@@ -1,7 +1,11 @@
 //! Names and pictures from the claims of tokens.
 
-use super::{holder, key, mock::claims, stage};
-use rollcall_tests::now_s;
+use super::{
+    holder, key,
+    mock::{Signer, claims},
+    stage,
+};
+use rollcall_tests::{Claims, eventually, now_s};
 use serde_json::{Value, json};
 
 /// The user's profile after a request with a token that was issued `age_s` ago, and has these claims.
@@ -39,4 +43,17 @@ async fn users_can_be_kept_from_editing_their_profiles() {
     let [carol] = stage().people(["carol"]);
     carol.put("/v1/users/me/profile", json!({"name": "Admin"})).await.problem(403, "forbidden");
     carol.delete("/v1/users/me/profile").await.problem(403, "forbidden");
+}
+
+#[tokio::test]
+async fn missing_claims_can_remove_their_values() {
+    let ([dave], service) = (stage().people(["dave"]), stage().service());
+    let path = format!("/v1/users/{}/profile", dave.id);
+    let _ = service.put(&path, json!({"name": "Dave", "meta": {"picture": "a.png", "team": 7}})).await.must(200);
+    for (ahead_s, name) in [(100, json!("David")), (200, Value::Null)] {
+        let claims = Claims::of(&dave.id).with("iat", now_s() + ahead_s).with("name", name.clone());
+        let (client, wanted) =
+            (holder(Signer::p256().named("mirror").sign(claims)), json!({"name": name, "meta": {"team": 7}}));
+        eventually(&wanted.to_string(), async || (client.get(&path).await.must(200) == wanted).then_some(())).await;
+    }
 }
