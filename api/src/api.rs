@@ -14,7 +14,7 @@ use crate::{
     problem::Problem,
     service::PresenceService,
     sse::resume::Streams,
-    token_check,
+    token_check::{self, TokenChecker},
     websocket::socket_writer::SocketWriters,
 };
 use bytes::Bytes;
@@ -109,6 +109,7 @@ struct Shared {
     audit: Arc<AuditLog>,
     synced_groups: SyncedClaims,
     synced_profiles: SyncedClaims,
+    token_checker: TokenChecker,
 }
 
 impl Api {
@@ -133,6 +134,7 @@ impl Api {
             audit: Arc::default(),
             synced_groups: SyncedClaims::default(),
             synced_profiles: SyncedClaims::default(),
+            token_checker: TokenChecker::default(),
         }))
     }
 
@@ -182,6 +184,11 @@ impl Api {
     /// The tasks that write to WebSockets.
     pub(crate) fn socket_writers(&self) -> &SocketWriters {
         &self.0.socket_writers
+    }
+
+    /// Enforces bans and revocations.
+    pub(crate) fn token_checker(&self) -> &TokenChecker {
+        &self.0.token_checker
     }
 
     /// The rate limits.

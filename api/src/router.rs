@@ -232,12 +232,11 @@ impl<H: Handler<T, Api>, T: 'static> Handler<T, Api> for Wrapped<H> {
     type Future = BoxFuture<'static, Response>;
 
     fn call(self, request: Request, api: Api) -> Self::Future {
-        let (service, meter) = (api.options().service.clone(), self.meter);
-        let handling = self.handler.call(request, api);
+        let (handling, meter) = (self.handler.call(request, api.clone()), self.meter);
         Box::pin(token_check::scope(None, async move {
             let mut response = handling.await;
             let failure = response.extensions().get::<Problem>().map(|problem| problem.code);
-            if let Err(denied) = token_check::finish(&*service, failure).await {
+            if let Err(denied) = api.token_checker().finish(api.service(), failure).await {
                 response = denied.into_response();
             }
             response.extensions_mut().insert(meter);

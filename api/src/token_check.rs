@@ -4,6 +4,7 @@
 //! current task to those requests. If a handler has made none, the token is checked on its own before the response leaves.
 
 use crate::{
+    auth::synced_claims::SyncedClaims,
     problem::{Code, Problem},
     service::PresenceService,
 };
@@ -19,19 +20,10 @@ tokio::task_local! {
     static CURRENT: TokenCheck;
 }
 
-/// Runs `work` on behalf of `token`, or of the one that it passes to [`begin`].
+/// Runs `work` on behalf of `token`, or of the one that it passes to [`TokenChecker::begin`].
 pub(crate) fn scope<F: Future>(token: Option<UserToken>, work: F) -> impl Future<Output = F::Output> {
     let token = token.map_or_else(OnceCell::new, OnceCell::from);
     CURRENT.scope(TokenCheck { token, is_settled: Cell::new(false) }, work)
-}
-
-/// Names the token of the current request. `None` is one that is exempt.
-pub(crate) fn begin(token: Option<UserToken>) {
-    if let Some(token) = token {
-        CURRENT.with(|check| {
-            check.token.get_or_init(|| token);
-        });
-    }
 }
 
 /// The token that the current task serves, if it is one of `user`.
@@ -45,12 +37,37 @@ pub fn settle() {
     let _ = CURRENT.try_with(|check| check.is_settled.set(true)); // other tasks send no response
 }
 
-/// Checks the token, unless that is done. `failure` is the handler's error, which a denial replaces.
-pub(crate) async fn finish(service: &dyn PresenceService, failure: Option<Code>) -> Result<(), Problem> {
-    let unchecked = CURRENT.with(|check| check.token.get().filter(|_| !check.is_settled.replace(true)).cloned());
-    match (unchecked, failure) {
-        // A request that was shed must cause no more work.
-        (None, _) | (_, Some(Code::Banned | Code::ClaimRejected | Code::RateLimited | Code::Unavailable)) => Ok(()),
-        (Some(token), _) => Ok(service.check_token(token).await?),
+/// Begins and completes the check of each request.
+#[derive(Debug, Default)]
+pub(crate) struct TokenChecker {
+    /// The users who were denied recently. Their tokens are checked first, so that a stolen one cannot use up their rate limits.
+    denied: SyncedClaims,
+}
+
+impl TokenChecker {
+    /// Names the token of the current request. `None` is one that is exempt.
+    pub(crate) async fn begin(&self, service: &dyn PresenceService, token: Option<UserToken>) -> Result<(), Problem> {
+        let Some(token) = token else { return Ok(()) };
+        let was_denied = self.denied.contains(&token.user, 0);
+        CURRENT.with(|check| {
+            check.token.get_or_init(|| token);
+        });
+        if was_denied { self.finish(service, None).await } else { Ok(()) }
+    }
+
+    /// Checks the token, unless that is done. `failure` is the handler's error, which a denial replaces.
+    pub(crate) async fn finish(&self, service: &dyn PresenceService, failure: Option<Code>) -> Result<(), Problem> {
+        let unchecked = CURRENT.with(|check| check.token.get().filter(|_| !check.is_settled.replace(true)).cloned());
+        let Some(token) = unchecked else { return Ok(()) };
+        let checked = match failure {
+            // A request that was shed must cause no more work.
+            Some(Code::Banned | Code::ClaimRejected | Code::RateLimited | Code::Unavailable) => Ok(()),
+            _ => service.check_token(token.clone()).await.map_err(Problem::from),
+        };
+        if let Some(Code::Banned | Code::ClaimRejected) = checked.as_ref().err().map(|problem| problem.code).or(failure)
+        {
+            self.denied.insert(&token.user, 0, None);
+        }
+        checked
     }
 }

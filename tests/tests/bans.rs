@@ -4,7 +4,9 @@
 
 use crate::backup::{at, back_up};
 use futures::future::join_all;
-use rollcall_tests::{Claims, Client, Cut, ProcessCluster, Server, Socket, TestCluster, eventually, now_s, operations};
+use rollcall_tests::{
+    Claims, Client, Cut, Operation, ProcessCluster, Server, Socket, TestCluster, eventually, now_s, operations,
+};
 use serde_json::{Value, json};
 
 /// The users of these tests, each with the status that their tokens get.
@@ -25,23 +27,62 @@ async fn lock_out(service: &Client, user: &str, status: u16) {
     eventually(&path, async || (service.send(method, &path, &[], None).await.status < 300).then_some(())).await;
 }
 
-/// Tries every route and both kinds of handshake.
+/// With a valid body, a call reaches its effect.
+fn valid_body(operation: &Operation) -> Option<Value> {
+    match operation.id.as_str() {
+        "putStatus" => Some(json!({"status": "dnd"})),
+        "putProfile" => Some(json!({"name": "Changed"})),
+        "queryPresences" | "queryProfiles" => Some(json!({"users": ["some"]})),
+        _ => None,
+    }
+}
+
+async fn assert_unchanged(service: &Client, user: &str) {
+    let traces = [("sessions", "device"), ("contacts", "some"), ("status", "dnd"), ("profile", "Changed")];
+    for (resource, trace) in traces {
+        let stored = service.get(&format!("/v1/users/{user}/{resource}")).await;
+        assert!(!stored.body.contains(trace), "{user}: {stored:?}");
+    }
+}
+
+/// Tries each route and handshake as the first request of another user, so that its handler runs.
+async fn assert_first_requests_fail(node: &Server) {
+    let (service, mut client) = (node.service(), node.service());
+    for (kind, status) in USERS {
+        let token = async |name: &str| {
+            let user = format!("{kind}-{name}");
+            lock_out(&service, &user, status).await;
+            (Claims::of(&user).with("iat", 1).sign(node.secret()), user)
+        };
+        for operation in operations(&service).await {
+            (client.token, client.id) = token(&operation.id).await;
+            let path = operation.path.replace("/users/some", "/users/me");
+            let reply = client.send(&operation.method, &path, &[], valid_body(&operation).as_ref()).await;
+            assert_eq!(reply.must(status)["banned"] == true, status == 403, "{}", client.id);
+            if operation.method != "GET" {
+                assert_unchanged(&service, &client.id).await;
+            }
+        }
+        for query in ["", "session=false", "unknown=1"] {
+            let offered = format!("rollcall.v1, bearer.{}", token(query).await.0);
+            let mut browser =
+                Socket::open(&node.address, query, &[("sec-websocket-protocol", &offered)]).await.expect(query);
+            assert_eq!(browser.ended().await.code, Some(4_000 + status), "{query}");
+        }
+    }
+}
+
+/// Tries every route and both kinds of handshake. After the first, the node checks the token before it calls a handler.
 async fn assert_locked_out(node: &Server, when: &str) {
     for (user, status) in USERS {
         let (client, banned) = (old_client(node, user), json!((status == 403).then_some(true)));
         for operation in operations(&client).await {
-            // With a valid body, a call reaches its effect.
-            let body = match operation.id.as_str() {
-                "putStatus" => Some(json!({"status": "dnd"})),
-                "putProfile" => Some(json!({"name": "Changed"})),
-                "queryPresences" | "queryProfiles" => Some(json!({"users": ["some"]})),
-                _ => None,
-            };
+            let body = valid_body(&operation);
             for path in [operation.path.replace("/users/some", "/users/me"), operation.path] {
                 let call = format!("{when}, {user}: {} {path}", operation.method);
                 let reply = eventually(&call, async || {
                     let reply = client.send(&operation.method, &path, &[], body.as_ref()).await;
-                    (![429, 503].contains(&reply.status)).then_some(reply)
+                    (reply.status != 503).then_some(reply)
                 })
                 .await;
                 assert_eq!(reply.status, status, "{call}: {reply:?}");
@@ -57,12 +98,7 @@ async fn assert_locked_out(node: &Server, when: &str) {
             assert_eq!(browser.frame().await["banned"], banned, "{when}: {query}");
             assert_eq!(browser.ended().await.code, Some(4_000 + status), "{when}: {query}");
         }
-        for (resource, trace) in
-            [("sessions", "device"), ("contacts", "some"), ("status", "dnd"), ("profile", "Changed")]
-        {
-            let stored = node.service().get(&format!("/v1/users/{user}/{resource}")).await;
-            assert!(!stored.body.contains(trace), "{when}: {stored:?}");
-        }
+        assert_unchanged(&node.service(), user).await;
     }
 }
 
@@ -118,14 +154,14 @@ async fn lock_out_connected(node: &Server, user: &str, status: u16) {
 
 #[tokio::test]
 async fn no_route_or_frame_serves_them_also_after_a_failover() {
-    let plan = ProcessCluster::plan(3).set("cluster.partitions", 1).set("limits.connections_per_user", 32);
+    let plan = ProcessCluster::plan(3).set("cluster.partitions", 1);
     let mut cluster = plan.start().await;
     let home = cluster.home_of(0, "banned").await;
     let (edge, third) = ((home + 1) % 3, (home + 2) % 3);
     for (user, status) in USERS {
         lock_out_connected(cluster.node(edge), user, status).await;
     }
-    assert_locked_out(cluster.node(edge), "away from the home").await;
+    assert_first_requests_fail(cluster.node(edge)).await;
 
     cluster.kill9(home);
     let service = cluster.service(edge);
@@ -151,6 +187,7 @@ async fn no_route_serves_them_after_a_deletion_or_a_restore() {
     let file = back_up(&old, "bans").display().to_string();
     let _ = old.service().delete("/v1/users/revoked").await.must(204);
     assert_locked_out(&old, "after a deletion").await;
+    assert_first_requests_fail(&old).await;
 
     let mut new = Server::launch().set("cluster.partitions", 5).start();
     let (code, printed) = at(&new, &["restore", &file]);
@@ -206,4 +243,15 @@ async fn a_node_that_has_missed_a_ban_closes_the_observer_when_it_returns() {
     // On a slow machine, the node may notice its isolation first.
     assert!(matches!(observer.ended().await.code, Some(4003 | 4006)));
     cluster.stop().await;
+}
+
+#[tokio::test]
+async fn a_revoked_token_cannot_use_up_the_rate_limit_of_its_user() {
+    let server = Server::launch().set("limits.user_requests_per_s", 1).set("limits.user_requests_burst", 20).start();
+    lock_out(&server.service(), "alice", 401).await;
+    let thief = old_client(&server, "alice");
+    for _ in 0..100 {
+        thief.get("/v1/users/me/status").await.problem(401, "unauthenticated");
+    }
+    let _ = client(&server, "alice", now_s() + 5).get("/v1/users/me/status").await.must(200);
 }

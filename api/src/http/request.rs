@@ -9,7 +9,6 @@ use crate::{
     auth::{self, token::Identity},
     problem::{Code, Problem},
     service::{GroupScope, PresenceService},
-    token_check,
 };
 use axum::{
     body::Body,
@@ -310,11 +309,11 @@ async fn admit(
     typed: Option<ContentTypeCheck>,
 ) -> Result<Arc<Identity>, Problem> {
     let identity = auth::authenticate(&api.options().keys, &parts.headers).await?;
-    token_check::begin(identity.user_token());
     let authorized = authorize(parts, &identity, permission);
     if let Some(entry) = parts.extensions.get::<AuditEntry>() {
         entry.set_caller(&identity, authorized.is_ok());
     }
+    api.token_checker().begin(api.service(), identity.user_token()).await?;
     authorized?;
     if let Some(typed) = typed {
         typed(parts)?;

@@ -111,7 +111,7 @@ where
     };
     // Already here, because a browser must get a denial in a frame.
     let failure = admitted.as_ref().err().map(|problem| problem.code);
-    let admitted = token_check::finish(api.service(), failure).await.and(admitted);
+    let admitted = api.token_checker().finish(api.service(), failure).await.and(admitted);
     match (admitted, handshake_response) {
         (Ok(admitted), Some(response)) => {
             tokio::spawn(serve(api, upgrade, admitted, slot));
@@ -169,7 +169,7 @@ async fn check_handshake(
             return Err(origin_not_allowed());
         }
     };
-    token_check::begin(identity.user_token());
+    api.token_checker().begin(api.service(), identity.user_token()).await?;
     require_user_scope(&identity)?;
     if permission == Permission::Service && !identity.service {
         return Err(Problem::new(Code::Forbidden, "insufficient scope: this call requires `service`"));
