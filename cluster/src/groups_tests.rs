@@ -110,6 +110,7 @@ impl GroupNode {
             node: name(n),
             raft_id: n,
             generation,
+            budgets: Arc::default(),
             clock_jumps: ClockJumps::new(Vec::new(), None),
             disks: disks.clone(),
             writer: Arc::clone(&writer),

@@ -31,10 +31,12 @@ pub enum InjectedClusterBug {
     PreferredLeaderIgnored,
     /// A checkpoint is recorded, which allows a purge, before it is synced.
     PurgeBeforeCheckpoint,
+    /// An append ignores the peer's budget, and is repeated after a fixed time although it is still in transit.
+    RetryStorm,
 }
 
 /// All injectable bugs, by name.
-pub const ALL: [(&str, InjectedClusterBug); 13] = [
+pub const ALL: [(&str, InjectedClusterBug); 14] = [
     ("no-sync-data", InjectedClusterBug::NoSyncData),
     ("no-term-fence", InjectedClusterBug::NoTermFence),
     ("lease-reads-while-paused", InjectedClusterBug::LeaseReadsWhilePaused),
@@ -48,6 +50,7 @@ pub const ALL: [(&str, InjectedClusterBug); 13] = [
     ("fence-never-checked", InjectedClusterBug::FenceNeverChecked),
     ("preferred-leader-ignored", InjectedClusterBug::PreferredLeaderIgnored),
     ("purge-before-checkpoint", InjectedClusterBug::PurgeBeforeCheckpoint),
+    ("retry-storm", InjectedClusterBug::RetryStorm),
 ];
 
 #[cfg(debug_assertions)]

@@ -13,6 +13,7 @@ mod capacity;
 mod cluster;
 mod cluster_time;
 pub mod compact;
+mod flow;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 mod group_ids;
@@ -73,6 +74,7 @@ pub use state::{
     change_log::{ChangesSince, UserChange},
     read_error::ReadError,
     resident::budget::ResidentStats,
+    stream::ChunkSource,
     subject::{Subject, Viewed},
     view::{ChangedUsers, Expired, View},
 };

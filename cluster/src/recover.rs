@@ -246,6 +246,7 @@ async fn rebuild_placement(data_dir: &Path, opened: OpenedDir, surviving: &Survi
         node: identity.node.clone(),
         raft_id: identity.raft_id,
         generation: identity.generation,
+        budgets: Arc::default(),
         clock_jumps: ClockJumps::new(Vec::new(), None),
         disks: disks.clone(),
         writer: Arc::clone(&writer),

@@ -87,6 +87,7 @@ pub(crate) async fn start(
         node: identity.node.clone(),
         raft_id: identity.raft_id,
         generation: identity.generation,
+        budgets: Arc::default(),
         clock_jumps: ClockJumps::new(clocks, environment.machine),
         disks: disks.clone(),
         writer: Arc::clone(&writer),

@@ -146,7 +146,8 @@ async fn a_home_that_reaches_one_of_three_other_voters_gives_way_to_them() {
 async fn a_node_that_came_back_as_another_under_its_name_is_not_taken_for_the_member() {
     let three = TestGroup::spread(P).await;
     let leadership = Arc::new(ReadLease::new(1, ELECTION_MS, ClockJumps::new(Vec::new(), None)));
-    let mut links = GroupNetwork::new(P, Arc::clone(&three.nodes[&1].link), leadership, Arc::default());
+    let mut links =
+        GroupNetwork::new(P, Arc::clone(&three.nodes[&1].link), leadership, Arc::default(), &Arc::default());
     let request = || VoteRequest::new(Vote::new(1, 1), None);
     let option = || RPCOption::new(DEADLINE);
     let mut member = links.new_client(2, &GroupMember { name: name(2) }).await;

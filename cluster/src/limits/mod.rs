@@ -4,6 +4,7 @@
 //! nothing is dropped.
 
 mod capacity;
+mod flow;
 mod membership;
 mod raft;
 mod startup;
@@ -11,4 +12,4 @@ mod state;
 mod store;
 
 pub use self::startup::DISK_AVAILABLE_MIN_PERCENT;
-pub(crate) use self::{capacity::*, membership::*, raft::*, startup::*, state::*, store::*};
+pub(crate) use self::{capacity::*, flow::*, membership::*, raft::*, startup::*, state::*, store::*};

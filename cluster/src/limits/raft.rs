@@ -27,8 +27,7 @@ pub(crate) const RECENT_MAX_ENTRIES: usize = 256;
 pub(crate) const RECENT_APPLIED_ENTRIES: usize = 32;
 /// Their maximum size, bytes. A node has up to 1,024 groups.
 pub(crate) const RECENT_APPLIED_BYTES: usize = 32 * 1_024;
-/// Bytes of the log after which a read ends, and so about the most that is sent to a peer at once. Heartbeats of other groups wait behind
-/// such an append, and a follower that catches up applies one at a time.
+/// Bytes of the log after which a read ends, and so about the most that is sent to a peer at once. A slow link gets it in pieces.
 pub(crate) const LOG_READ_MAX_BYTES: usize = 256 * 1_024;
 /// Growth of a group's log after which its state is recorded as a snapshot, bytes. This limits the disk space, and what a restart reads.
 pub(crate) const SNAPSHOT_LOG_MAX_BYTES: u64 = 4 * 1_024 * 1_024;

@@ -14,19 +14,19 @@ use super::{
     outbox::{Incoming, LaneOutbox, OutboxStream},
     server::{LaneServer, response},
     snapshots,
-    transport::{Acceptor, ConnectionOrigin},
+    transport::{Acceptor, ConnectionInfo, ConnectionOrigin},
 };
 use std::{sync::Arc, time::Duration};
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::Status;
 
 impl Acceptor for LinkContext {
-    fn opened(self: Arc<Self>, incoming: Incoming, origin: ConnectionOrigin) -> Result<OutboxStream, Status> {
+    fn opened(self: Arc<Self>, incoming: Incoming, connection: ConnectionInfo) -> Result<OutboxStream, Status> {
         let permit = Arc::clone(&self.handshakes).try_acquire_owned();
         let permit = permit.map_err(|_| Status::resource_exhausted("too many concurrent handshakes"))?;
         let (outbox, stream) = LaneOutbox::new(PRESENCE_QUEUE_MAX_MESSAGES, PRESENCE_QUEUE_MAX_BYTES);
         let context = Arc::clone(&self);
-        let accepted = self.tasks.spawn(async move { accept(context, (incoming, origin), outbox, permit).await });
+        let accepted = self.tasks.spawn(async move { accept(context, (incoming, connection), outbox, permit).await });
         accepted.ok_or_else(|| Status::unavailable("this node is shutting down"))?;
         Ok(stream)
     }
@@ -34,7 +34,7 @@ impl Acceptor for LinkContext {
 
 async fn accept(
     context: Arc<LinkContext>,
-    (mut incoming, origin): (Incoming, ConnectionOrigin),
+    (mut incoming, connection): (Incoming, ConnectionInfo),
     outbox: Arc<LaneOutbox>,
     permit: OwnedSemaphorePermit,
 ) {
@@ -50,14 +50,15 @@ async fn accept(
     };
     drop(permit);
     match lane {
-        Lane::Join => context.handle_join(&mut incoming, origin, &outbox).await,
+        Lane::Join => context.handle_join(&mut incoming, connection.origin, &outbox).await,
         Lane::Snapshot => {
             let _registration = context.register_stream(&peer, lane, &outbox);
             snapshots::receive(&context, &peer, &mut incoming, &outbox).await;
         }
         Lane::Raft | Lane::Presence => {
             let _registration = context.register_stream(&peer, lane, &outbox);
-            let reason = LaneServer::new(&context, &peer, lane).run(&mut incoming, &outbox).await;
+            let server = LaneServer::new(&context, &peer, lane);
+            let reason = server.run(&mut incoming, &outbox, &connection.received_bytes).await;
             tracing::debug!(peer = %peer.name, ?lane, "incoming lane closed: {reason}");
         }
     }
@@ -136,7 +137,7 @@ impl LinkContext {
         if lane != Lane::Snapshot {
             // A peer has one stream for each lane. An earlier one is dead, although that was not noticed yet.
             let before = accepted.iter().filter(|before| before.peer == peer.name && before.lane == lane);
-            before.for_each(|before| before.outbox.abort());
+            before.for_each(|before| before.outbox.abort_because("replaced by a newer lane"));
         }
         accepted.push(Accepted { serial, peer: peer.name.clone(), lane, outbox: Arc::clone(outbox) });
         StreamRegistration(self, serial)

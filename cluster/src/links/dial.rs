@@ -11,6 +11,7 @@ use super::{
         PRESENCE_QUEUE_MAX_MESSAGES, PROTOCOL, RAFT_QUEUE_MAX_BYTES, RAFT_QUEUE_MAX_MESSAGES, UNREACHABLE_LOG_AFTER_MS,
     },
     link_context::{DialedMember, LaneSlot, LinkContext, LiveLane},
+    liveness::silence,
     local_addresses::address_hint,
     outbox::{Incoming, LaneOutbox, OutboxStream},
     pairing::OutgoingLane,
@@ -196,24 +197,40 @@ impl OpenLane {
     }
 
     /// Reads responses until the lane ends, and returns how it ended.
-    async fn read(&self, incoming: &mut Incoming) -> &'static str {
+    async fn read(&self, context: &LinkContext, incoming: &mut Incoming) -> String {
+        let DialedLane { member, lane, live } = &self.dialed;
         loop {
             let frame = tokio::select! {
+                biased;
                 frame = incoming.message() => frame,
-                () = self.dialed.live.outbox.aborted() => return "closed locally",
-            };
-            let Ok(Some(frame)) = frame else { return "connection lost" };
-            for message in Messages::of(frame) {
-                let Ok(message) = message else { return "malformed frame" };
-                if message.kind == FrameKind::Goodbye {
-                    return "closed by the peer";
+                reason = live.outbox.aborted() => return reason.into(),
+                () = silence(context.transport.keep_alive, &live.outbox), if *lane == Lane::Raft => {
+                    context.abort_presence_lanes(member, "the Raft lane timed out");
+                    return "nothing received within the keep-alive timeout".into();
                 }
-                if !self.dialed.live.requests.complete(message) {
-                    return "unexpected message kind";
+            };
+            let frame = match frame {
+                Ok(Some(frame)) => frame,
+                Ok(None) => return "connection lost: the peer ended the stream".into(),
+                Err(status) => return format!("connection lost: {}", root_cause(&status)),
+            };
+            for message in Messages::of(frame) {
+                let Ok(message) = message else { return "malformed frame".into() };
+                if message.kind == FrameKind::Goodbye {
+                    return "closed by the peer".into();
+                }
+                if !live.requests.complete(message) {
+                    return "unexpected message kind".into();
                 }
             }
         }
     }
+}
+
+/// The innermost error of `status`, such as that of the socket.
+fn root_cause(status: &tonic::Status) -> String {
+    let cause = std::iter::successors(std::error::Error::source(status), |&error| error.source()).last();
+    cause.map_or_else(|| status.message().to_owned(), ToString::to_string)
 }
 
 /// Aborts the lane when it is dropped.
@@ -306,19 +323,21 @@ fn jittered(wait_ms: u64) -> Duration {
     Duration::from_millis(wait_ms / 2 + wait_ms * u64::from(random) / (2 * u64::from(u32::MAX)))
 }
 
-async fn run_lane(context: &LinkContext, member: &Arc<DialedMember>, lane: Lane) -> Result<&'static str, DialFailure> {
+async fn run_lane(context: &LinkContext, member: &Arc<DialedMember>, lane: Lane) -> Result<String, DialFailure> {
     let queue_limits = match lane {
         Lane::Presence => (PRESENCE_QUEUE_MAX_MESSAGES, PRESENCE_QUEUE_MAX_BYTES),
         _ => (RAFT_QUEUE_MAX_MESSAGES, RAFT_QUEUE_MAX_BYTES),
     };
-    let channel = member.channel.lock().clone();
+    // A connection of its own, so that heartbeats never wait behind presence data, or behind what an earlier lane has left.
+    let endpoint = context.transport.endpoint(&context.dial_address(&member.at), &member.at.address);
+    let channel = endpoint.map_err(|error| DialFailure::Unreachable(error.to_string()))?.connect_lazy();
     let opened = open(context, channel, lane, Some(member), queue_limits);
     let opened = tokio::time::timeout(Duration::from_millis(HANDSHAKE_MAX_MS), opened).await;
     let (guard, mut incoming, peer) =
         opened.map_err(|_| DialFailure::Unreachable("the handshake timed out".into()))??;
     tracing::info!(peer = %peer.name, generation = peer.generation, ?lane, "connected to a peer");
     let open_lane = OpenLane::new(context, member, lane, peer, Arc::clone(&guard.0));
-    Ok(open_lane.read(&mut incoming).await)
+    Ok(open_lane.read(context, &mut incoming).await)
 }
 
 #[cfg(test)]

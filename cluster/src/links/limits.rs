@@ -14,6 +14,9 @@ pub(crate) const FRAME_MERGE_BYTES: usize = 64 * 1_024;
 /// Longest message, bytes. It fits into a frame behind others that were merged.
 pub(crate) const MESSAGE_MAX_BYTES: usize = FRAME_MAX_BYTES - 2 * FRAME_MERGE_BYTES;
 
+/// An append of more than this many bytes lets other messages pass, and gets a frame of its own.
+pub(crate) const BULK_BYTES: usize = 2 * 1_024;
+
 /// Messages that wait on the Raft lane: eight for each of 1,024 groups. Further ones are rejected as unreachable.
 pub(crate) const RAFT_QUEUE_MAX_MESSAGES: usize = 8_192;
 /// Bytes that wait on the Raft lane: eight appends of the largest size.
@@ -28,10 +31,14 @@ pub(crate) const OTHER_QUEUE_MAX_MESSAGES: usize = 64;
 
 /// Requests of one lane that are handled concurrently. Further ones are rejected without being read, so that the reader never waits.
 pub(crate) const CONCURRENT_REQUESTS_MAX: usize = 4_096;
-/// How long a group may take for a response, ms: several election timeouts. The sender has given up long before.
+/// How long a group may take for a response, ms: several election timeouts. The sender then repeats its request.
 pub(crate) const RAFT_RESPONSE_MAX_MS: u64 = 10_000;
 /// How long any response may take, ms, even if the request allows more.
 pub(crate) const RESPONSE_MAX_MS: u64 = 60_000;
+/// Silence after which a connection sends an HTTP/2 ping, ms. The Raft lane notices a dead peer sooner.
+pub(crate) const HTTP2_PING_INTERVAL_MS: u64 = 2_000;
+/// How long that ping may take, ms. It waits behind a stream's window, which takes half as long at 2 Mbit/s.
+pub(crate) const HTTP2_PING_TIMEOUT_MS: u64 = 8_000;
 /// How long connecting may take, ms: long enough to repeat a lost SYN.
 pub(crate) const CONNECT_MAX_MS: u64 = 2_000;
 /// How long a handshake may take, ms, including the connection.
@@ -55,7 +62,7 @@ pub(crate) const TLS_FAILURES_LOGGED_MAX: usize = 20;
 /// How long notifying the peers of a shutdown may take, ms. The notification is best effort.
 pub(crate) const GOODBYE_MAX_MS: u64 = 500;
 
-/// Chunks of a snapshot that are sent before the receiver has confirmed them, 128 KiB each. That is enough for a fast
+/// The most chunks of a snapshot that are sent before the receiver has confirmed them, up to 128 KiB each. That is enough for a fast
 /// link, and needs little memory.
 pub(crate) const SNAPSHOT_WINDOW: usize = 4;
 /// Snapshot connections to one peer: those of the partitions, and one for the placement.
@@ -69,10 +76,10 @@ pub(crate) const SNAPSHOT_IDLE_TIMEOUT_MS: u64 = 10_000;
 
 /// Streams that are still in their handshake; more are rejected. Each may hold one frame.
 pub(crate) const HANDSHAKES_MAX: usize = 64;
-/// Connections that are accepted at once. Every member has one for its lanes and a few for snapshots, and dials again
+/// Connections that are accepted at once. Every member has two for its lanes and a few for snapshots, and dials again
 /// before its old ones are known to be dead.
 pub(crate) const CONNECTIONS_MAX: usize = 8 * MEMBERS_MAX;
-/// Streams of one connection: two lanes, with room for old ones that are ending.
+/// Streams of one connection: a peer of release 0.2.0 has both lanes on one, with room for old ones that are ending.
 pub(crate) const STREAMS_MAX: u32 = 8;
 /// The flow-control window of one stream, bytes.
 pub(crate) const STREAM_WINDOW_BYTES: u32 = 1_024 * 1_024;

@@ -30,7 +30,6 @@ use tokio::{
     sync::{Notify, Semaphore},
     task::{AbortHandle, JoinSet},
 };
-use tonic::transport::Channel;
 
 /// An open lane to a peer.
 pub(crate) struct LiveLane {
@@ -83,8 +82,6 @@ pub(crate) struct Accepted {
 pub(crate) struct DialedMember {
     /// Its name and address.
     pub(crate) at: PeerAddress,
-    /// The connection for its two lanes. It is replaced together with the certificates.
-    pub(crate) channel: Mutex<Channel>,
     /// The Raft lane.
     pub(crate) raft: LaneSlot,
     /// The presence lane.
@@ -101,12 +98,11 @@ pub(crate) struct DialedMember {
 }
 
 impl DialedMember {
-    /// A member that is reached over `channel`, without a lane yet.
+    /// A member without a lane yet.
     #[must_use]
-    pub(crate) fn new(at: PeerAddress, channel: Channel) -> Arc<Self> {
+    pub(crate) fn new(at: PeerAddress) -> Arc<Self> {
         Arc::new(Self {
             at,
-            channel: Mutex::new(channel),
             raft: LaneSlot::default(),
             presence: LaneSlot::default(),
             snapshots: Semaphore::new(SNAPSHOTS_PER_PEER_MAX),
@@ -149,11 +145,6 @@ impl Tasks {
     /// Takes all tasks. No more can be started.
     pub(crate) fn take(&self) -> Option<JoinSet<()>> {
         self.set.lock().take()
-    }
-
-    /// The runtime that the tasks run on.
-    pub(crate) fn handle(&self) -> &Handle {
-        &self.handle
     }
 }
 
@@ -262,6 +253,16 @@ impl LinkContext {
     /// a peer that expects another node at this address may be accepted and rejected alternately for a while.
     pub(crate) fn clear_rejection(&self, peer: &NodeName) {
         self.rejected.lock().retain(|name, reason| name != peer || matches!(reason, HandshakeRejection::WrongNode(_)));
+    }
+
+    /// Ends the presence lanes to and from `member`.
+    pub(crate) fn abort_presence_lanes(&self, member: &DialedMember, reason: &'static str) {
+        if let Some(lane) = member.presence.lane() {
+            lane.outbox.abort_because(reason);
+        }
+        let accepted = self.accepted.lock();
+        let incoming = accepted.iter().filter(|lane| lane.peer == member.at.name && lane.lane == Lane::Presence);
+        incoming.for_each(|lane| lane.outbox.abort_because(reason));
     }
 
     /// Notifies all peers of the shutdown. The lanes end once the other sides have read that.

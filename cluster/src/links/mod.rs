@@ -11,6 +11,7 @@ pub(crate) mod interface;
 mod keys;
 mod limits;
 pub(crate) mod link_context;
+mod liveness;
 pub(crate) mod local_addresses;
 mod options;
 mod outbox;

@@ -24,12 +24,12 @@ impl fmt::Debug for TlsPem {
     }
 }
 
-/// Keep-alive pings, sent by both sides of every connection.
+/// How a node notices that its Raft lane to a peer is dead.
 #[derive(Debug, Clone, Copy)]
 pub struct KeepAlive {
-    /// How long a connection may be silent before a ping is sent.
+    /// How long the lane may be silent before a ping is sent.
     pub interval: Duration,
-    /// How long the response to a ping may take.
+    /// How much longer it may stay silent. Any message counts as a response.
     pub timeout: Duration,
 }
 

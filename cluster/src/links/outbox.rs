@@ -1,7 +1,7 @@
 //! The messages that wait to be sent on a lane: a bounded queue that an HTTP/2 stream reads.
 //!
 //! Messages that are ready at once leave in one frame. A full queue or a closed lane rejects new messages. No task runs between the queue
-//! and the connection.
+//! and the connection. They leave in order, except that bulk messages go last. Those that nobody awaits anymore are not sent.
 
 use super::{
     frame::{FrameKind, LaneMessage},
@@ -11,12 +11,12 @@ use bytes::Bytes;
 use futures::Stream;
 use parking_lot::Mutex;
 use std::{
-    collections::VecDeque,
+    collections::{BTreeMap, VecDeque},
     pin::Pin,
     sync::Arc,
     task::{Context, Poll, Waker},
 };
-use tokio::sync::Notify;
+use tokio::{sync::Notify, time::Instant};
 
 /// One frame to be sent.
 #[derive(Debug)]
@@ -38,13 +38,29 @@ pub(crate) enum PushError {
     TooLong,
 }
 
+/// Which messages leave first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Priority {
+    /// Everything but large appends.
+    Normal,
+    /// Leaves when nothing else waits.
+    Bulk,
+}
+
+/// The position of a queued message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Ticket(Priority, u64);
+
 #[derive(Debug, Default)]
 struct FrameQueue {
     handshakes: VecDeque<Vec<u8>>,
-    messages: VecDeque<LaneMessage>,
+    /// Each with the time at which it expires, if any.
+    messages: BTreeMap<Ticket, (LaneMessage, Option<Instant>)>,
+    tickets: u64,
     bytes: usize,
     notifications: u64,
     closed: bool,
+    abort_reason: Option<&'static str>,
     waker: Option<Waker>,
 }
 
@@ -78,7 +94,20 @@ impl LaneOutbox {
     ///
     /// # Errors
     /// [`PushError`] when it was not queued.
-    pub(crate) fn push(&self, mut message: LaneMessage) -> Result<(), PushError> {
+    pub(crate) fn push(&self, message: LaneMessage) -> Result<(), PushError> {
+        self.push_with(message, Priority::Normal, None).map(drop)
+    }
+
+    /// Like [`push`](Self::push). The message is dropped if it still waits at `expires`.
+    ///
+    /// # Errors
+    /// [`PushError`] when it was not queued.
+    pub(crate) fn push_with(
+        &self,
+        mut message: LaneMessage,
+        priority: Priority,
+        expires: Option<Instant>,
+    ) -> Result<Ticket, PushError> {
         if message.body.len() > MESSAGE_MAX_BYTES {
             return Err(PushError::TooLong);
         }
@@ -94,9 +123,19 @@ impl LaneOutbox {
                 message.id = queue.notifications;
             }
             queue.bytes += message.len();
-            queue.messages.push_back(message);
-            Ok(())
+            queue.tickets += 1;
+            let ticket = Ticket(priority, queue.tickets);
+            queue.messages.insert(ticket, (message, expires));
+            Ok(ticket)
         })
+    }
+
+    /// Drops a message unless it has left.
+    pub(crate) fn cancel(&self, ticket: Ticket) {
+        let mut queue = self.queue.lock();
+        if let Some((message, _)) = queue.messages.remove(&ticket) {
+            queue.bytes -= message.len();
+        }
     }
 
     /// Accepts no more messages. Those that wait are still sent.
@@ -106,7 +145,13 @@ impl LaneOutbox {
 
     /// Accepts no more messages, and drops those that wait.
     pub(crate) fn abort(&self) {
+        self.abort_because("closed locally");
+    }
+
+    /// Like [`abort`](Self::abort), with a reason for the log. The first reason counts.
+    pub(crate) fn abort_because(&self, reason: &'static str) {
         self.change(|queue| {
+            queue.abort_reason.get_or_insert(reason);
             queue.closed = true;
             queue.handshakes.clear();
             queue.messages.clear();
@@ -115,9 +160,10 @@ impl LaneOutbox {
         self.aborted.notify_one();
     }
 
-    /// Waits until the lane is aborted by either side. Only the task that reads the lane may call this.
-    pub(crate) async fn aborted(&self) {
+    /// Waits until the lane is aborted by either side, and returns why. Only the task that reads the lane may call this.
+    pub(crate) async fn aborted(&self) -> &'static str {
         self.aborted.notified().await;
+        self.queue.lock().abort_reason.unwrap_or_default()
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut FrameQueue) -> T) -> T {
@@ -146,14 +192,18 @@ impl Stream for OutboxStream {
         }
         let mut frame = Vec::with_capacity(queue.messages.len().min(64));
         let mut bytes = 0;
-        while let Some(message) = queue.messages.front() {
-            if bytes > 0 && bytes + message.len() > FRAME_MERGE_BYTES {
+        while let Some(first) = queue.messages.first_entry() {
+            // The receiver reads whole frames, so a heartbeat must not share one with bulk data.
+            if bytes > 0 && (first.key().0 == Priority::Bulk || bytes + first.get().0.len() > FRAME_MERGE_BYTES) {
                 break;
             }
-            bytes += message.len();
-            frame.extend(queue.messages.pop_front());
+            let (message, expires) = first.remove();
+            queue.bytes -= message.len();
+            if expires.is_none_or(|at| at > Instant::now()) {
+                bytes += message.len();
+                frame.push(message);
+            }
         }
-        queue.bytes -= bytes;
         if !frame.is_empty() {
             return Poll::Ready(Some(OutgoingFrame::Messages(frame)));
         }
@@ -167,7 +217,7 @@ impl Stream for OutboxStream {
 
 impl Drop for OutboxStream {
     fn drop(&mut self) {
-        self.0.abort();
+        self.0.abort_because("connection lost: it no longer accepts data");
     }
 }
 
@@ -228,6 +278,22 @@ mod tests {
         outbox.push(tell(1)).unwrap();
         outbox.abort();
         assert!(stream.next().now_or_never().unwrap().is_none());
+    }
+
+    #[test]
+    fn bulk_messages_leave_last_and_canceled_or_expired_ones_never() {
+        let (outbox, mut stream) = LaneOutbox::new(10, 1 << 20);
+        let push = |id, priority, expires| {
+            outbox.push_with(LaneMessage::new(FrameKind::Request, id, vec![0]), priority, expires).unwrap()
+        };
+        push(1, Priority::Bulk, None);
+        outbox.cancel(push(2, Priority::Normal, None));
+        push(3, Priority::Normal, Some(Instant::now()));
+        push(4, Priority::Normal, None);
+        for expected in [4, 1] {
+            assert_eq!(ids(stream.next().now_or_never().unwrap()), [expected]);
+        }
+        assert_eq!(outbox.queue.lock().bytes, 0);
     }
 
     #[test]

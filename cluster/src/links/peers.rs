@@ -10,11 +10,12 @@ use super::{
     },
     keys::ClusterKeys,
     limits::{
-        GOODBYE_MAX_MS, HANDSHAKE_MAX_MS, JOIN_MAX_MS, OTHER_QUEUE_MAX_MESSAGES, RAFT_QUEUE_MAX_BYTES,
+        BULK_BYTES, GOODBYE_MAX_MS, HANDSHAKE_MAX_MS, JOIN_MAX_MS, OTHER_QUEUE_MAX_MESSAGES, RAFT_QUEUE_MAX_BYTES,
         RAFT_RESPONSE_MAX_MS,
     },
     link_context::{DialedMember, KnownPeers, LinkContext},
     options::{PeersError, PeersOptions, TlsPem},
+    outbox::{Priority, PushError},
     requests::PendingRequests,
     snapshots,
     tls::Tls,
@@ -42,7 +43,6 @@ use tokio::{
     task::{JoinHandle, JoinSet},
     time::{Instant, timeout_at},
 };
-use tonic::transport::Channel;
 
 /// The links of a node that listens but does not serve yet. Connections wait.
 pub struct Peers {
@@ -134,11 +134,12 @@ impl ServedLinks {
         peer: &NodeName,
         request: Vec<u8>,
         within: Duration,
+        priority: Priority,
     ) -> Result<Bytes, LinkError> {
         let member = self.member(peer)?;
         let slot = if lane == Lane::Presence { &member.presence } else { &member.raft };
         let live = slot.lane().ok_or_else(|| LinkError::Unreachable(peer.clone()))?;
-        live.requests.request(peer, request, within).await
+        live.requests.request(peer, request, within, priority).await
     }
 
     async fn request_with_timeout(
@@ -148,7 +149,7 @@ impl ServedLinks {
         request: Vec<u8>,
         deadline: Duration,
     ) -> Result<Vec<u8>, LinkError> {
-        let pending = self.request_on(lane, peer, request, deadline);
+        let pending = self.request_on(lane, peer, request, deadline, Priority::Normal);
         let result = tokio::time::timeout(deadline, pending).await;
         result.unwrap_or_else(|_| Err(LinkError::NoResponse(peer.clone()))).map(Into::into)
     }
@@ -183,8 +184,9 @@ impl ServedLinks {
                 }
             }
         };
+        let response = requests.request(&peer.name, request, within, Priority::Normal);
         let result = tokio::select! {
-            result = tokio::time::timeout(within, requests.request(&peer.name, request, within)) => result.ok(),
+            result = tokio::time::timeout(within, response) => result.ok(),
             () = read => None,
         };
         match result {
@@ -193,23 +195,13 @@ impl ServedLinks {
         }
     }
 
-    /// A channel to the member `at`. It connects on first use, and keeps the certificates that are in use now.
-    fn channel(&self, at: &PeerAddress) -> Option<Channel> {
-        let dialed = self.context.dial_address(at);
-        let endpoint = self.context.transport.endpoint(&dialed, &at.address);
-        let endpoint = endpoint
-            .inspect_err(
-                |error| tracing::error!(peer = %at.name, address = %at.address, "invalid peer address: {error}"),
-            )
-            .ok()?;
-        let _runtime = self.context.tasks.handle().enter();
-        Some(endpoint.connect_lazy())
-    }
-
     /// Starts dialing the member `at`.
     fn start(&self, at: PeerAddress) -> Option<Arc<DialedMember>> {
-        let channel = self.channel(&at)?;
-        let member = DialedMember::new(at, channel);
+        if let Err(error) = self.context.transport.endpoint(&self.context.dial_address(&at), &at.address) {
+            tracing::error!(peer = %at.name, address = %at.address, "invalid peer address: {error}");
+            return None;
+        }
+        let member = DialedMember::new(at);
         for lane in [Lane::Raft, Lane::Presence] {
             let task = self.context.tasks.spawn(maintain_lane(Arc::clone(&self.context), Arc::clone(&member), lane));
             member.tasks.lock().extend(task);
@@ -243,9 +235,10 @@ impl PeerLink for ServedLinks {
     ) -> BoxFuture<'a, Result<RaftResponse, LinkError>> {
         Box::pin(async move {
             let encoded_request = RaftLaneRequest::Group(partition, request).encoded();
+            let priority = if encoded_request.len() > BULK_BYTES { Priority::Bulk } else { Priority::Normal };
             // The group has its own time limits for its requests.
-            let response =
-                self.request_on(Lane::Raft, peer, encoded_request, Duration::from_millis(RAFT_RESPONSE_MAX_MS)).await?;
+            let within = Duration::from_millis(RAFT_RESPONSE_MAX_MS);
+            let response = self.request_on(Lane::Raft, peer, encoded_request, within, priority).await?;
             decode_response(&response).map_err(|_| LinkError::NoResponse(peer.clone()))
         })
     }
@@ -293,7 +286,11 @@ impl PeerLink for ServedLinks {
             Ok(()) => true,
             Err(reason) => {
                 tracing::warn!(peer = %lane.peer.name, "closing the presence lane to a peer because a message could not be queued: {reason:?}");
-                lane.outbox.abort();
+                lane.outbox.abort_because(match reason {
+                    PushError::Full => "the send queue is full",
+                    PushError::TooLong => "a message exceeds the maximum size",
+                    PushError::Closed => "closed locally",
+                });
                 false
             }
         }
@@ -328,15 +325,7 @@ impl PeerLink for ServedLinks {
     }
 
     fn replace_certificates(&self, pem: &TlsPem) -> Result<(), PeersError> {
-        let Some(tls) = &self.context.transport.tls else { return Ok(()) };
-        tls.replace(pem)?;
-        // An open lane keeps its connection after its channel is dropped.
-        for member in self.context.known.read().members.values() {
-            if let Some(channel) = self.channel(&member.at) {
-                *member.channel.lock() = channel;
-            }
-        }
-        Ok(())
+        self.context.transport.tls.as_ref().map_or(Ok(()), |tls| tls.replace(pem))
     }
 
     fn stop(&self) -> BoxFuture<'_, ()> {

@@ -1,12 +1,13 @@
 //! The requests of one lane that wait for their responses.
 //!
-//! Responses may come in any order. When the lane ends, every waiting request fails. A request is forgotten when its caller stops waiting.
+//! Responses may come in any order. When the lane ends, every waiting request fails. A request is forgotten when its caller stops waiting,
+//! and is not sent if it is still queued.
 
 use super::{
     frame::{FrameKind, LaneMessage},
     interface::LinkError,
     limits::RESPONSE_MAX_MS,
-    outbox::LaneOutbox,
+    outbox::{LaneOutbox, Priority, Ticket},
 };
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -34,11 +35,18 @@ pub(crate) struct PendingRequests {
 }
 
 /// Forgets a request when its caller stops waiting.
-struct RemoveOnDrop<'a>(&'a PendingRequests, u64);
+struct RemoveOnDrop<'a> {
+    requests: &'a PendingRequests,
+    id: u64,
+    ticket: Option<Ticket>,
+}
 
 impl Drop for RemoveOnDrop<'_> {
     fn drop(&mut self) {
-        self.0.waiting.lock().by_id.remove(&self.1);
+        let was_waiting = self.requests.waiting.lock().by_id.remove(&self.id).is_some();
+        if was_waiting && let Some(ticket) = self.ticket {
+            self.requests.outbox.cancel(ticket);
+        }
     }
 }
 
@@ -53,7 +61,13 @@ impl PendingRequests {
     ///
     /// # Errors
     /// [`LinkError`].
-    pub(crate) async fn request(&self, peer: &NodeName, body: Vec<u8>, within: Duration) -> Result<Bytes, LinkError> {
+    pub(crate) async fn request(
+        &self,
+        peer: &NodeName,
+        body: Vec<u8>,
+        within: Duration,
+        priority: Priority,
+    ) -> Result<Bytes, LinkError> {
         let unreachable = || LinkError::Unreachable(peer.clone());
         let (sender, receiver) = oneshot::channel();
         let id = {
@@ -66,11 +80,11 @@ impl PendingRequests {
             waiting.by_id.insert(id, sender);
             id
         };
-        let _remove = RemoveOnDrop(self, id);
+        let mut guard = RemoveOnDrop { requests: self, id, ticket: None };
         // At most the limit for all responses, so it fits.
         let timeout_ms = within.as_millis().min(RESPONSE_MAX_MS.into()) as u32;
         let message = LaneMessage { kind: FrameKind::Request, id, timeout_ms, body: body.into() };
-        self.outbox.push(message).map_err(|_| unreachable())?;
+        guard.ticket = Some(self.outbox.push_with(message, priority, None).map_err(|_| unreachable())?);
         match receiver.await {
             Ok(RequestOutcome::Response(response)) => Ok(response),
             Ok(RequestOutcome::Busy) => Err(unreachable()),

@@ -9,13 +9,15 @@ use super::{
     interface::Peer,
     limits::{CONCURRENT_REQUESTS_MAX, RAFT_RESPONSE_MAX_MS, RESPONSE_MAX_MS},
     link_context::LinkContext,
-    outbox::{Incoming, LaneOutbox, PushError},
+    liveness::report_progress,
+    outbox::{Incoming, LaneOutbox, Priority, PushError},
     pairing::IncomingLane,
     wire::{RaftLaneRequest, encode_response},
 };
 use bytes::Bytes;
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
-use std::time::Duration;
+use std::{sync::atomic::AtomicUsize, time::Duration};
+use tokio::time::{Instant, timeout_at};
 
 /// The response to the request `id`, or the message that there is none.
 #[must_use]
@@ -35,7 +37,9 @@ pub(crate) struct LaneServer<'a> {
     paired: Option<IncomingLane>,
 }
 
-type PendingResponses<'a> = FuturesUnordered<BoxFuture<'a, LaneMessage>>;
+/// A response, and the deadline of its request.
+type PendingResponse<'a> = BoxFuture<'a, (LaneMessage, Instant)>;
+type PendingResponses<'a> = FuturesUnordered<PendingResponse<'a>>;
 
 impl<'a> LaneServer<'a> {
     /// Handles the messages of `peer` on `lane`.
@@ -45,15 +49,23 @@ impl<'a> LaneServer<'a> {
     }
 
     /// Handles messages until the lane ends, and returns why it ended.
-    pub(crate) async fn run(mut self, incoming: &mut Incoming, outbox: &LaneOutbox) -> &'static str {
+    pub(crate) async fn run(
+        mut self,
+        incoming: &mut Incoming,
+        outbox: &LaneOutbox,
+        received_bytes: &AtomicUsize,
+    ) -> &'static str {
+        let keep_alive = self.context.transport.keep_alive;
         let mut responses = PendingResponses::new();
         loop {
             tokio::select! {
                 biased;
-                () = outbox.aborted() => return "closed locally",
-                Some(response) = responses.next(), if !responses.is_empty() => {
+                reason = outbox.aborted() => return reason,
+                Some((response, deadline)) = responses.next(), if !responses.is_empty() => {
                     let id = response.id;
-                    let pushed = match outbox.push(response) {
+                    // An append is awaited beyond its deadline.
+                    let expires = (self.lane == Lane::Presence).then_some(deadline);
+                    let pushed = match outbox.push_with(response, Priority::Normal, expires).map(drop) {
                         Err(PushError::TooLong) => {
                             tracing::error!(peer = %self.peer.name, lane = ?self.lane, "response exceeds the maximum message size");
                             outbox.push(LaneMessage::new(FrameKind::NoResponse, id, Bytes::new()))
@@ -74,6 +86,7 @@ impl<'a> LaneServer<'a> {
                         }
                     }
                 }
+                never = report_progress(keep_alive, received_bytes, outbox), if self.lane == Lane::Raft => match never {},
             }
         }
     }
@@ -115,7 +128,7 @@ impl<'a> LaneServer<'a> {
         delivered.then_some(()).ok_or("replaced by a newer lane")
     }
 
-    fn request(&self, message: LaneMessage) -> Result<BoxFuture<'a, LaneMessage>, &'static str> {
+    fn request(&self, message: LaneMessage) -> Result<PendingResponse<'a>, &'static str> {
         let (context, peer) = (self.context, self.peer);
         let (id, within) = (message.id, u64::from(message.timeout_ms));
         if self.lane == Lane::Presence {
@@ -135,9 +148,7 @@ impl<'a> LaneServer<'a> {
     }
 }
 
-fn with_timeout(id: u64, within_ms: u64, pending: BoxFuture<'_, Option<Vec<u8>>>) -> BoxFuture<'_, LaneMessage> {
-    Box::pin(async move {
-        let result = tokio::time::timeout(Duration::from_millis(within_ms), pending).await;
-        response(id, result.ok().flatten())
-    })
+fn with_timeout(id: u64, within_ms: u64, pending: BoxFuture<'_, Option<Vec<u8>>>) -> PendingResponse<'_> {
+    let deadline = Instant::now() + Duration::from_millis(within_ms);
+    Box::pin(async move { (response(id, timeout_at(deadline, pending).await.ok().flatten()), deadline) })
 }

@@ -1,6 +1,6 @@
 //! Snapshots between nodes: each on a connection of its own, sent in chunks.
 //!
-//! The receiver confirms each chunk, and the sender is only a few chunks ahead, so neither side fills its memory. Both sides send
+//! The receiver confirms each chunk. The sender is only a few chunks ahead, and a single small one on a slow link. Both sides send
 //! keep-alive messages, and a side that receives nothing aborts. A snapshot that was interrupted is an error on both sides, never a shorter
 //! snapshot.
 
@@ -17,10 +17,14 @@ use super::{
     outbox::{Incoming, LaneOutbox},
     wire::{SnapshotDescriptor, decode_snapshot_response, encode_snapshot_response},
 };
-use crate::state::stream::{ChunkSource, SnapshotStream};
+use crate::{
+    flow::window::{InFlight, Window},
+    limits::CHUNK_WINDOW,
+    state::stream::{ChunkSource, SnapshotStream},
+};
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use std::{io, sync::Arc, time::Duration};
+use std::{collections::VecDeque, io, sync::Arc, time::Duration};
 use tokio::{
     sync::mpsc,
     time::{Instant, Interval, MissedTickBehavior, interval},
@@ -68,7 +72,8 @@ pub(crate) async fn send(
     if peer != expected {
         return Err(unreachable());
     }
-    let sending = SnapshotSender { outbox: &abort_guard.0, incoming, stream, sent: 0, acked: 0, ended: false };
+    let (window, in_flight) = (Window::new(CHUNK_WINDOW), VecDeque::new());
+    let sending = SnapshotSender { outbox: &abort_guard.0, incoming, stream, sent: 0, window, in_flight, ended: false };
     let sent = sending.run(&header).await.inspect_err(|error| {
         tracing::warn!(peer = %member.at.name, partition = %header.partition, "sending a snapshot failed: {error}");
     });
@@ -85,7 +90,9 @@ struct SnapshotSender<'a> {
     incoming: Incoming,
     stream: SnapshotStream,
     sent: usize,
-    acked: usize,
+    /// Not shared with other transfers: the receiver acknowledges nothing until it is this one's turn.
+    window: Window,
+    in_flight: VecDeque<InFlight>,
     ended: bool,
 }
 
@@ -99,7 +106,11 @@ impl SnapshotSender<'_> {
         let mut ticks = keepalive_ticks();
         let mut received = Instant::now();
         loop {
-            while !self.ended && self.sent - self.acked < SNAPSHOT_WINDOW {
+            while !self.ended
+                && self.in_flight.len() < SNAPSHOT_WINDOW
+                && let Some(room) = self.window.room(1)
+            {
+                self.stream.limit_chunks(room);
                 let chunk = tokio::time::timeout(IDLE_TIMEOUT, self.stream.next()).await;
                 self.chunk(chunk.map_err(|_| broken("timed out reading the local state"))??)?;
             }
@@ -121,6 +132,7 @@ impl SnapshotSender<'_> {
         match chunk {
             Some(chunk) => {
                 self.sent += 1;
+                self.in_flight.push_back(self.window.send(chunk.len()));
                 self.push(LaneMessage::new(FrameKind::Chunk, self.sent as u64, chunk))
             }
             None => {
@@ -134,7 +146,10 @@ impl SnapshotSender<'_> {
         for message in Messages::of(frame) {
             let message = message.map_err(|_| broken("malformed frame from the receiver"))?;
             match message.kind {
-                FrameKind::ChunkAck if self.acked < self.sent => self.acked += 1,
+                FrameKind::ChunkAck => {
+                    let chunk = self.in_flight.pop_front().ok_or_else(|| broken("unexpected acknowledgment"))?;
+                    self.window.acknowledge(chunk);
+                }
                 FrameKind::KeepAlive => {}
                 FrameKind::Response => return Ok(Some(message.body)),
                 FrameKind::NoResponse | FrameKind::Goodbye => return Err(broken("the receiver rejected the snapshot")),
@@ -221,7 +236,7 @@ async fn receive_and_install(
     loop {
         tokio::select! {
             response = &mut installed => return Ok(response),
-            () = outbox.aborted() => return Err(broken("the sender stopped reading")),
+            _ = outbox.aborted() => return Err(broken("the sender stopped reading")),
             frame = incoming.message() => {
                 receiving.messages(Messages::of(frame.ok().flatten().ok_or_else(|| broken("the sender disconnected"))?))?;
                 received = Instant::now();

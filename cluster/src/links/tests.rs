@@ -4,6 +4,7 @@ mod disconnects;
 mod hostile;
 mod rejections;
 mod requests;
+mod slow;
 mod snapshots;
 mod support;
 mod tls;

@@ -6,8 +6,8 @@
 
 use super::{
     limits::{
-        BACKOFF_MIN_MS, CONNECT_MAX_MS, CONNECTION_WINDOW_BYTES, CONNECTIONS_MAX, FRAME_MAX_BYTES, STREAM_WINDOW_BYTES,
-        STREAMS_MAX,
+        BACKOFF_MIN_MS, CONNECT_MAX_MS, CONNECTION_WINDOW_BYTES, CONNECTIONS_MAX, FRAME_MAX_BYTES,
+        HTTP2_PING_INTERVAL_MS, HTTP2_PING_TIMEOUT_MS, STREAM_WINDOW_BYTES, STREAMS_MAX,
     },
     options::KeepAlive,
     outbox::{Incoming, OutboxStream, OutgoingFrame},
@@ -20,7 +20,10 @@ use std::{
     io,
     net::IpAddr,
     pin::Pin,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
     task::{Context, Poll},
     time::Duration,
 };
@@ -107,10 +110,19 @@ impl ConnectionOrigin {
     }
 }
 
+/// What a lane knows about its accepted connection.
+#[derive(Debug, Clone)]
+pub(crate) struct ConnectionInfo {
+    /// Where it comes from.
+    pub(crate) origin: ConnectionOrigin,
+    /// Counts the bytes that have arrived.
+    pub(crate) received_bytes: Arc<AtomicUsize>,
+}
+
 /// Receives the streams that peers open.
 pub(crate) trait Acceptor: Send + Sync + 'static {
     /// A stream was opened. The handshake will say by which peer, and for which lane.
-    fn opened(self: Arc<Self>, incoming: Incoming, origin: ConnectionOrigin) -> Result<OutboxStream, Status>;
+    fn opened(self: Arc<Self>, incoming: Incoming, connection: ConnectionInfo) -> Result<OutboxStream, Status>;
 }
 
 struct OpenedLane<A>(Arc<A>);
@@ -121,8 +133,8 @@ impl<A: Acceptor> StreamingService<Bytes> for OpenedLane<A> {
     type Future = std::future::Ready<Result<Response<Self::ResponseStream>, Status>>;
 
     fn call(&mut self, request: Request<Incoming>) -> Self::Future {
-        let origin = request.extensions().get().copied().unwrap_or(ConnectionOrigin::Local);
-        let opened = Arc::clone(&self.0).opened(request.into_inner(), origin);
+        let connection = request.extensions().get().cloned().ok_or_else(|| Status::internal("unknown connection"));
+        let opened = connection.and_then(|connection| Arc::clone(&self.0).opened(request.into_inner(), connection));
         std::future::ready(opened.map(|stream| Response::new(stream.map(Ok as fn(_) -> _))))
     }
 }
@@ -190,8 +202,8 @@ impl Transport {
         }
         Ok(endpoint
             .connect_timeout(Duration::from_millis(CONNECT_MAX_MS))
-            .http2_keep_alive_interval(self.keep_alive.interval)
-            .keep_alive_timeout(self.keep_alive.timeout)
+            .http2_keep_alive_interval(Duration::from_millis(HTTP2_PING_INTERVAL_MS))
+            .keep_alive_timeout(Duration::from_millis(HTTP2_PING_TIMEOUT_MS))
             .keep_alive_while_idle(true)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
@@ -201,8 +213,8 @@ impl Transport {
     /// The server for the connections that [`connections`] yields.
     pub(crate) fn server(&self) -> Server {
         Server::builder()
-            .http2_keepalive_interval(Some(self.keep_alive.interval))
-            .http2_keepalive_timeout(Some(self.keep_alive.timeout))
+            .http2_keepalive_interval(Some(Duration::from_millis(HTTP2_PING_INTERVAL_MS)))
+            .http2_keepalive_timeout(Some(Duration::from_millis(HTTP2_PING_TIMEOUT_MS)))
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .max_concurrent_streams(STREAMS_MAX)
@@ -222,7 +234,7 @@ pub(crate) struct AcceptedConnection {
     stream: Box<dyn ByteStream>,
     /// The number of missing first bytes, and the deadline for them; `None` once they came.
     awaited: Option<(usize, Pin<Box<Sleep>>)>,
-    origin: ConnectionOrigin,
+    info: ConnectionInfo,
     _permit: OwnedSemaphorePermit,
 }
 
@@ -230,21 +242,21 @@ impl AcceptedConnection {
     /// Performs the TLS handshake if the links use TLS. Returns `None` if the connection fails before HTTP/2 can start.
     async fn new(stream: TcpStream, tls: Option<Arc<Tls>>, _permit: OwnedSemaphorePermit) -> Option<Self> {
         stream.set_nodelay(true).ok()?;
-        let origin = ConnectionOrigin::of(&stream);
+        let info = ConnectionInfo { origin: ConnectionOrigin::of(&stream), received_bytes: Arc::default() };
         let stream: Box<dyn ByteStream> = match tls {
             Some(tls) => Box::new(tls.accept(stream).await?),
             None => Box::new(stream),
         };
         let deadline = Box::pin(sleep(Duration::from_millis(CONNECT_MAX_MS)));
-        Some(Self { stream, awaited: Some((PREFACE_BYTES, deadline)), origin, _permit })
+        Some(Self { stream, awaited: Some((PREFACE_BYTES, deadline)), info, _permit })
     }
 }
 
 impl Connected for AcceptedConnection {
-    type ConnectInfo = ConnectionOrigin;
+    type ConnectInfo = ConnectionInfo;
 
-    fn connect_info(&self) -> ConnectionOrigin {
-        self.origin
+    fn connect_info(&self) -> ConnectionInfo {
+        self.info.clone()
     }
 }
 
@@ -253,6 +265,7 @@ impl AsyncRead for AcceptedConnection {
         let this = self.get_mut();
         let before = to.filled().len();
         let read = Pin::new(&mut this.stream).poll_read(cx, to);
+        this.info.received_bytes.fetch_add(to.filled().len() - before, Ordering::Relaxed);
         if let Some((missing, deadline)) = &mut this.awaited {
             *missing = missing.saturating_sub(to.filled().len() - before);
             if *missing == 0 {

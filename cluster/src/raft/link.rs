@@ -1,18 +1,21 @@
 //! The network of a group for openraft, over the links of this node.
 //!
-//! openraft has no time limit for a replication call, so a response that never comes would stall a follower permanently. The limits here
-//! apply to every link.
+//! Votes have short time limits. An append waits for as long as its link exists: a link that stays up loses nothing, so a repeated append
+//! would only queue behind the first.
 
 use super::{
+    append_pieces::{AppendResult, end_of, send_in_pieces},
     append_stream::{FollowerLink, append_stream},
     messages::{RaftRequest, RaftResponse},
     read_lease::{ReadLease, VotePromise},
     snapshot_transfers::SnapshotTransfers,
-    types::{GroupMember, TypeConfig, Vote},
+    types::{GroupMember, LogId, TypeConfig, Vote},
 };
 use crate::{
+    flow::budget::{Budgets, PeerBudgets},
     group_ids::PLACEMENT,
     injected::{self, InjectedClusterBug},
+    limits::{APPEND_CHECK_MS, APPEND_MAX_MS},
     links::interface::{LinkError, PeerLink},
     state::stream::SnapshotStream,
 };
@@ -30,10 +33,6 @@ use openraft::{
 use rollcall_presence::{NodeName, PartitionId};
 use std::{future::Future, sync::Arc, time::Duration};
 
-/// How many heartbeat intervals an append may take. That is at most the shortest election timeout, as the settings are validated to ensure.
-/// openraft's own limit is three quarters of one interval, with which a follower on a slower link or disk could never catch up.
-const APPEND_HEARTBEATS: u32 = 3;
-
 /// How often per heartbeat interval a group checks whether the link to an absent member is back.
 const LINK_CHECKS: u32 = 2;
 
@@ -46,6 +45,7 @@ pub(crate) struct GroupNetwork {
     link: Arc<dyn PeerLink>,
     lease: Arc<ReadLease>,
     transfers: Arc<SnapshotTransfers>,
+    budgets: Arc<Budgets>,
 }
 
 impl GroupNetwork {
@@ -56,8 +56,9 @@ impl GroupNetwork {
         link: Arc<dyn PeerLink>,
         lease: Arc<ReadLease>,
         transfers: Arc<SnapshotTransfers>,
+        budgets: &Arc<Budgets>,
     ) -> Self {
-        Self { partition, link, lease, transfers }
+        Self { partition, link, lease, transfers, budgets: Arc::clone(budgets) }
     }
 }
 
@@ -72,6 +73,8 @@ impl RaftNetworkFactory<TypeConfig> for GroupNetwork {
             link: Arc::clone(&self.link),
             lease: Arc::clone(&self.lease),
             transfers: Arc::clone(&self.transfers),
+            budgets: self.budgets.of(target),
+            acknowledged: None,
         }
     }
 }
@@ -84,6 +87,9 @@ pub(crate) struct MemberLink {
     link: Arc<dyn PeerLink>,
     lease: Arc<ReadLease>,
     transfers: Arc<SnapshotTransfers>,
+    budgets: Arc<PeerBudgets>,
+    /// The end of the last append, if that succeeded.
+    acknowledged: Option<LogId>,
 }
 
 fn unreachable(text: impl std::fmt::Display) -> Unreachable<TypeConfig> {
@@ -108,6 +114,36 @@ impl MemberLink {
             Ok(Err(error)) => Err(RPCError::Unreachable(unreachable(error))),
             Err(_) => Err(RPCError::Unreachable(unreachable(format_args!("request to {} timed out", self.peer)))),
         }
+    }
+
+    async fn request_while_linked(&self, request: RaftRequest) -> Result<RaftResponse, Unreachable<TypeConfig>> {
+        self.check()?;
+        let mut pending = self.link.request(&self.peer, self.partition, request);
+        for _ in 0..APPEND_MAX_MS / APPEND_CHECK_MS {
+            match tokio::time::timeout(Duration::from_millis(APPEND_CHECK_MS), &mut pending).await {
+                Ok(response) => return response.map_err(unreachable),
+                Err(_) => self.check()?,
+            }
+        }
+        Err(unreachable(format_args!("append to {} timed out", self.peer)))
+    }
+
+    /// Sends one append as it is, and records the follower's promise.
+    async fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> AppendResult {
+        let (term, sent) = (rpc.vote.leader_id.term, self.lease.now());
+        let response = self.request_while_linked(RaftRequest::Append(rpc)).await;
+        let withheld_ms = match response.map_err(RPCError::Unreachable)? {
+            RaftResponse::Promised { withheld_ms } => u64::from(withheld_ms),
+            RaftResponse::Append(AppendEntriesResponse::Success)
+                if injected::is_active(InjectedClusterBug::PromiseAssumed) =>
+            {
+                self.lease.own_promise_ms()
+            }
+            RaftResponse::Append(response) => return Ok(response),
+            _ => return Err(self.unexpected_response()),
+        };
+        self.lease.record(self.raft_id, VotePromise { term, sent, withheld_ms });
+        Ok(AppendEntriesResponse::Success)
     }
 
     /// Sends a snapshot when it is its turn. There is no time limit: the link is interrupted when the peer falls silent.
@@ -149,24 +185,16 @@ impl FollowerLink for MemberLink {
 impl RaftNetworkV2<TypeConfig> for MemberLink {
     type SnapshotData = SnapshotStream;
 
-    async fn append_entries(
-        &mut self,
-        rpc: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let (term, sent) = (rpc.vote.leader_id.term, self.lease.now());
-        let withheld_ms = match self.request(RaftRequest::Append(rpc), option.hard_ttl() * APPEND_HEARTBEATS).await? {
-            RaftResponse::Promised { withheld_ms } => u64::from(withheld_ms),
-            RaftResponse::Append(AppendEntriesResponse::Success)
-                if injected::is_active(InjectedClusterBug::PromiseAssumed) =>
-            {
-                self.lease.own_promise_ms()
-            }
-            RaftResponse::Append(response) => return Ok(response),
-            _ => return Err(self.unexpected_response()),
-        };
-        self.lease.record(self.raft_id, VotePromise { term, sent, withheld_ms });
-        Ok(AppendEntriesResponse::Success)
+    async fn append_entries(&mut self, rpc: AppendEntriesRequest<TypeConfig>, _option: RPCOption) -> AppendResult {
+        if injected::is_active(InjectedClusterBug::RetryStorm) {
+            let response = tokio::time::timeout(Duration::from_millis(APPEND_CHECK_MS), self.append(rpc)).await;
+            return response.map_err(|elapsed| RPCError::Unreachable(unreachable(elapsed)))?;
+        }
+        let continues = self.acknowledged.take().is_some_and(|end| Some(end) == rpc.prev_log_id);
+        let end = end_of(&rpc);
+        let response = send_in_pieces(rpc, continues, &self.budgets, |piece| self.append(piece)).await?;
+        self.acknowledged = end.filter(|_| response.is_success());
+        Ok(response)
     }
 
     fn stream_append<'s, S>(

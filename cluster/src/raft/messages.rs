@@ -1,6 +1,6 @@
 //! The requests and responses that the replicas of a group exchange.
 
-use super::types::TypeConfig;
+use super::{types::TypeConfig, wire::entry_bytes};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
     VoteResponse,
@@ -17,6 +17,17 @@ pub enum RaftRequest {
     PreVote(VoteRequest<TypeConfig>),
     /// Take over the leadership.
     TransferLeader(TransferLeaderRequest<TypeConfig>),
+}
+
+impl RaftRequest {
+    /// The size of its encoded log entries.
+    #[must_use]
+    pub fn entry_bytes(&self) -> usize {
+        match self {
+            Self::Append(append) => append.entries.iter().map(entry_bytes).sum(),
+            _ => 0,
+        }
+    }
 }
 
 /// The response of a peer.

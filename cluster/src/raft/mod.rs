@@ -1,5 +1,6 @@
 //! openraft, adapted to the store and the state of this crate.
 
+mod append_pieces;
 mod append_stream;
 pub(crate) mod erasure;
 pub(crate) mod incoming_snapshot;

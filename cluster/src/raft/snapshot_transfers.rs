@@ -174,6 +174,10 @@ impl ChunkSource for CountedChunks {
             Ok(chunk)
         })
     }
+
+    fn limit_chunks(&mut self, bytes: usize) {
+        self.stream.limit_chunks(bytes);
+    }
 }
 
 struct PacedChunks {
@@ -198,6 +202,10 @@ impl ChunkSource for PacedChunks {
             self.snapshot.percent.store(self.stream.percent(), Relaxed);
             chunk
         })
+    }
+
+    fn limit_chunks(&mut self, bytes: usize) {
+        self.stream.limit_chunks(bytes);
     }
 }
 

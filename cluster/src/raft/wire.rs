@@ -5,7 +5,7 @@
 
 use super::types::{CommittedLeader, GroupMember, LogId, Membership, Proposal, RaftEntry, StoredMembership, Vote};
 use crate::store::envelope::{self, ContentKind};
-use bincode::{Decode, Encode};
+use bincode::{Decode, Encode, enc::write::SizeWriter};
 use openraft::{EntryPayload, entry::RaftEntry as _};
 use rollcall_presence::{Entry, NodeName, PlacementCommand, TimedEntry, codec};
 use std::{
@@ -118,6 +118,14 @@ struct StoredEntry {
 #[must_use]
 pub(crate) fn encode_entry(entry: &RaftEntry) -> Vec<u8> {
     codec::encode(&stored(entry))
+}
+
+/// The size of an encoded entry.
+#[must_use]
+pub(crate) fn entry_bytes(entry: &RaftEntry) -> usize {
+    let mut size = SizeWriter::default();
+    let _ = bincode::encode_into_writer(stored(entry), &mut size, bincode::config::standard()); // counting cannot fail
+    size.bytes_written
 }
 
 /// An entry in its envelope, as the log keeps it.

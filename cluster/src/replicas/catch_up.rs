@@ -5,7 +5,7 @@
 
 use super::proposer::Group;
 use crate::{
-    limits::RAFT_LAG_ENTRIES,
+    limits::{APPLY_WAIT_MS, RAFT_LAG_ENTRIES},
     raft::{log::SharedLog, types::TypeConfig},
 };
 use openraft::{async_runtime::watch::WatchReceiver, raft::AppendEntriesRequest};
@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 /// Whether `append` may be passed to the group. An append that ends far before the commit index first waits until the earlier ones are
-/// applied. It is rejected if that takes longer than a heartbeat interval, and the leader repeats it.
+/// applied. It is rejected if that takes longer than [`APPLY_WAIT_MS`], and the leader repeats it.
 pub(super) async fn admit(group: &Group, log: &SharedLog, append: &AppendEntriesRequest<TypeConfig>) -> bool {
     if !is_far_behind(append) {
         return true;
@@ -26,7 +26,7 @@ pub(super) async fn admit(group: &Group, log: &SharedLog, append: &AppendEntries
             }
         }
     };
-    timeout(Duration::from_millis(group.config().heartbeat_interval), applied).await.is_ok()
+    timeout(Duration::from_millis(APPLY_WAIT_MS), applied).await.is_ok()
 }
 
 pub(super) fn is_far_behind(append: &AppendEntriesRequest<TypeConfig>) -> bool {

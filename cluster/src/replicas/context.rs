@@ -4,6 +4,7 @@ use super::clock_jumps::ClockJumps;
 use crate::{
     capacity::Capacity,
     cluster_time::ClusterTime,
+    flow::budget::Budgets,
     links::interface::PeerLink,
     observer::Observer,
     state::resident::budget::ResidentBudget,
@@ -23,6 +24,7 @@ pub(crate) struct ReplicaContext {
     pub(crate) disks: Disks,
     pub(crate) writer: Arc<Writer>,
     pub(crate) link: Arc<dyn PeerLink>,
+    pub(crate) budgets: Arc<Budgets>,
     pub(crate) observer: Arc<dyn Observer>,
     pub(crate) config: Arc<Config>,
     pub(crate) policy: watch::Receiver<Policy>,

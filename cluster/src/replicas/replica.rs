@@ -113,7 +113,7 @@ impl Replica {
                 .map_err(|e| e.to_string())?;
         let promised_ms = vote_promise::promised_ms(&context.config);
         let lease = Arc::new(ReadLease::new(context.raft_id, promised_ms, Arc::clone(&context.clock_jumps)));
-        let links = GroupNetwork::new(id, Arc::clone(&context.link), Arc::clone(&lease), transfers);
+        let links = GroupNetwork::new(id, Arc::clone(&context.link), Arc::clone(&lease), transfers, &context.budgets);
         // Set before the group starts, so that it holds from the first tick on.
         let enable_elect = probation.is_over() && withhold_vote_until.is_none();
         let config = Config { enable_elect, ..Config::clone(&context.config) };

@@ -52,6 +52,9 @@ pub trait ChunkSource: Send {
     /// The next chunk in its envelope; `None` at the end.
     fn next(&mut self) -> BoxFuture<'_, io::Result<Option<Vec<u8>>>>;
 
+    /// Asks for chunks of about this size from now on, for a slow link.
+    fn limit_chunks(&mut self, _bytes: usize) {}
+
     /// The header of the rows, if all of them are on this disk already and no chunks are left.
     #[allow(private_interfaces, reason = "only this crate's local snapshots override it")]
     fn staged(&self) -> Option<&StateHeader> {
@@ -73,6 +76,7 @@ pub(crate) struct StateStream {
     header: Option<StateHeader>,
     kept: Arc<OldRows>,
     users: u64,
+    chunk_bytes: usize,
     /// The users that the stream has reached, and the last of them.
     reached: (u64, Vec<u8>),
 }
@@ -83,8 +87,8 @@ impl StateStream {
     pub(crate) fn start(shared_state: &Arc<SharedState>) -> (StateHeader, u64, Self) {
         let (shared_state, kept) = (Arc::clone(shared_state), Arc::default());
         let (header, seq) = shared_state.watch_rows(&kept);
-        let users = header.ledger.users;
-        (header.clone(), seq, Self { shared_state, header: Some(header), kept, users, reached: (0, Vec::new()) })
+        let (users, chunk_bytes, reached) = (header.ledger.users, SNAPSHOT_CHUNK_BYTES, (0, Vec::new()));
+        (header.clone(), seq, Self { shared_state, header: Some(header), kept, users, chunk_bytes, reached })
     }
 
     /// Whether it streams the state of `shared_state`.
@@ -134,7 +138,7 @@ impl ChunkSource for StateStream {
                 return Ok(Some(Chunk::Header(header).sealed()));
             }
             let (mut chunk, mut bytes) = (Vec::new(), 0);
-            while bytes < SNAPSHOT_CHUNK_BYTES
+            while bytes < self.chunk_bytes
                 && let Some(rows) = self.next_rows()?
             {
                 bytes += bytes_of(&rows);
@@ -143,6 +147,10 @@ impl ChunkSource for StateStream {
             }
             Ok((!chunk.is_empty()).then(|| Chunk::Rows(chunk).sealed()))
         })
+    }
+
+    fn limit_chunks(&mut self, bytes: usize) {
+        self.chunk_bytes = bytes.clamp(1, SNAPSHOT_CHUNK_BYTES);
     }
 
     /// The share of the users that the stream has reached. The size of a state is not known.

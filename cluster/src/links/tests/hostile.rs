@@ -10,7 +10,7 @@ use crate::links::{
     limits::{FRAME_MAX_BYTES, HANDSHAKE_MAX_MS, HANDSHAKES_MAX, PROTOCOL},
     link_context::LinkContext,
     outbox::{Incoming, LaneOutbox, OutboxStream},
-    transport::{self, Acceptor, ConnectionOrigin, LaneService, Transport, connections},
+    transport::{self, Acceptor, ConnectionInfo, LaneService, Transport, connections},
 };
 use std::{sync::Arc, time::Duration};
 use tokio::{
@@ -208,7 +208,7 @@ async fn a_dialler_without_the_key_is_refused_and_gets_no_proof_to_work_on() {
 struct Impostor;
 
 impl Acceptor for Impostor {
-    fn opened(self: Arc<Self>, mut incoming: Incoming, _: ConnectionOrigin) -> Result<OutboxStream, tonic::Status> {
+    fn opened(self: Arc<Self>, mut incoming: Incoming, _: ConnectionInfo) -> Result<OutboxStream, tonic::Status> {
         let (outbox, body) = LaneOutbox::new(10, 1_000);
         tokio::spawn(async move {
             let Ok(HandshakeMessage::Hello(hello)) = next_handshake_message(&mut incoming).await else { return };

@@ -58,7 +58,7 @@ async fn the_sender_is_no_more_than_a_window_ahead() {
     let (chunks, pulled) = chunks(60, false);
     let mut sending = sent(&a, &b, chunks);
     for taken in 0..5 {
-        let filled = until("the window is filled", || pulled.load(Ordering::SeqCst) >= SNAPSHOT_WINDOW + taken);
+        let filled = until("the window is filled", || pulled.load(Ordering::SeqCst) > taken);
         tokio::select! {
             _ = &mut sending => panic!("it is not over"),
             () = filled => {}
@@ -70,7 +70,8 @@ async fn the_sender_is_no_more_than_a_window_ahead() {
                 response = a.control(&b, b"x") => assert!(response.is_ok()),
             }
         }
-        assert_eq!(pulled.load(Ordering::SeqCst), SNAPSHOT_WINDOW + taken);
+        // The window starts below one chunk, and at most doubles with each acknowledgment.
+        assert!(pulled.load(Ordering::SeqCst) <= taken + SNAPSHOT_WINDOW.min(1 << taken));
         b.received.taking.add_permits(1);
     }
     b.received.taking.add_permits(100);
@@ -91,11 +92,12 @@ async fn a_snapshot_whose_source_breaks_is_an_error_on_both_sides() {
 async fn a_snapshot_that_nobody_sends_any_more_is_an_error_at_the_receiver() {
     let (a, b) = two().await;
     b.received.taking.forget_permits(usize::MAX);
+    b.received.taking.add_permits(1);
     let (chunks, pulled) = chunks(60, false);
     let mut sending = sent(&a, &b, chunks);
     tokio::select! {
         _ = &mut sending => panic!("it is not over"),
-        () = until("it is on its way", || pulled.load(Ordering::SeqCst) == SNAPSHOT_WINDOW) => {}
+        () = until("it is on its way", || pulled.load(Ordering::SeqCst) > 1) => {}
     }
     drop(sending);
     b.received.taking.add_permits(100);
@@ -111,7 +113,7 @@ async fn half_a_snapshot_is_an_error_on_both_sides_when_the_link_is_cut() {
     let (chunks, pulled) = chunks(60, false);
     let sending = sent(&a, &b, chunks);
     let (sent_so, ()) = tokio::join!(sending, async {
-        until("it is under way", || pulled.load(Ordering::SeqCst) == SNAPSHOT_WINDOW + 3).await;
+        until("it is under way", || pulled.load(Ordering::SeqCst) > 3).await;
         first.set(ProxyMode::Closed);
     });
     assert_eq!(sent_so, Err(LinkError::NoResponse(b.name.clone())));
