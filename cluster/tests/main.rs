@@ -24,6 +24,7 @@ mod recovering;
 mod restart;
 mod scrub;
 mod snapshots;
+mod thin_links;
 mod torn_rounds;
 mod volume;
 mod zones;

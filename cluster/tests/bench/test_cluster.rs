@@ -2,9 +2,9 @@
 #![allow(dead_code, unreachable_pub, reason = "each test file uses a part of it")]
 
 use super::{DEADLINE, until};
-use rollcall_cluster::{Cluster, Environment, NoObserver, NoPresence, Options, Role, StartError, WallClock};
+use rollcall_cluster::{Cluster, Dial, Environment, NoObserver, NoPresence, Options, Role, StartError, WallClock};
 use rollcall_presence::{Command, Intent, MemberState, NodeName, PartitionId, Placement, UserId, partition_of};
-use rollcall_testkit::network::Network;
+use rollcall_testkit::{network::Network, proxy::Links};
 use std::{
     collections::BTreeMap,
     sync::{
@@ -36,6 +36,8 @@ pub struct TestCluster {
     pub erase_within_s: u64,
     pub snapshot_entries: Option<u64>,
     pub retained_log_bytes: Option<u64>,
+    /// The proxies that nodes dial, if they are linked by sockets and a test shapes their links.
+    pub proxies: Option<Links>,
     pub clock: AtomicU64,
     /// How far the wall clocks of all nodes have jumped forward, ms.
     pub clock_jump_ms: Arc<AtomicU64>,
@@ -59,6 +61,7 @@ impl TestCluster {
             erase_within_s: 3_600,
             snapshot_entries: None,
             retained_log_bytes: None,
+            proxies: None,
             clock: AtomicU64::new(1_700_000_000_000),
             clock_jump_ms: Arc::default(),
             ports: None,
@@ -109,7 +112,11 @@ impl TestCluster {
         let link = self.ports.is_none().then(|| self.network.link_factory(&address(n), key));
         let clock_jump_ms = Arc::clone(&self.clock_jump_ms);
         let wall_clock: WallClock = Arc::new(move || unix_ms() + clock_jump_ms.load(Ordering::SeqCst));
+        let dial = self.proxies.clone().map(|proxies| -> Dial {
+            Arc::new(move |to: &NodeName, address: &str| proxies.dial(node(n).as_str(), to.as_str(), address))
+        });
         let environment = Environment {
+            dial,
             link,
             wall_clock: Some(wall_clock),
             snapshot_entries: self.snapshot_entries,
