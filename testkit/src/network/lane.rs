@@ -186,13 +186,15 @@ impl Lanes {
 
     fn send(&self, from: &Arc<Endpoint>, to: &NodeName, message: Message) -> bool {
         let queue = self.queue(from, to).filter(|_| self.medium.is_attached(from));
-        queue.is_some_and(|queue| queue.send((self.arrival(from.name(), to), message)).is_ok())
+        let (Message::Notification(body) | Message::Request(body, _)) = &message;
+        let bytes = body.len();
+        queue.is_some_and(|queue| queue.send((self.arrival(from.name(), to, bytes), message)).is_ok())
     }
 
     /// When a message that is sent now arrives, unless a cut or an earlier message holds it up.
-    fn arrival(&self, from: &NodeName, to: &NodeName) -> Instant {
-        let mut sent_at = Instant::now();
-        let Some(rng) = &self.medium.rng else { return sent_at };
+    fn arrival(&self, from: &NodeName, to: &NodeName, bytes: usize) -> Instant {
+        let Some(rng) = &self.medium.rng else { return Instant::now() };
+        let mut sent_at = self.medium.enqueue(from, to, bytes);
         let faults: Vec<LinkFault> = self.medium.faults(from, to).into_iter().filter(|fault| !fault.is_cut()).collect();
         loop {
             match self.medium.draw_delay(rng, &faults) {
@@ -235,7 +237,7 @@ impl Lanes {
                     let (lanes, from, to) = (Arc::clone(&self), Arc::clone(&from), Arc::clone(&to));
                     responses.spawn(async move {
                         if let Ok(Some(response)) = handling.await
-                            && lanes.respond(&to, &from).await
+                            && lanes.respond(&to, &from, response.len()).await
                         {
                             let _ = responder.send(response); // the sender may have given up
                         }
@@ -247,11 +249,11 @@ impl Lanes {
     }
 
     /// Waits while a response is in transit. Returns `false` if it is lost.
-    async fn respond(&self, from: &Arc<Endpoint>, to: &Arc<Endpoint>) -> bool {
+    async fn respond(&self, from: &Arc<Endpoint>, to: &Arc<Endpoint>, bytes: usize) -> bool {
         if !self.medium.is_attached(from) {
             return self.medium.lost::<()>().await.is_some();
         }
-        let mut arrival = self.arrival(from.name(), to.name());
+        let mut arrival = self.arrival(from.name(), to.name(), bytes);
         if let Some(rng) = self.medium.rng.as_ref().filter(|rng| rng.percent(LATE_RESPONSES_PERCENT)) {
             arrival += Duration::from_millis(rng.within(LATE_MS));
         }

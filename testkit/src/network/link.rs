@@ -1,18 +1,24 @@
 //! One node's end of all its links. Raft and control messages are independent of each other: each may be lost or overtaken.
 
-use super::{endpoint::Endpoint, lane::Lanes, medium::Medium};
+use super::{
+    endpoint::Endpoint,
+    lane::Lanes,
+    medium::{Direction, Medium},
+};
 use futures::future::BoxFuture;
 use openraft::raft::AppendEntriesResponse;
 use rollcall_cluster::{
-    GroupSnapshot, GroupSnapshotResponse, JoinFailure, LeaderVote, LinkError, PeerAddress, PeerLink, RaftRequest,
-    RaftResponse,
+    ChunkSource, GroupSnapshot, GroupSnapshotResponse, JoinFailure, LeaderVote, LinkError, PeerAddress, PeerLink,
+    RaftRequest, RaftResponse,
 };
 use rollcall_presence::{NodeName, PartitionId};
-use std::{ops::Range, sync::Arc, time::Duration};
-use tokio::time::{sleep, timeout};
+use std::{io, ops::Range, sync::Arc, time::Duration};
+use tokio::time::{sleep, sleep_until, timeout};
 
 /// How long to wait for a response if the caller does not say.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
+/// When the sender of a simulated Raft request learns that it is lost. A real link loses one only by closing, which the sender notices.
+const LOSS_NOTICED_AFTER: Duration = Duration::from_millis(600);
 /// The percentage of simulated snapshots whose sender gives up before it has a response.
 const SNAPSHOTS_BROKEN_PERCENT: u64 = 30;
 /// When it gives up, µs. This may be while rows are sent, or while the receiver installs them.
@@ -30,6 +36,26 @@ async fn detached<T: Send + 'static>(handling: impl Future<Output = Option<T>> +
     tokio::spawn(handling).await.ok().flatten()
 }
 
+/// The chunks of a snapshot, which use the bandwidth of a simulated link.
+struct TransmittedChunks {
+    chunks: Box<dyn ChunkSource>,
+    medium: Arc<Medium>,
+    direction: Direction,
+}
+
+impl ChunkSource for TransmittedChunks {
+    fn next(&mut self) -> BoxFuture<'_, io::Result<Option<Vec<u8>>>> {
+        Box::pin(async move {
+            // The smallest chunks, as a real sender uses on a thin link.
+            self.chunks.limit_chunks(1);
+            let chunk = self.chunks.next().await?;
+            let (from, to) = &self.direction;
+            sleep_until(self.medium.enqueue(from, to, chunk.as_ref().map_or(0, Vec::len))).await;
+            Ok(chunk)
+        })
+    }
+}
+
 impl Link {
     /// Runs `handling` as a Raft request to `to`. This is for the unit tests of the crate `cluster`: they are compiled against their own
     /// copy of its types, and cannot use [`PeerLink`] from here.
@@ -41,7 +67,7 @@ impl Link {
         to: &NodeName,
         handling: impl Future<Output = Option<T>> + Send + 'static,
     ) -> Result<T, LinkError> {
-        self.raft_round_trip(&self.other_end(to)?, handling).await
+        self.raft_round_trip(&self.other_end(to)?, 0, handling).await
     }
 
     /// Whether there is a link to the node with this name and Raft id.
@@ -69,24 +95,29 @@ impl Link {
             .ok_or_else(|| LinkError::Unreachable(to.clone()))
     }
 
-    /// Sends a request to `other`, polls `handling` there, and sends the response back.
+    /// Sends a request with a payload of `bytes` to `other`, polls `handling` there, and sends the response back. `None` if either is lost.
+    async fn deliver<T>(&self, other: &Arc<Endpoint>, bytes: usize, handling: impl Future<Output = T>) -> Option<T> {
+        let (medium, here) = (&self.medium, &self.endpoint);
+        if !medium.transmit(here.name(), other.name(), bytes).await || !medium.is_attached(other) {
+            return None;
+        }
+        let response = handling.await;
+        let is_back = medium.transmit(other.name(), here.name(), 0).await;
+        (is_back && medium.is_attached(other) && medium.is_attached(here)).then_some(response)
+    }
+
+    /// Delivers a small request, and waits for its response until `deadline`.
     async fn round_trip<T>(
         &self,
         other: &Arc<Endpoint>,
         deadline: Duration,
         handling: impl Future<Output = Option<T>>,
     ) -> Result<T, LinkError> {
-        let (medium, here) = (&self.medium, &self.endpoint);
         let responding = async {
-            if !medium.transmit(here.name(), other.name()).await || !medium.is_attached(other) {
-                return medium.lost().await;
+            match self.deliver(other, 0, handling).await {
+                Some(response) => response,
+                None => self.medium.lost().await,
             }
-            let response = handling.await;
-            let is_back = medium.transmit(other.name(), here.name()).await;
-            if !is_back || !medium.is_attached(other) || !medium.is_attached(here) {
-                return medium.lost().await;
-            }
-            response
         };
         timeout(deadline, responding).await.ok().flatten().ok_or_else(|| LinkError::NoResponse(other.name().clone()))
     }
@@ -94,6 +125,7 @@ impl Link {
     async fn raft_round_trip<T: Send + 'static>(
         &self,
         other: &Arc<Endpoint>,
+        bytes: usize,
         handling: impl Future<Output = Option<T>> + Send + 'static,
     ) -> Result<T, LinkError> {
         let delay = self.medium.state.lock().raft_delay;
@@ -103,7 +135,12 @@ impl Link {
             }
             handling.await
         };
-        self.round_trip(other, RESPONSE_TIMEOUT, detached(delayed)).await
+        *self.medium.state.lock().entry_bytes.entry(other.name().clone()).or_default() += bytes;
+        let delivered = timeout(RESPONSE_TIMEOUT, self.deliver(other, bytes, detached(delayed))).await.ok().flatten();
+        if delivered.is_none() && self.medium.rng.is_some() {
+            sleep(LOSS_NOTICED_AFTER).await;
+        }
+        delivered.flatten().ok_or_else(|| LinkError::NoResponse(other.name().clone()))
     }
 }
 
@@ -122,8 +159,9 @@ impl PeerLink for Link {
         Box::pin(async move {
             let other = self.other_end(peer)?;
             let (handler, from) = (other.handler.clone(), self.endpoint.peer.clone());
+            let bytes = request.entry_bytes();
             let handling = async move { handler?.raft(&from, partition, request).await };
-            Ok(match self.raft_round_trip(&other, handling).await? {
+            Ok(match self.raft_round_trip(&other, bytes, handling).await? {
                 RaftResponse::Promised { .. } if strips => RaftResponse::Append(AppendEntriesResponse::Success),
                 response => response,
             })
@@ -135,11 +173,15 @@ impl PeerLink for Link {
         peer: &'a NodeName,
         partition: PartitionId,
         vote: LeaderVote,
-        snapshot: GroupSnapshot,
+        mut snapshot: GroupSnapshot,
     ) -> BoxFuture<'a, Result<GroupSnapshotResponse, LinkError>> {
         Box::pin(async move {
             let other = self.other_end(peer)?;
             let (handler, from) = (other.handler.clone(), self.endpoint.peer.clone());
+            if self.medium.rng.is_some() {
+                let (medium, direction) = (Arc::clone(&self.medium), (from.name.clone(), peer.clone()));
+                snapshot.snapshot = Box::new(TransmittedChunks { chunks: snapshot.snapshot, medium, direction });
+            }
             let held = Arc::clone(&self.medium.snapshots);
             let handling = async move {
                 drop(held.lock().await);

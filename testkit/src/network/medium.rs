@@ -1,7 +1,7 @@
 //! What lies between the nodes: who is attached, which faults each direction has, and how long a message takes.
 
 use super::endpoint::Endpoint;
-use crate::rng::SeededRng;
+use crate::{bottleneck::Bottleneck, rng::SeededRng};
 use parking_lot::Mutex;
 use rollcall_presence::NodeName;
 use std::{
@@ -10,10 +10,14 @@ use std::{
     sync::Arc,
     time::Duration,
 };
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep_until};
 
 /// The delay of a simulated message on a healthy link, µs.
 const DELAY_US: Range<u64> = 100..3_000;
+/// The bandwidth of each direction of a healthy simulated link: 1 Gbit/s.
+const BYTES_PER_S: u64 = 125_000_000;
+/// The size of a message without its payload.
+const HEADER_BYTES: usize = 48;
 
 /// The sender and the receiver of a message.
 pub type Direction = (NodeName, NodeName);
@@ -27,11 +31,15 @@ pub struct LinkFault {
     pub slow_ms: u64,
     /// The time until which messages are held back, ms since the network was created.
     pub held_until_ms: u64,
+    /// The additional delay of every message, ms.
+    pub delay_ms: u64,
+    /// The reduced bandwidth.
+    pub bytes_per_s: Option<u64>,
 }
 
 impl LinkFault {
     /// All messages are lost.
-    pub const CUT: Self = Self { lost_percent: 100, slow_ms: 0, held_until_ms: 0 };
+    pub const CUT: Self = Self { lost_percent: 100, slow_ms: 0, held_until_ms: 0, delay_ms: 0, bytes_per_s: None };
 
     pub(super) fn is_cut(&self) -> bool {
         self.lost_percent >= 100
@@ -43,6 +51,9 @@ pub(super) struct State {
     pub(super) endpoints: BTreeMap<NodeName, Arc<Endpoint>>,
     /// The faults of each direction, with their numbers.
     pub(super) faults: BTreeMap<Direction, Vec<(u64, LinkFault)>>,
+    bottlenecks: BTreeMap<Direction, Bottleneck>,
+    /// The bytes of the log entries that were sent to each node.
+    pub(super) entry_bytes: BTreeMap<NodeName, usize>,
     pub(super) raft_delay: Duration,
     pub(super) without_promises: BTreeSet<NodeName>,
     pub(super) notifications_to_lose: BTreeMap<Direction, u32>,
@@ -89,17 +100,24 @@ impl Medium {
             if fault.lost_percent > 0 && rng.percent(fault.lost_percent) {
                 return None;
             }
-            delay += Duration::from_millis(rng.within(0..fault.slow_ms + 1));
+            delay += Duration::from_millis(fault.delay_ms + rng.within(0..fault.slow_ms + 1));
             delay = delay.max(Duration::from_millis(fault.held_until_ms).saturating_sub(self.began.elapsed()));
         }
         Some(delay)
     }
 
-    /// Waits while a message is in transit. Returns `false` if it is lost.
-    pub(super) async fn transmit(&self, from: &NodeName, to: &NodeName) -> bool {
+    /// Queues a message with a payload of `bytes`, and returns when it has left. It uses the bandwidth even if its sender gives up.
+    pub(super) fn enqueue(&self, from: &NodeName, to: &NodeName, bytes: usize) -> Instant {
+        let rate = self.faults(from, to).iter().filter_map(|fault| fault.bytes_per_s).fold(BYTES_PER_S, u64::min);
+        let mut state = self.state.lock();
+        state.bottlenecks.entry((from.clone(), to.clone())).or_default().enqueue(HEADER_BYTES + bytes, Some(rate))
+    }
+
+    /// Waits while a message with a payload of `bytes` is in transit. Returns `false` if it is lost.
+    pub(super) async fn transmit(&self, from: &NodeName, to: &NodeName, bytes: usize) -> bool {
         if let Some(rng) = &self.rng {
             let Some(delay) = self.draw_delay(rng, &self.faults(from, to)) else { return false };
-            sleep(delay).await;
+            sleep_until(self.enqueue(from, to, bytes) + delay).await;
         }
         !self.is_cut(from, to)
     }

@@ -2,7 +2,7 @@
 //!
 //! Links are as strict as real ones: only members that know and admit each other can communicate. There are two timings:
 //! - [`Network::new`] delivers at once, and a sender notices a cut at once. Tests that run in real time use it.
-//! - [`Network::simulated`] draws delays and losses from a seed, and a sender notices a loss only by a timeout.
+//! - [`Network::simulated`] draws delays and losses from a seed, and a sender notices a loss only after a while. Links have a bandwidth.
 
 mod endpoint;
 mod lane;
@@ -146,6 +146,12 @@ impl Network {
     /// Loses all responses from `from` to `to`, although their presence lane stays open.
     pub fn lose_responses(&self, from: &NodeName, to: &NodeName) {
         self.medium.state.lock().losing_responses.insert((from.clone(), to.clone()));
+    }
+
+    /// The size of all log entries that were sent to a node, whether or not they arrived.
+    #[must_use]
+    pub fn entry_bytes_to(&self, name: &NodeName) -> usize {
+        self.medium.state.lock().entry_bytes.get(name).copied().unwrap_or(0)
     }
 
     /// Whether at least one direction between two nodes is cut.

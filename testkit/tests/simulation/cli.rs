@@ -167,6 +167,7 @@ const CONSENSUS_BUGS: [Expectation; rollcall_cluster::injected::ALL.len()] = [
     ("repair-keeps-versions", &["repair-raises-versions"], 200),
     ("fence-never-checked", &["lost-stay-fenced"], 200),
     ("preferred-leader-ignored", &["leaders-balanced"], 100),
+    ("retry-storm", &["backlog-sent-once"], 200),
 ];
 
 /// A test's name, whether it needs a debug build, and the function that returns whether it passes.
@@ -255,6 +256,7 @@ fn is_caught((bug, checks, seeds_max): &Expectation, scope: Scope) -> Result<boo
     // Only a seed with a repair can catch a bug in the repair, and likewise for groups and for room webhooks.
     let needs_repair = bug.starts_with("repair-") || bug.starts_with("fence-");
     let seeds = (1..=*seeds_max).filter(|seed| !needs_repair || super::repairs::is_drawn(*seed));
+    let seeds = seeds.filter(|seed| *bug != "retry-storm" || super::slow_node::is_drawn(*seed));
     let needs_webhook = checks.iter().all(|check| check.ends_with("-exit"));
     let seeds = seeds.filter(|seed| !needs_webhook || has_room_webhook(*seed));
     let seeds = seeds.filter(|seed| !bug.contains("gateway") || has_gateways(*seed));

@@ -118,6 +118,12 @@ impl Client {
         }
     }
 
+    /// Proposes `intent` once at the newest home, without a pause. Returns whether it was acknowledged.
+    pub(crate) async fn write_now(&self, user: &UserId, intent: Intent) -> bool {
+        let Some(home) = self.homes(user).pop() else { return false };
+        matches!(self.propose(&home, user, None, intent).await, WriteOutcome::Acknowledged(_))
+    }
+
     /// Performs this many random operations.
     pub(crate) async fn work(mut self, operations: u64) {
         for _ in 0..operations {
@@ -177,13 +183,7 @@ impl Client {
     /// If several nodes consider themselves the home, writes at the newest and then reads at the others. Does so only for a term after
     /// `tried_term`, and returns the last term that was tried.
     pub(crate) async fn read_from_replaced_leaders(&mut self, user: &UserId, tried_term: u64) -> u64 {
-        let id = partition_of(user, self.world.partitions);
-        let homes = self.world.running().into_iter().filter_map(|(node, incarnation, cluster)| {
-            let Role::Leader { term } = *cluster.partition(id).role().borrow() else { return None };
-            Some(Home { node, incarnation, cluster, id, term })
-        });
-        let mut homes: Vec<Home> = homes.collect();
-        homes.sort_by_key(|home| home.term);
+        let mut homes = self.homes(user);
         let Some(newest) = homes.pop().filter(|newest| newest.term > tried_term && !homes.is_empty()) else {
             return tried_term;
         };
@@ -222,6 +222,18 @@ impl Client {
         self.world.note(format_args!("c{} sets {text} of {user}: {write_outcome:?}", self.number));
         let write = Write { text: text.to_owned(), began, outcome: write_outcome };
         lock(&self.world.seen).writes.entry(user.clone()).or_default().push(write);
+    }
+
+    /// The nodes that consider themselves the home of the user, the newest last.
+    fn homes(&self, user: &UserId) -> Vec<Home> {
+        let id = partition_of(user, self.world.partitions);
+        let homes = self.world.running().into_iter().filter_map(|(node, incarnation, cluster)| {
+            let Role::Leader { term } = *cluster.partition(id).role().borrow() else { return None };
+            Some(Home { node, incarnation, cluster, id, term })
+        });
+        let mut homes: Vec<Home> = homes.collect();
+        homes.sort_by_key(|home| home.term);
+        homes
     }
 
     /// A node that considers itself the home of the user.

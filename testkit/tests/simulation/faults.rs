@@ -23,6 +23,9 @@ const PAUSE_MS: std::ops::Range<u64> = 500..4_000;
 /// leave a partition's time in the future until that is corrected.
 const SKEWS_MS: [i64; 3] = [3_000, -3_000, 3_600_000];
 
+/// The bandwidth of half of the slow links.
+const THIN_BYTES_PER_S: u64 = 32_000;
+
 /// How long a resumed machine stays unreachable, in milliseconds, since its links must be opened again.
 const RELINK_MS: std::ops::Range<u64> = 0..3_000;
 
@@ -168,7 +171,8 @@ async fn one(world: &Arc<World>, number: u64, fault: Fault, lasts: Duration) -> 
         }
         Fault::Slow => {
             let slow_ms = world.rng.within(20..400);
-            degrade_links(world, number, &all, victim, LinkFault { slow_ms, ..LinkFault::default() });
+            let bytes_per_s = slow_ms.is_multiple_of(2).then_some(THIN_BYTES_PER_S);
+            degrade_links(world, number, &all, victim, LinkFault { slow_ms, bytes_per_s, ..LinkFault::default() });
         }
         Fault::Hold => {
             let held_until_ms = world.now() / 1_000 + lasts.as_millis() as u64;

@@ -24,6 +24,7 @@ mod repairs;
 mod replication;
 mod run;
 mod runtime;
+mod slow_node;
 mod timeouts;
 mod world;
 

@@ -5,7 +5,7 @@ use super::{
     clients::{self, Client},
     cuts, faults,
     history::{self, WriteOutcome},
-    lock, nodes, repairs, replication, runtime, timeouts,
+    lock, nodes, repairs, replication, runtime, slow_node, timeouts,
     world::{Scope, World, name},
 };
 use rollcall_cluster::{Cluster, Role};
@@ -131,6 +131,9 @@ async fn run_consensus(world: &Arc<World>, seed: u64) -> RunStats {
         settle(world, &users).await;
     }
     check_final_state(world, &users);
+    if slow_node::is_drawn(seed) {
+        slow_node::catch_up(world, &users).await;
+    }
     if repairs::is_drawn(seed) {
         repairs::lose_and_repair(world, seed, &users).await;
     }
