@@ -1,4 +1,4 @@
-//! A proxy that delays every byte between nodes.
+//! A proxy that delays every byte between nodes, and can limit their bandwidth.
 //!
 //! It listens in the node's own network namespace. A socket belongs to the namespace of the thread that opens it, so the proxy runs on its
 //! own thread, which enters the node's namespace. Bytes stay in order, the number of waiting bytes is bounded, and the proxy ends when this
@@ -6,6 +6,7 @@
 
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use rollcall_testkit::bottleneck::Bottleneck;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use std::{
     fs::File,
@@ -37,6 +38,31 @@ const CHUNK_BYTES: usize = 16 * 1_024;
 /// The most chunks that wait in one direction of one connection, 4 MiB in all. Beyond that the sender has to wait.
 const WAITING_MAX: usize = 256;
 
+/// The latency and the bandwidth of a node's links. Clones share the bandwidth, and so do both directions.
+#[derive(Debug, Clone)]
+pub(super) struct SlowLink {
+    wait_ms: RangeInclusive<u64>,
+    bytes_per_s: Option<u64>,
+    bottleneck: Arc<Bottleneck>,
+}
+
+impl SlowLink {
+    /// A delay that varies.
+    pub(super) fn jittery() -> Self {
+        Self { wait_ms: WAIT_MS, bytes_per_s: None, bottleneck: Arc::default() }
+    }
+
+    /// A round trip that is longer than a heartbeat interval.
+    pub(super) fn distant() -> Self {
+        Self { wait_ms: 110..=110, ..Self::jittery() }
+    }
+
+    /// 2 Mbit/s.
+    pub(super) fn thin() -> Self {
+        Self { wait_ms: 0..=0, bytes_per_s: Some(250_000), ..Self::jittery() }
+    }
+}
+
 /// A running proxy.
 #[derive(Debug)]
 pub(super) struct Delay {
@@ -53,7 +79,7 @@ impl Delay {
     ///
     /// # Errors
     /// If the namespace cannot be entered, or the port is taken.
-    pub(super) fn begin(network: &Path, port: u16, node: String) -> Result<Self, String> {
+    pub(super) fn begin(network: &Path, port: u16, node: String, link: SlowLink) -> Result<Self, String> {
         let network = File::open(network).map_err(|e| format!("{}: {e}", network.display()))?;
         let delayed = Arc::new(AtomicU64::new(0));
         let (over, is_over) = oneshot::channel::<()>();
@@ -65,7 +91,7 @@ impl Delay {
                 // Dropping the runtime ends the spawned connections, too.
                 runtime.block_on(async {
                     tokio::select! {
-                        () = serve(listener, node, counted) => {}
+                        () = serve(listener, node, link, counted) => {}
                         _ = is_over => {}
                     }
                 });
@@ -95,23 +121,23 @@ fn listen(network: &File, port: u16) -> io::Result<(Runtime, TcpListener)> {
     Ok((runtime, listener))
 }
 
-async fn serve(listener: TcpListener, node: String, delayed: Arc<AtomicU64>) {
+async fn serve(listener: TcpListener, node: String, link: SlowLink, delayed: Arc<AtomicU64>) {
     for number in 0.. {
         // The peer reset the connection before it was accepted.
         let Ok((peer, _)) = listener.accept().await else { continue };
-        let (node, delayed) = (node.clone(), Arc::clone(&delayed));
-        tokio::spawn(async move { connect(peer, &node, number, &delayed).await.ok() });
+        let (node, link, delayed) = (node.clone(), link.clone(), Arc::clone(&delayed));
+        tokio::spawn(async move { connect(peer, &node, number, &link, &delayed).await.ok() });
     }
 }
 
 /// Forwards bytes in both directions until one side fails or both have finished.
-async fn connect(mut peer: TcpStream, node: &str, number: u64, delayed: &AtomicU64) -> io::Result<()> {
+async fn connect(mut peer: TcpStream, node: &str, number: u64, link: &SlowLink, delayed: &AtomicU64) -> io::Result<()> {
     let mut node = TcpStream::connect(node).await?;
     peer.set_nodelay(true)?;
     node.set_nodelay(true)?;
     let ((from_peer, to_peer), (from_node, to_node)) = (peer.split(), node.split());
-    let there = carry(from_peer, to_node, ChaCha8Rng::seed_from_u64(number), delayed);
-    let back = carry(from_node, to_peer, ChaCha8Rng::seed_from_u64(!number), delayed);
+    let there = carry(from_peer, to_node, ChaCha8Rng::seed_from_u64(number), link, delayed);
+    let back = carry(from_node, to_peer, ChaCha8Rng::seed_from_u64(!number), link, delayed);
     try_join!(there, back).map(drop)
 }
 
@@ -120,6 +146,7 @@ async fn carry(
     mut from: impl AsyncRead + Unpin,
     mut to: impl AsyncWrite + Unpin,
     mut rng: ChaCha8Rng,
+    link: &SlowLink,
     delayed: &AtomicU64,
 ) -> io::Result<()> {
     let (put, mut take) = mpsc::channel::<(Instant, Vec<u8>)>(WAITING_MAX);
@@ -127,9 +154,14 @@ async fn carry(
         let mut chunk = vec![0; CHUNK_BYTES];
         loop {
             let length = from.read(&mut chunk).await?;
-            let due = Instant::now() + Duration::from_millis(rng.random_range(WAIT_MS));
+            let passed = link.bottleneck.enqueue(length, link.bytes_per_s);
+            let due = passed + Duration::from_millis(rng.random_range(link.wait_ms.clone()));
             if length == 0 || put.send((due, chunk[..length].to_vec())).await.is_err() {
                 return Ok(());
+            }
+            // Connections take turns, as TCP makes them do.
+            if passed > Instant::now() {
+                sleep_until(passed).await;
             }
         }
     };
@@ -170,7 +202,8 @@ mod tests {
             assert_eq!(node.read(&mut [0]).await?, 0, "the end");
             Ok(())
         };
-        try_join!(carry(from, to, rng(), &delayed), talk).expect("both come to an end");
+        let link = SlowLink::jittery();
+        try_join!(carry(from, to, rng(), &link, &delayed), talk).expect("both come to an end");
         assert_eq!(delayed.into_inner(), 200);
     }
 
@@ -184,7 +217,8 @@ mod tests {
             }
             Ok(())
         };
-        let both = async { try_join!(carry(from, to, rng(), &delayed), flood) };
+        let link = SlowLink::jittery();
+        let both = async { try_join!(carry(from, to, rng(), &link, &delayed), flood) };
         assert!(timeout(Duration::from_secs(60), both).await.is_err(), "it waits");
         assert!((WAITING_MAX..WAITING_MAX + 4).contains(&chunks), "{chunks}");
     }

@@ -3,10 +3,11 @@
 use super::{
     FaultKind, Injected, PlannedFault,
     cut_links::{self, CutLinks},
-    delay::Delay,
+    delay::{Delay, SlowLink},
     equipment::{FaultEquipment, signal},
     members::ClusterMembers,
     store_damage,
+    stutter::Stutter,
     volume::SlowDisk,
 };
 use crate::{
@@ -37,6 +38,7 @@ enum HeldFault {
     /// Killed nodes whose disks lost power.
     Dark(Vec<usize>),
     Paused(usize),
+    Stuttering(Stutter),
     /// Packet rules at these nodes.
     Rules(Vec<usize>),
     /// Cut links, and perhaps a dead node.
@@ -135,6 +137,7 @@ async fn strike(
             signal("STOP", members.cluster.node(first).process())?;
             HeldFault::Paused(first)
         }
+        FaultKind::Stutter => HeldFault::Stuttering(Stutter::begin(members.cluster.node(first).process())),
         FaultKind::PowerCut | FaultKind::PowerCutAll => {
             let volumes = equipment.volumes.as_ref().ok_or("no disks")?;
             struck.iter().try_for_each(|at| volumes.cut_power(*at))?;
@@ -199,6 +202,7 @@ fn cut(
     let network = equipment.network.as_ref().ok_or("no network")?;
     let all = members.all();
     let others: Vec<usize> = all.iter().copied().filter(|at| !struck.contains(at)).collect();
+    let slow_down = |link| Ok(HeldFault::Slowed(all.clone(), network.delay(struck[0], &others, link)?));
     match kind {
         FaultKind::CutOneWay => others.iter().try_for_each(|to| network.cut(struck[0], *to))?,
         FaultKind::CutBridge => {
@@ -207,7 +211,9 @@ fn cut(
         }
         FaultKind::CutAll => (1..all.len()).try_for_each(|at| network.part(&all[at - 1..at], &all[at..]))?,
         FaultKind::Loss => all.iter().try_for_each(|at| network.lose(*at, LOSS_PERCENT))?,
-        FaultKind::Delay => return Ok(HeldFault::Slowed(all, network.delay(struck[0], &others)?)),
+        FaultKind::Delay => return slow_down(SlowLink::jittery()),
+        FaultKind::Distant => return slow_down(SlowLink::distant()),
+        FaultKind::ThinLink => return slow_down(SlowLink::thin()),
         FaultKind::CutSockets => all.iter().try_for_each(|at| network.reset_clients(*at))?,
         _ => network.part(struck, &others)?,
     }
@@ -264,6 +270,7 @@ async fn take_back(
             nodes.into_iter().for_each(|at| members.cluster.awake(at));
         }
         HeldFault::Paused(at) => signal("CONT", members.cluster.node(at).process())?,
+        HeldFault::Stuttering(stutter) => stutter.end()?,
         // This removes every rule at these nodes. `FaultKind::overlaps` never lets two network faults overlap, so all of them belong to this
         // fault.
         HeldFault::Rules(nodes) => {

@@ -45,6 +45,9 @@ pub enum FaultKind {
     JoinAndLeave,
     CutSockets,
     SlowReaders,
+    ThinLink,
+    Distant,
+    Stutter,
 }
 
 /// One row of the table of faults.
@@ -76,9 +79,11 @@ const VOLUME: Option<MachineNeed> = Some(MachineNeed::Volume);
 /// How long a killed or cut-off node stays away, in milliseconds. This is longer than the other nodes may take to replace it, at the
 /// default slack.
 const LOST_MS: u64 = 11_000;
+/// How long a node is slow, in milliseconds: until the cluster has noticed, and has moved its leaderships.
+const SLOW_MS: u64 = 20_000;
 
 /// All kinds, in the order of the enum. The durations assume a node lease of 5 s and a session TTL of [`super::TTL_MS`].
-const ROWS: [FaultRow; 26] = [
+const ROWS: [FaultRow; 29] = [
     row(FaultKind::Kill, "kill", KILL, LOST_MS, None, "kill -9 of a random node"),
     row(FaultKind::KillHome, "kill-home", KILL, LOST_MS, None, "kill -9 of the node that leads most partitions"),
     row(FaultKind::KillAll, "kill-all", KILL, 500, None, "kill -9 of all nodes at once"),
@@ -140,6 +145,9 @@ const ROWS: [FaultRow; 26] = [
     row(FaultKind::JoinAndLeave, "join-leave", "join_leave", 500, None, "a node joins, and is removed again"),
     row(FaultKind::CutSockets, "cut-sockets", "cut_sockets", 1_000, NETWORK, "all client sockets reset at once"),
     row(FaultKind::SlowReaders, "slow-readers", "slow_readers", 8_000, None, "watchers that read nothing"),
+    row(FaultKind::ThinLink, "thin-link", "thin_link", SLOW_MS, NETWORK, "all links of a node share 2 Mbit/s"),
+    row(FaultKind::Distant, "distant", "delay", SLOW_MS, NETWORK, "a node is a round trip of 220 ms away"),
+    row(FaultKind::Stutter, "stutter", "stutter", SLOW_MS, None, "SIGSTOP of a node for 700 ms of every second"),
 ];
 
 impl FaultKind {

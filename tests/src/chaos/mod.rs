@@ -18,6 +18,7 @@ mod report;
 mod run;
 mod schedule;
 mod store_damage;
+mod stutter;
 mod system;
 mod volume;
 

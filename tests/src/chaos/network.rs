@@ -5,7 +5,7 @@
 //! `rollcall-<process id>-<number>-`. Dropping this value removes them, and a new network removes what killed runs have left.
 
 use super::{
-    delay::Delay,
+    delay::{Delay, SlowLink},
     system::{as_root, is_left_over, own_name, run},
 };
 use std::path::Path;
@@ -147,10 +147,10 @@ impl FaultyNetwork {
     }
 
     /// Delays all traffic between the node at `one` and `others` until the rules are removed. Returns the proxies that do this.
-    pub(super) fn delay(&self, one: usize, others: &[usize]) -> Result<Vec<Delay>, String> {
+    pub(super) fn delay(&self, one: usize, others: &[usize], link: SlowLink) -> Result<Vec<Delay>, String> {
         let mut delays = Vec::new();
         for at in others.iter().chain([&one]) {
-            delays.push(Delay::begin(Path::new(&self.file(*at)), DELAY_PORT, self.peer(*at))?);
+            delays.push(Delay::begin(Path::new(&self.file(*at)), DELAY_PORT, self.peer(*at), link.clone())?);
             self.rule(*at, "add chain inet chaos delay { type nat hook prerouting priority -100; }")?;
         }
         // Nodes connect in both directions, so both need a redirect.

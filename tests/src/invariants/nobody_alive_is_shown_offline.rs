@@ -14,7 +14,8 @@ use crate::history::{Fault, History, Life, Micros, Op, OpKind, ReadEntry, Reques
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Faults during which signs of life still reach every home: directly, late, or through another node.
-const PASSABLE: [&str; 6] = ["cut_bridge", "cut_sockets", "delay", "slow_disk", "slow_readers", "clock_jump"];
+const PASSABLE: [&str; 8] =
+    ["cut_bridge", "cut_sockets", "delay", "thin_link", "stutter", "slow_disk", "slow_readers", "clock_jump"];
 /// The reasons for the end of a last session.
 const ENDS: [&str; 3] = ["disconnected", "expired", "node_lost"];
 /// After this fault the times in a history cannot be used. They come from the homes' clocks, which were wrong, and never go back.
