@@ -161,6 +161,8 @@ pub const STALE_STEPS_PER_TICK: usize = 20_000;
 pub const STALE_STEPS_PER_WATCHER: usize = 4;
 /// How long one step of an announcement may take, ms.
 pub const SYNC_DEADLINE_MS: u64 = 3_000;
+/// How long a step with a page may take, ms: eight pages of 300 kB at 2 Mbit/s. A timeout repeats all pages, and a lost link needs none.
+pub const SYNC_PAGE_DEADLINE_MS: u64 = 10_000;
 /// Partitions that are announced at once: limits the memory for their pages.
 pub const ANNOUNCE_CONCURRENCY: usize = 8;
 /// How long a request that was not sent yet waits for a home, ms: an election, but less than the caller waits.

@@ -8,7 +8,9 @@ use super::{
     stale_marks::StaleMarks,
 };
 use crate::{
-    base::limits::{ANNOUNCE_CONCURRENCY, PAUSE_RECOVERY_MS, PAUSE_THRESHOLD_MS, SYNC_DEADLINE_MS},
+    base::limits::{
+        ANNOUNCE_CONCURRENCY, PAUSE_RECOVERY_MS, PAUSE_THRESHOLD_MS, SYNC_DEADLINE_MS, SYNC_PAGE_DEADLINE_MS,
+    },
     edge::{connections::registry::ConnectionRegistry, watches::latest::KnownDecisions},
     routing::homes::Homes,
     time::clock::Clock,
@@ -333,7 +335,13 @@ impl HomeSync {
         partition: PartitionId,
         request: PeerRequest,
     ) -> Result<PeerReply, HomeLost> {
-        let pending = self.homes.request_once(partition, &request, Duration::from_millis(SYNC_DEADLINE_MS));
+        let deadline_ms = match &request {
+            PeerRequest::Announce { step: AnnouncementStep::Page(..) | AnnouncementStep::Resume(..), .. } => {
+                SYNC_PAGE_DEADLINE_MS
+            }
+            _ => SYNC_DEADLINE_MS,
+        };
+        let pending = self.homes.request_once(partition, &request, Duration::from_millis(deadline_ms));
         pending.await.ok_or(HomeLost)
     }
 
