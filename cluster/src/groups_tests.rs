@@ -116,7 +116,11 @@ impl GroupNode {
             writer: Arc::clone(&writer),
             link: Arc::clone(&link),
             observer: Arc::new(NoObserver),
-            config: replica_set::config(&options).unwrap(),
+            // Without `pacing`, openraft sends the heartbeats.
+            config: Arc::new(openraft::Config {
+                heartbeat_interval: options.heartbeat_ms,
+                ..Arc::unwrap_or_clone(replica_set::config(&options).unwrap())
+            }),
             policy: options.policy.clone(),
             resident: (1 << 20).into(),
             writes_in_flight: 64,

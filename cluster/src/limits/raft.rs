@@ -11,7 +11,10 @@ pub(crate) const PROPOSE_DEADLINE_MS: u64 = 5_000;
 
 /// Writes to the placement in flight; more are rejected as busy. Each member writes from only a few tasks, one write at a time.
 pub(crate) const PLACEMENT_WRITES_IN_FLIGHT: usize = 64;
-/// How long a voter has to respond before leadership is transferred to it, ms: enough for a heartbeat and its response on a busy machine.
+/// How many times `cluster.heartbeat_ms` a leader waits for the response to a heartbeat, which limits the round trip between replicas.
+/// openraft needs it to stay below the shortest election timeout.
+pub(crate) const HEARTBEAT_TIMEOUT_FACTOR: u64 = 2;
+/// The least time that a voter has to respond before it is given leadership, ms: enough for a heartbeat and its response on a busy machine.
 pub(crate) const PROBE_DEADLINE_MS: u64 = 400;
 /// How long a leader waits for another one to take over, ms. A transfer takes milliseconds, and an election in between an election timeout.
 pub(crate) const TRANSFER_DEADLINE_MS: u64 = 3_000;
@@ -76,6 +79,6 @@ pub(crate) const RAFT_PAYLOAD_ENTRIES: u64 = 512;
 pub(crate) const RAFT_BATCH_ENTRIES: u64 = 64;
 /// A learner that lacks at most this many entries counts as caught up. Entries hold up to 64 commands.
 pub(crate) const RAFT_LAG_ENTRIES: u64 = 64;
-/// The timers of all groups are rounded up to multiples of this, ms, so that one wake-up serves them all. It is half of openraft's tick of
-/// 40 ms, so that no tick is skipped.
+/// The timers of all groups are rounded up to multiples of this, ms, so that one wake-up serves them all. It is well below openraft's tick of
+/// 81 ms, so that no tick is skipped.
 pub(crate) const WAKE_GRID_MS: u64 = 20;

@@ -33,8 +33,8 @@ use openraft::{
 use rollcall_presence::{NodeName, PartitionId};
 use std::{future::Future, sync::Arc, time::Duration};
 
-/// How often per heartbeat interval a group checks whether the link to an absent member is back.
-const LINK_CHECKS: u32 = 2;
+/// How often per heartbeat timeout a group checks whether the link to an absent member is back.
+const LINK_CHECKS: u32 = 4;
 
 /// The results of a stream of appends.
 type AppendResults<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;

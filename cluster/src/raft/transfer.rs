@@ -4,7 +4,9 @@
 
 use super::types::TypeConfig;
 use crate::{
-    limits::{HEARTBEAT_SLACK_MS, HEARTBEATS_MISSED_MAX, PROBE_DEADLINE_MS, TRANSFER_DEADLINE_MS},
+    limits::{
+        HEARTBEAT_SLACK_MS, HEARTBEAT_TIMEOUT_FACTOR, HEARTBEATS_MISSED_MAX, PROBE_DEADLINE_MS, TRANSFER_DEADLINE_MS,
+    },
     replicas::{pacing::heartbeat_period, proposer::Group},
 };
 use openraft::{
@@ -66,7 +68,7 @@ pub(crate) async fn transfer(group: &Group, to: u64) -> Result<(), TransferError
 /// next election.
 pub(crate) fn is_responsive(metrics: &RaftMetrics<TypeConfig>, group: &Group, id: u64) -> bool {
     let last_ack = metrics.heartbeat.as_ref().and_then(|last_ack| last_ack.get(&id)).and_then(Option::as_ref);
-    let beat = heartbeat_period(Duration::from_millis(group.config().heartbeat_interval));
+    let beat = heartbeat_period(Duration::from_millis(group.config().heartbeat_interval / HEARTBEAT_TIMEOUT_FACTOR));
     let silence = beat * HEARTBEATS_MISSED_MAX + Duration::from_millis(HEARTBEAT_SLACK_MS);
     last_ack.is_some_and(|last_ack| last_ack.elapsed() < silence)
 }
@@ -96,6 +98,8 @@ async fn probe(group: &Group, to: u64) -> Result<(), TransferError> {
             metrics.changed().await.map_err(|_| TransferError::Stopped)?;
         }
     };
-    let in_time = tokio::time::timeout(Duration::from_millis(PROBE_DEADLINE_MS), responded).await;
+    // An earlier heartbeat may still be in flight, and this one waits for it.
+    let deadline_ms = PROBE_DEADLINE_MS.max(2 * group.config().heartbeat_interval);
+    let in_time = tokio::time::timeout(Duration::from_millis(deadline_ms), responded).await;
     in_time.unwrap_or(Err(TransferError::Unresponsive))
 }

@@ -1,7 +1,7 @@
 //! Paces the groups of this node: sends the heartbeats of those that it leads, and lets the others tick only while they may need an
 //! election.
 //!
-//! openraft ticks every group 25 times a second, and nearly all of these ticks find nothing to do. Here one task checks all groups ten
+//! openraft ticks every group twelve times a second, and nearly all of these ticks find nothing to do. Here one task checks all groups ten
 //! times a second. A follower that has heard from its leader recently does not tick. It ticks again long before its election timeout.
 //!
 //! Heartbeats are most of what an idle cluster costs, and a leader's lease lasts for six of them. So they are sent every 1.5 ×

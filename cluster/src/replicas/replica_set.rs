@@ -89,7 +89,8 @@ pub(crate) struct ReplicaSet {
 pub(crate) fn config(options: &Options) -> Result<Arc<Config>, StartError> {
     let config = Config {
         cluster_name: "rollcall".into(),
-        heartbeat_interval: options.heartbeat_ms,
+        // `pacing` sends the heartbeats. openraft uses this as their timeout, and discards later responses.
+        heartbeat_interval: options.heartbeat_ms * limits::HEARTBEAT_TIMEOUT_FACTOR,
         election_timeout_min: options.election_ms,
         election_timeout_max: options.election_ms * 2,
         // A leader that restarted and went on in its old term would look unchanged, although it has lost its sessions.
