@@ -3,6 +3,7 @@
 use crate::{
     PeersError, TlsPem,
     capacity::MemoryUsage,
+    health::report::HealthStats,
     links::interface::{LinkError, NoPresence, PeerLink, PresenceLane},
     membership::{AdminError, Controller, QuorumContact},
     observer::Observer,
@@ -336,6 +337,12 @@ impl Cluster {
     #[must_use]
     pub fn replication_stats(&self) -> ReplicationStats {
         self.replica_set.stats()
+    }
+
+    /// The latencies of the nodes, and which of them are slow.
+    #[must_use]
+    pub fn health(&self) -> HealthStats {
+        self.control.health_stats()
     }
 
     /// Stops all groups, makes waiting writes durable, closes the store and releases the directory. A second call does nothing.

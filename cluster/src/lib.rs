@@ -19,6 +19,7 @@ pub mod fuzzing;
 mod group_ids;
 #[cfg(test)]
 mod groups_tests;
+mod health;
 pub mod injected;
 mod limits;
 mod links;
@@ -44,6 +45,7 @@ mod ticks;
 
 pub use capacity::MemoryUsage;
 pub use cluster::Cluster;
+pub use health::report::{HealthStats, NodeHealth, SlowCause, Slowness};
 pub use limits::DISK_AVAILABLE_MIN_PERCENT;
 pub use links::{
     Dial, KeepAlive, Peers, PeersError, PeersOptions, TlsPem,

@@ -65,6 +65,8 @@ pub struct Options {
     pub peer_tls: Option<TlsPem>,
     /// How long the replicas of a dead node wait for its return before they are rebuilt elsewhere, ms.
     pub replace_after_ms: u64,
+    /// The latency up to which no node is slow, ms; 0 if none ever is.
+    pub slow_ms: u64,
     /// This node's failure domain, such as a data center. Replicas spread over zones.
     pub zone: Option<ZoneName>,
     /// The time after which no log holds data of a deleted user, s.
@@ -100,6 +102,7 @@ impl Options {
             cluster_keys: vec![Vec::new()],
             peer_tls: None,
             replace_after_ms: 300_000,
+            slow_ms: 100,
             zone: None,
             erase_within_s: 3_600,
             compaction_ms: None,

@@ -119,6 +119,7 @@ pub(crate) async fn start(
         join: options.join.clone(),
         zone: options.zone.clone(),
         replace_after_ms: options.replace_after_ms,
+        slow_ms: options.slow_ms,
         replica_set: Arc::clone(&replica_set),
         link: Arc::clone(&links.link),
         extra_peers: Arc::clone(&links.handler.extra_peers),

@@ -23,6 +23,7 @@ mod putting_time_right;
 mod recovering;
 mod restart;
 mod scrub;
+mod slow_nodes;
 mod snapshots;
 mod thin_links;
 mod torn_rounds;

@@ -116,6 +116,8 @@ pub const PROTOCOL_WITH_GROUPS: u16 = 5;
 pub const PROTOCOL_WITH_GATEWAYS: u16 = 6;
 /// The first protocol version in which a majority of the partitions grants the epoch of a gateway.
 pub const PROTOCOL_WITH_MAJORITY_LEASES: u16 = 7;
+/// The first protocol version in which nodes probe each other to find slow ones.
+pub const PROTOCOL_WITH_HEALTH_PROBES: u16 = 7;
 /// The first protocol version in which sessions in their grace period give way to new ones.
 pub const PROTOCOL_WITH_DISPLACEMENT: u16 = 7;
 /// The first protocol version in which a session has metadata.

@@ -5,6 +5,7 @@
 
 mod capacity;
 mod flow;
+mod health;
 mod membership;
 mod raft;
 mod startup;
@@ -12,4 +13,4 @@ mod state;
 mod store;
 
 pub use self::startup::DISK_AVAILABLE_MIN_PERCENT;
-pub(crate) use self::{capacity::*, flow::*, membership::*, raft::*, startup::*, state::*, store::*};
+pub(crate) use self::{capacity::*, flow::*, health::*, membership::*, raft::*, startup::*, state::*, store::*};

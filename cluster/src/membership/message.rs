@@ -4,6 +4,7 @@
 //! messages are ignored, and cost no more than their length.
 
 use crate::{
+    health::report::HealthReport,
     pressure::Pressure,
     repair::report::SurvivorReport,
     store::envelope::{self, ContentKind},
@@ -98,6 +99,8 @@ pub(crate) enum MembershipRequest {
     NewestProtocol,
     /// The pressure on the sender.
     Pressure(Pressure),
+    /// Measures the round trip, and reports the health of the sender.
+    Probe(Box<HealthReport>),
 }
 
 /// A running process. Processes that started from copies of one data directory have the same cluster and Raft id.
@@ -237,6 +240,8 @@ impl MembershipResponse {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::health::report::{NodeHealth, SlowCause, Slowness};
+    use std::time::Duration;
 
     fn newcomer() -> JoiningNode {
         JoiningNode {
@@ -292,6 +297,21 @@ mod tests {
         for response in responses {
             assert_eq!(MembershipResponse::opened(&response.sealed()), Some(response));
         }
+    }
+
+    #[test]
+    fn golden_bytes_of_a_probe() {
+        let (name, time) = (NodeName::new("n").unwrap(), Duration::from_secs);
+        let slowness = Some(Slowness::Slow(SlowCause::Disk, time(2)));
+        let probe = MembershipRequest::Probe(Box::new(HealthReport {
+            health: NodeHealth { slowness, peer_rtt: Some(time(3)), sync_p99: Some(time(4)) },
+            sync_latency: None,
+            suspects: vec![(name.clone(), 5, time(6))],
+            catching_up: vec![name],
+            has_wrong_clock: true,
+        }));
+        let wanted = [14, 1, 0, 1, 2, 0, 1, 3, 0, 1, 4, 0, 0, 1, 1, b'n', 5, 6, 0, 1, 1, b'n', 1];
+        assert_eq!(probe.sealed()[envelope::HEADER_BYTES..], wanted);
     }
 
     #[test]

@@ -12,8 +12,10 @@ mod event_reports;
 pub(crate) mod extra_peers;
 mod fence;
 pub(crate) mod fenced_nodes;
+mod health_probes;
 pub(crate) mod heartbeat;
 mod joining;
+mod leader_choice;
 mod leader_client;
 mod leases;
 pub(crate) mod local_replicas;
@@ -44,6 +46,7 @@ pub use quorum_contact::QuorumContact;
 
 use crate::{
     cluster_time::ClusterTime,
+    health::detector::Detector,
     limits::CONTROL_IN_FLIGHT,
     links::interface::PeerLink,
     maintenance::spawn_critical,
@@ -63,6 +66,7 @@ use std::{
     collections::BTreeMap,
     path::PathBuf,
     sync::{Arc, atomic::AtomicBool},
+    time::Duration,
 };
 use tokio::{
     sync::{Notify, Semaphore, watch},
@@ -90,6 +94,8 @@ pub(crate) struct ControllerContext {
     pub(crate) zone: Option<ZoneName>,
     /// How long the replicas of a dead node wait for its return, ms.
     pub(crate) replace_after_ms: u64,
+    /// The latency up to which no node is slow, ms; 0 if none ever is.
+    pub(crate) slow_ms: u64,
     pub(crate) replica_set: Arc<ReplicaSet>,
     pub(crate) link: Arc<dyn PeerLink>,
     pub(crate) extra_peers: Arc<ExtraPeers>,
@@ -122,12 +128,15 @@ pub(crate) struct Controller {
     /// member hold it for reading, so the node cannot be removed in between. A finalization excludes all admissions the same way.
     membership: tokio::sync::RwLock<()>,
     reconciler: Reconciler,
+    health: Mutex<Detector>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
 }
 
 impl Controller {
     /// Starts the background tasks.
     pub(crate) fn start(context: ControllerContext) -> Arc<Self> {
+        let me = &context.this_node;
+        let health = Detector::new(me.name.clone(), me.generation, Duration::from_millis(context.slow_ms));
         let control = Arc::new(Self {
             context,
             started: Instant::now(),
@@ -143,6 +152,7 @@ impl Controller {
             request_permits: Semaphore::new(CONTROL_IN_FLIGHT),
             membership: tokio::sync::RwLock::default(),
             reconciler: Reconciler::default(),
+            health: Mutex::new(health),
             tasks: Mutex::default(),
         });
         let on_fatal = &control.context.on_fatal;
@@ -152,6 +162,7 @@ impl Controller {
             spawn_critical("the reachability monitor", on_fatal, Arc::clone(&control).monitor_reachability()),
             spawn_critical("the duplicate node monitor", on_fatal, Arc::clone(&control).watch_for_duplicates()),
             spawn_critical("the pressure monitor", on_fatal, Arc::clone(&control).share_pressure()),
+            spawn_critical("the health monitor", on_fatal, Arc::clone(&control).probe_peers()),
             spawn_critical("the fence monitor", on_fatal, Arc::clone(&control).watch_for_fence()),
             spawn_critical("the registration task", on_fatal, Arc::clone(&control).register()),
             spawn_critical("the upgrade task", on_fatal, Arc::clone(&control).advance_old_cluster()),

@@ -23,6 +23,8 @@ pub(crate) struct DesiredGroup {
     pub changing: bool,
     /// The voter that should lead, if it is alive.
     pub leader: Option<u64>,
+    /// The voters that are the last choice of a leader that loses its vote.
+    pub unfit: BTreeSet<u64>,
 }
 
 /// The state of a group, as its leader sees it.
@@ -166,7 +168,7 @@ fn next_voters(desired: &DesiredGroup, observed: &ObservedGroup) -> Step {
         let ready = successors.filter(|node| observed.responsive.contains(node) && observed.is_near(*node));
         // While no successor responds and has the log, a leadership transfer would only stop writes.
         return ready
-            .max_by_key(|node| observed.matched.get(node).copied())
+            .max_by_key(|node| (!desired.unfit.contains(node), observed.matched.get(node).copied()))
             .map_or(Step::AwaitCommit, Step::TransferLeader);
     }
     let mut with_me = desired.voters.clone();
@@ -194,6 +196,7 @@ mod tests {
             learners: set(learners),
             changing: true,
             leader: None,
+            unfit: BTreeSet::new(),
             existing: BTreeSet::new(),
         }
     }
@@ -269,6 +272,8 @@ mod tests {
     #[test]
     fn a_leader_that_loses_its_vote_hands_over_to_nobody_who_is_silent() {
         let mut at = observed(&[1, 2, 3], &[]);
+        let avoiding = DesiredGroup { unfit: set(&[3]), ..desired(1, &[2, 3], &[]) };
+        assert_eq!(next_step(&avoiding, &at), Step::TransferLeader(2));
         at.responsive.remove(&3);
         at.matched.insert(2, 90);
         assert_eq!(

@@ -1,11 +1,10 @@
-//! Shares the pressure on memory and disks between nodes, and moves leaderships off a node that is fuller than its peers.
+//! Shares the pressure on memory and disks between nodes.
 //!
 //! The reports are not part of the placement, because a node with a full disk may be unable to commit anything.
 
 use super::{Controller, message::MembershipRequest};
 use crate::{limits::PRESSURE_INTERVAL_MS, pressure::Pressure, ticks::aligned_interval};
 use futures::future::join_all;
-use rollcall_presence::{Member, NodeName, PartitionId, Placement};
 use std::{sync::Arc, time::Duration};
 
 impl Controller {
@@ -34,18 +33,5 @@ impl Controller {
             before = own;
             ticks.tick().await;
         }
-    }
-
-    /// The voter that should lead a partition: that of the placement, unless it is fuller than most.
-    pub(super) fn preferred_leader<'a>(&self, placement: &'a Placement, id: PartitionId) -> Option<&'a NodeName> {
-        let (assignment, capacity) = (placement.assignment(id)?, &self.context.replica_set.context().capacity);
-        let may_lead = |node: &&NodeName| placement.members.get(*node).is_some_and(Member::accepts_replicas);
-        let (assigned, majority) =
-            (assignment.leader.as_ref().filter(may_lead)?, capacity.of_majority(&assignment.voters));
-        let has_room = |node: &&NodeName| !capacity.of(node).stands_out_from(majority);
-        if has_room(&assigned) {
-            return Some(assigned);
-        }
-        assignment.voters.iter().filter(may_lead).filter(has_room).cycle().nth(id.0.into()).or(Some(assigned))
     }
 }

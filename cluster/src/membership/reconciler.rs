@@ -7,6 +7,7 @@
 use super::{
     Controller,
     fence::Freshness,
+    leader_choice::{Fitness, successor},
     long_wait::LongWait,
     message::{MembershipRequest, MembershipResponse},
     next_step::{DesiredGroup, ObservedGroup, Step, next_step, transfer_blocker},
@@ -85,8 +86,7 @@ impl Controller {
             self.reconciler.fence.lock().leads(id, term, Instant::now());
             let Some(group) = self.context.replica_set.group(id) else { continue };
             let Some(desired) = self.desired(placement, id, &group) else { continue };
-            let successor = desired.leader.filter(|leader| *leader != desired.me);
-            if let Some(to) = successor {
+            if let Some(to) = desired.leader {
                 let mut wait = earlier.get(&(id, to)).copied().unwrap_or_else(LongWait::begin);
                 if let Some(waited_s) = wait.take_due() {
                     let observed = observed(&group.metrics().borrow_watched(), &group, &desired, &mut BTreeMap::new());
@@ -104,7 +104,7 @@ impl Controller {
                 }
                 transfers.insert((id, to), wait);
             }
-            if desired.changing || successor.is_some() {
+            if desired.changing || desired.leader.is_some() {
                 self.start_task(id, group);
             }
         }
@@ -294,16 +294,34 @@ impl Controller {
     }
 
     fn desired(&self, placement: &Placement, id: PartitionId, group: &Group) -> Option<DesiredGroup> {
-        if id == PLACEMENT {
-            let metrics = group.metrics();
-            let metrics = metrics.borrow_watched();
-            return Some(self.desired_placement_group(placement, group, &metrics));
+        let metrics = group.metrics();
+        let (mut desired, voters) = match id {
+            PLACEMENT => self.desired_placement_group(placement, &metrics.borrow_watched()),
+            _ => (self.desired_partition(placement, id)?, placement.assignment(id)?.voters.clone()),
+        };
+        let voters = self.fitness_of(placement, id, &voters);
+        desired.unfit =
+            voters.iter().filter(|(_, fitness)| *fitness != Fitness::Fit).map(|(voter, _)| *voter).collect();
+        let is_ready = |to| {
+            let observed = observed(&metrics.borrow_watched(), group, &desired, &mut BTreeMap::new());
+            transfer_blocker(&desired, &observed, to).is_none()
+                && name_by_id(placement, to).is_some_and(|name| self.context.link.reaches(&name, to))
+        };
+        // If a partition's assigned leader is down or leaving, the planner is about to choose another.
+        if id == PLACEMENT || desired.leader.is_some() {
+            desired.leader = successor(id, desired.me, desired.leader, &voters, is_ready);
         }
+        Some(desired)
+    }
+
+    /// A partition as the placement has it.
+    fn desired_partition(&self, placement: &Placement, id: PartitionId) -> Option<DesiredGroup> {
         let at = placement.assignment(id)?;
         let ids = Self::raft_ids(placement);
         let all =
             |names: &[NodeName]| names.iter().map(|name| ids.get(name).copied()).collect::<Option<BTreeSet<u64>>>();
         let wanted = at.wanted();
+        let assigned = at.leader.as_ref().and_then(|name| placement.members.get(name));
         let known = at.voters.iter().chain(&at.learners);
         Some(DesiredGroup {
             me: self.context.this_node.raft_id,
@@ -311,16 +329,17 @@ impl Controller {
             learners: all(wanted.learners)?,
             existing: known.filter_map(|name| ids.get(name).copied()).collect(),
             changing: at.target.is_some(),
-            leader: self.preferred_leader(placement, id).and_then(|name| ids.get(name).copied()),
+            leader: assigned.filter(|member| member.accepts_replicas()).map(|member| member.raft_id),
+            unfit: BTreeSet::new(),
         })
     }
 
+    /// The desired replicas of the placement group, and its current voters.
     fn desired_placement_group(
         &self,
         placement: &Placement,
-        raft: &Group,
         metrics: &RaftMetrics<TypeConfig>,
-    ) -> DesiredGroup {
+    ) -> (DesiredGroup, Vec<NodeName>) {
         let me = self.context.this_node.raft_id;
         let ids = Self::raft_ids(placement);
         let group = &metrics.membership_config;
@@ -338,12 +357,9 @@ impl Controller {
         // If no member could vote, the group is left as it is.
         let changing =
             !voters.is_empty() && (configs.len() != 1 || configs.first() != Some(&voters) || nodes != wanted);
-        let can_lead =
-            |name: &NodeName| placement.members.get(name).is_some_and(rollcall_presence::Member::accepts_replicas);
-        let successors = current.iter().filter(|name| can_lead(name)).filter_map(|name| ids.get(name).copied());
-        let successors = successors.filter(|id| is_responsive(metrics, raft, *id));
-        let leader = if can_lead(self.me()) { None } else { successors.max_by_key(|id| matched(metrics, *id)) };
-        DesiredGroup { me, voters, existing: learners.clone(), learners, changing, leader }
+        let desired =
+            DesiredGroup { me, voters, existing: learners.clone(), learners, changing, ..DesiredGroup::default() };
+        (desired, current)
     }
 }
 

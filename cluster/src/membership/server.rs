@@ -20,11 +20,16 @@ use rollcall_presence::{
     Applied, EventReport, JoiningNode, PROTOCOL_VERSION, Placement, PlacementCommand, TimedAction, TimedEntry,
 };
 use std::time::Duration;
+use tokio::time::Instant;
 
 impl Controller {
     /// Handles a request from a member.
     pub(crate) async fn handle_member_request(&self, from: &Peer, request: Vec<u8>) -> Option<Vec<u8>> {
         let request = MembershipRequest::opened(&request)?;
+        if let MembershipRequest::Probe(report) = request {
+            self.health.lock().record_report(from.name.clone(), from.generation, *report, Instant::now());
+            return Some(MembershipResponse::Done(Ok(Applied::Unchanged)).sealed());
+        }
         let Ok(_permit) = self.request_permits.try_acquire() else { return Some(MembershipResponse::Busy.sealed()) };
         if let MembershipRequest::Pressure(pressure) = request {
             self.context.replica_set.context().capacity.record(&from.name, pressure);
@@ -157,6 +162,7 @@ impl Controller {
             | MembershipRequest::Identify
             | MembershipRequest::NewestProtocol
             | MembershipRequest::Pressure(_)
+            | MembershipRequest::Probe(_)
             | MembershipRequest::Waiting
             | MembershipRequest::Survey
             | MembershipRequest::RestartPlacement { .. }

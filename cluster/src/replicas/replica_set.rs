@@ -39,8 +39,12 @@ use crate::{
 use futures::future::{join_all, try_join_all};
 use openraft::{Config, SnapshotPolicy, raft::AppendEntriesResponse};
 use parking_lot::Mutex;
-use rollcall_presence::{EventSummary, PartitionId, Placement};
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use rollcall_presence::{EventSummary, NodeName, PartitionId, Placement};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 use thiserror::Error;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 
@@ -163,6 +167,11 @@ impl ReplicaSet {
     /// Records the lag of other replicas, and the bytes that are retained for them.
     pub(crate) fn record_followers(&self, lags: Vec<ReplicaLag>, retained_log_bytes: u64) {
         *self.followers.lock() = (lags, retained_log_bytes);
+    }
+
+    /// The nodes that are over `behind_ms` behind in a partition that this node leads.
+    pub(crate) fn nodes_behind(&self, behind_ms: u64) -> BTreeSet<NodeName> {
+        self.followers.lock().0.iter().filter(|lag| lag.behind_ms > behind_ms).map(|lag| lag.node.clone()).collect()
     }
 
     /// The statistics of the replicas and their store.

@@ -1,5 +1,6 @@
 //! Measures how long the writer's current batch has been running, and counts the batches.
 
+use super::sync_times::SyncTimes;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::time::Instant;
 
@@ -10,11 +11,17 @@ pub(super) struct BatchClock {
     /// The start of the batch, in milliseconds since `origin` plus one; 0 between batches.
     since_ms: AtomicU64,
     batches: AtomicU64,
+    pub(super) syncs: SyncTimes,
 }
 
 impl BatchClock {
     pub(super) fn new() -> Self {
-        Self { origin: Instant::now(), since_ms: AtomicU64::new(0), batches: AtomicU64::new(0) }
+        Self {
+            origin: Instant::now(),
+            since_ms: AtomicU64::new(0),
+            batches: AtomicU64::new(0),
+            syncs: SyncTimes::default(),
+        }
     }
 
     fn now_ms(&self) -> u64 {

@@ -91,7 +91,7 @@ impl BatchWriter {
             next = Instant::now() + Duration::from_millis(BATCH_SPACING_MS);
             clock.begin();
             let mut pending = self.collect(taken)?;
-            self.write(&mut pending)?;
+            self.write(&mut pending, clock)?;
             clock.end();
             pending.acknowledge();
         }
@@ -140,12 +140,14 @@ impl BatchWriter {
         Ok(pending)
     }
 
-    fn write(&self, pending: &mut PendingBatch) -> io::Result<()> {
+    fn write(&self, pending: &mut PendingBatch, clock: &BatchClock) -> io::Result<()> {
         if pending.batch.is_empty() {
             return Ok(());
         }
         self.apply(pending)?;
+        let began = Instant::now();
         self.make_durable()?;
+        clock.syncs.record(began.into());
         self.raise_watermark()
     }
 

@@ -25,7 +25,7 @@ fn entries_that_are_given_up_in_the_round_that_appends_them_go_with_the_next() {
     };
     loop {
         let mut round = rounds.collect(taken).unwrap();
-        rounds.write(&mut round).unwrap();
+        rounds.write(&mut round, &super::BatchClock::new()).unwrap();
         if rounds.bulk_turn() != BulkTurn::Unfinished {
             break;
         }

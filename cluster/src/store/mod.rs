@@ -34,6 +34,7 @@ pub(crate) mod rewrite;
 pub(crate) mod sled_disk;
 pub(crate) mod space;
 pub(crate) mod start_error;
+mod sync_times;
 mod undo;
 mod wal;
 mod wal_budget;

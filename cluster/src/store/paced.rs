@@ -5,7 +5,7 @@
 
 use super::{batch_clock::BatchClock, batch_writer::BatchWriter, checkpointer::Checkpointer, queue::WorkQueue};
 use std::{io, sync::Arc, time::Duration};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// A phase of a write batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,8 +35,10 @@ impl BatchWriter {
             if !batch.is_empty() {
                 sleep(pace(BatchPhase::Apply)?).await;
                 self.apply(&mut batch)?;
+                let began = Instant::now();
                 sleep(pace(BatchPhase::Sync)?).await;
                 self.make_durable()?;
+                clock.syncs.record(began);
                 sleep(pace(BatchPhase::Watermark)?).await;
                 self.raise_watermark()?;
                 sleep(pace(BatchPhase::Acknowledge)?).await;

@@ -10,6 +10,7 @@ use super::{
     disk::{self, Disks},
     paced::DiskPace,
     queue::WorkQueue,
+    sync_times::SyncTimes,
     watermark::{Watermark, WatermarkWriter},
 };
 use crate::limits::{APPEND_QUEUE_MAX_BYTES, OVERLAY_MAX_BYTES, WATERMARK_LAG_MS};
@@ -142,6 +143,11 @@ impl Writer {
     #[must_use]
     pub(crate) fn busy_ms(&self) -> u64 {
         self.log_clock.busy_ms().max(self.state_clock.busy_ms())
+    }
+
+    /// How long the syncs of the logs take.
+    pub(crate) fn sync_times(&self) -> &SyncTimes {
+        &self.log_clock.syncs
     }
 
     /// How many batches were written.

@@ -1,0 +1,11 @@
+//! Finds slow nodes. See docs/decisions/0034-leadership-follows-health.md.
+//!
+//! Nothing here does I/O: `membership::health_probes` supplies the samples and carries the reports.
+
+pub(crate) mod detector;
+mod hold;
+mod outlier;
+pub(crate) mod report;
+pub(crate) mod samples;
+#[cfg(test)]
+mod tests;

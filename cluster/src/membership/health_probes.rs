@@ -1,0 +1,67 @@
+//! Probes every peer at a fixed rate. A probe measures the round trip, and carries this node's health report.
+
+use super::{Controller, message::MembershipRequest};
+use crate::{
+    health::{
+        detector::LocalHealth,
+        report::{HealthReport, HealthStats},
+    },
+    limits::{CATCHING_UP_MS, CLOCK_SKEW_MAX_MS, HEALTH_PROBE_INTERVAL, HEALTH_PROBE_TIMEOUT},
+    links::interface::LinkError,
+    ticks::aligned_interval,
+};
+use futures::{StreamExt, stream::FuturesUnordered};
+use rollcall_presence::{NodeName, PROTOCOL_WITH_HEALTH_PROBES, Placement};
+use std::sync::Arc;
+use tokio::time::Instant;
+
+impl Controller {
+    /// Runs until it is aborted. A probe does not wait for the previous one, so a stall counts in proportion to its length.
+    pub(super) async fn probe_peers(self: Arc<Self>) {
+        let (mut ticks, mut probes) = (aligned_interval(HEALTH_PROBE_INTERVAL), FuturesUnordered::new());
+        loop {
+            tokio::select! {
+                Some(()) = probes.next() => continue,
+                _ = ticks.tick() => {}
+            }
+            let placement = self.current_placement();
+            let request = MembershipRequest::Probe(Box::new(self.update_health(&placement))).sealed();
+            if placement.protocol_version < PROTOCOL_WITH_HEALTH_PROBES {
+                continue;
+            }
+            // A peer without a link is absent, not slow.
+            for (name, member) in &placement.members {
+                if name != self.me() && self.context.link.reaches(name, member.raft_id) {
+                    probes.push(self.probe(name.clone(), request.clone()));
+                }
+            }
+        }
+    }
+
+    async fn probe(&self, peer: NodeName, request: Vec<u8>) {
+        let sent_at = Instant::now();
+        let response = self.context.link.control(&peer, request, HEALTH_PROBE_TIMEOUT).await;
+        if !matches!(response, Err(LinkError::Unreachable(_))) {
+            self.health.lock().record_round_trip(peer, sent_at.elapsed(), Instant::now());
+        }
+    }
+
+    fn update_health(&self, placement: &Placement) -> HealthReport {
+        let replicas = &self.context.replica_set;
+        let syncs = replicas.context().writer.sync_times();
+        let local = LocalHealth {
+            members: placement.members.values().filter(|member| member.keeps_replicas()).count(),
+            longest_sync: syncs.take_longest(),
+            sync_p99: syncs.p99(),
+            catching_up: replicas.nodes_behind(CATCHING_UP_MS).into_iter().collect(),
+            has_wrong_clock: self.unix_ms().abs_diff((self.context.wall_clock)()) > CLOCK_SKEW_MAX_MS,
+        };
+        let mut health = self.health.lock();
+        health.retain_peers(|name| placement.members.contains_key(name));
+        health.update(local, Instant::now())
+    }
+
+    pub(crate) fn health_stats(&self) -> HealthStats {
+        self.health.lock().stats(Instant::now())
+    }
+}

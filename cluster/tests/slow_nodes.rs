@@ -1,0 +1,142 @@
+//! Leadership leaves a slow node and returns to it, and distance alone moves none. These tests run on a paused clock.
+
+use crate::bench::{
+    put_status,
+    test_cluster::{TestCluster, address, node},
+    user,
+};
+use rollcall_cluster::{BatchPhase, Cluster, Environment, NoObserver, NoPresence, Options, SlowCause, Slowness};
+use rollcall_presence::PartitionId;
+use rollcall_testkit::{
+    network::{LinkFault, Network},
+    rng::SeededRng,
+};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+use tokio::time::{Instant, sleep};
+
+/// Three nodes with default timeouts, each of which leads one partition.
+struct Stage {
+    cluster: TestCluster,
+    /// How long a sync of n1 takes.
+    sync_ms: Arc<AtomicU64>,
+}
+
+impl Stage {
+    async fn start(change: fn(&mut Options)) -> Self {
+        let (mut cluster, sync_ms, began) = (TestCluster::new(3), Arc::<AtomicU64>::default(), Instant::now());
+        cluster.network = Network::simulated(Arc::new(SeededRng::new(1)));
+        for n in 1..=3 {
+            let mut options = cluster.options(n, if n == 1 { &[] } else { &[1] });
+            (options.heartbeat_ms, options.election_ms) = (200, 600);
+            change(&mut options);
+            let sync_ms = Arc::clone(&sync_ms);
+            let pace_ms = move |phase| if (n, phase) == (1, BatchPhase::Sync) { sync_ms.load(Relaxed) } else { 0 };
+            let environment = Environment {
+                link: Some(cluster.network.link_factory(&address(n), &[])),
+                pace: Some(Arc::new(move |phase| Ok(Duration::from_millis(pace_ms(phase))))),
+                wall_clock: Some(Arc::new(move || 1_700_000_000_000 + began.elapsed().as_millis() as u64)),
+                ..Environment::default()
+            };
+            let started = Cluster::start_with(options, Arc::new(NoObserver), Arc::new(NoPresence), environment).await;
+            cluster.nodes.lock().unwrap().insert(n, started.unwrap());
+        }
+        let stage = Self { cluster, sync_ms };
+        stage.run(15).await;
+        assert_eq!(stage.led(), [1; 3]);
+        stage
+    }
+
+    /// Sets the round trips n1-n2, n1-n3 and n2-n3.
+    fn separate(&self, round_trips_ms: [u64; 3]) {
+        for ((a, b), ms) in [(1, 2), (1, 3), (2, 3)].into_iter().zip(round_trips_ms) {
+            for direction in [(node(a), node(b)), (node(b), node(a))] {
+                self.cluster.network.inject(0, direction, LinkFault { delay_ms: ms / 2, ..LinkFault::default() });
+            }
+        }
+    }
+
+    /// Writes to one partition for a while. The others are idle, so their leaders depend on heartbeats.
+    async fn run(&self, seconds: u64) {
+        let began = Instant::now();
+        while began.elapsed().as_secs() < seconds {
+            self.cluster.propose(&user(0), put_status(began.elapsed().as_secs())).await;
+            sleep(Duration::from_secs(1)).await;
+        }
+    }
+
+    fn led(&self) -> Vec<usize> {
+        self.cluster.led().into_values().collect()
+    }
+
+    fn terms(&self) -> u64 {
+        (0..3).map(|id| self.cluster.home(PartitionId(id)).expect("a leader").1).sum()
+    }
+
+    /// The state of n1, as n2 knows it.
+    fn slowness(&self) -> Option<Slowness> {
+        self.cluster.get(2).health().nodes[&node(1)].slowness
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_node_hands_over_once_and_leads_again_after_a_minute() {
+    for cause in [SlowCause::Responses, SlowCause::Disk] {
+        let stage = Stage::start(|_| ()).await;
+        let terms = stage.terms();
+        match cause {
+            SlowCause::Responses => stage.separate([300, 300, 0]),
+            SlowCause::Disk => stage.sync_ms.store(150, Relaxed),
+        }
+        stage.run(25).await;
+        assert!(
+            matches!(stage.slowness(), Some(Slowness::Slow(found, _)) if found == cause),
+            "{cause:?}: {:?}",
+            stage.slowness()
+        );
+        assert_eq!((stage.led()[0], stage.terms() - terms), (0, 1), "{cause:?}");
+        assert_ne!(stage.cluster.get(2).placement_leader(), Some(node(1)), "{cause:?}");
+
+        stage.cluster.network.heal_all();
+        stage.sync_ms.store(0, Relaxed);
+        sleep(Duration::from_secs(59)).await;
+        assert_eq!((stage.led()[0], stage.slowness()), (0, Some(Slowness::Recovering(Duration::from_secs(60)))));
+        sleep(Duration::from_secs(11)).await;
+        assert_eq!((stage.led(), stage.slowness(), stage.terms() - terms), (vec![1; 3], None, 2), "{cause:?}");
+        stage.cluster.stop_all().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_node_leads_if_no_other_may() {
+    let stage = Stage::start(|_| ()).await;
+    stage.separate([220, 220, 0]);
+    stage.run(20).await;
+    for (drained, led) in [(2, [0, 0, 3]), (3, [3, 0, 0])] {
+        stage.cluster.get(drained).drain(&node(drained)).await.unwrap();
+        stage.run(10).await;
+        assert_eq!(stage.led(), led, "n{drained} is drained");
+    }
+    stage.cluster.stop_all().await;
+}
+
+/// The rows of the table in docs/operations/network.md.
+#[tokio::test(start_paused = true)]
+async fn the_documented_settings_for_three_regions_keep_all_leaders() {
+    async fn check(round_trips_ms: [u64; 3], settings: fn(&mut Options)) {
+        let stage = Stage::start(settings).await;
+        let terms = stage.terms();
+        stage.separate(round_trips_ms);
+        stage.run(30).await;
+        assert_eq!((stage.terms(), stage.slowness()), (terms, None), "{round_trips_ms:?}");
+        stage.cluster.stop_all().await;
+    }
+    check([150; 3], |_| ()).await;
+    check([150, 160, 20], |options| options.slow_ms = 300).await;
+    check([300; 3], |options| (options.heartbeat_ms, options.election_ms) = (400, 1_200)).await;
+}
