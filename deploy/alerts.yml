@@ -51,6 +51,16 @@ groups:
           summary: "Replicas on {{ $labels.node }} are behind by {{ $value | humanizeDuration }}"
           action: "`rollcall status` shows their progress. If there is none, check the node's disk and network. Do not stop another node."
 
+      # The gauge stays 1 during the recovery, so a node that keeps relapsing fires too. One short incident does not.
+      - alert: RollcallSlowNode
+        expr: rollcall_slow{job="rollcall"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is much slower than the other nodes, or keeps relapsing"
+          action: "`rollcall status` shows the cause. Check the node's network, CPU and disk."
+
       # Fires only if a load balancer or Kubernetes probes /readyz.
       # With scrapes 60 s apart, one minute has no rate, so `irate` takes the last two samples. A rate over a longer range would make the
       # few seconds of a restart outlast `for`. The condition on `up` discards the last samples of a node that has stopped.
@@ -174,7 +184,7 @@ groups:
       - alert: RollcallWarning
         expr: >-
           max by (job, code) (rollcall_warnings{job="rollcall",
-          code!~"disk_nearly_full|disk_full|memory_nearly_full|certificate_expiring|replica_lagging|key_set_unavailable"}) > 0
+          code!~"disk_nearly_full|disk_full|memory_nearly_full|certificate_expiring|replica_lagging|key_set_unavailable|slow_node|node_recovering"}) > 0
         for: 10m
         labels:
           severity: warning

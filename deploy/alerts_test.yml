@@ -293,6 +293,24 @@ tests:
           - labels: '{alertname="RollcallMemoryNearlyFull"}'
             value: 1
 
+  - name: one node stays slow, and another was slow for a moment
+    interval: 60s1ms
+    input_series:
+      - series: 'up{job="rollcall", instance="n1"}'
+        values: "1x20"
+      - series: 'rollcall_slow{job="rollcall", instance="n1"}'
+        values: "1x20"
+      - series: 'rollcall_slow{job="rollcall", instance="n2"}'
+        values: "0x12 1x2 0x4"
+      - series: 'rollcall_warnings{job="rollcall", instance="n1", code="slow_node"}'
+        values: "1x20"
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - labels: '{alertname="RollcallSlowNode"}'
+            value: 1
+
   - name: a replica that does not catch up
     interval: 60s1ms
     input_series:

@@ -9,6 +9,7 @@ use crate::{
         failures::FailureLog,
         rates::{Cost, RateLimits},
         shutdown::Shutdown,
+        slow_requests::SlowRequestLog,
     },
     metrics::{Metrics, client_requests::ClientRequests},
     problem::Problem,
@@ -44,6 +45,8 @@ pub struct ApiOptions {
     pub presence: Presence,
     /// Limits on what clients may use.
     pub limits: Limits,
+    /// Requests that take longer are logged, ms; 0 for none.
+    pub slow_request_ms: u64,
     /// The largest number of open client connections of any kind. Each takes a file descriptor.
     pub sockets_max: u32,
     /// The presence service of this node.
@@ -106,6 +109,7 @@ struct Shared {
     document: OnceLock<Bytes>,
     shutdown: Shutdown,
     failures: FailureLog,
+    slow_requests: SlowRequestLog,
     audit: Arc<AuditLog>,
     synced_groups: SyncedClaims,
     synced_profiles: SyncedClaims,
@@ -121,6 +125,7 @@ impl Api {
         // The settings were validated: every entry is a network.
         let trusted_proxies = options.http.trusted_proxies.iter().filter_map(|text| network(text)).collect();
         Self(Arc::new(Shared {
+            slow_requests: SlowRequestLog::new(options.slow_request_ms),
             options,
             cors,
             streams: Streams::default(),
@@ -154,6 +159,11 @@ impl Api {
     /// Where failed requests are logged.
     pub(crate) fn failures(&self) -> &FailureLog {
         &self.0.failures
+    }
+
+    /// Where slow requests are logged.
+    pub(crate) fn slow_requests(&self) -> &SlowRequestLog {
+        &self.0.slow_requests
     }
 
     /// Where administrative calls are logged.

@@ -46,6 +46,7 @@ pub use http::connection_limit::max_streams;
 pub use http::failed_home::{FailedRequest, NotifyHome, record_failed_home, spawn_detached};
 pub use http::server::{bind, serve, serve_ops};
 pub use http::stall::SocketMemory;
+pub use http::waits::{record_admission_wait, record_home_wait};
 pub use metrics::client_requests::ClientRequests;
 pub use metrics::latency::{LatencyCounts, LatencyHistogram};
 pub use starting::serve_while_starting;

@@ -151,6 +151,12 @@ pub struct NodeStats {
     pub snapshots_received: SnapshotStats,
     /// The lag of the replicas on each other node that is up.
     pub replica_lag: BTreeMap<NodeName, LagStats>,
+    /// The median round-trip time to each peer that this node reaches.
+    pub peer_rtt: BTreeMap<NodeName, Duration>,
+    /// The p99 latency of the latest syncs of the write-ahead log.
+    pub sync_p99: Option<Duration>,
+    /// Whether this node avoids leadership because it is or was slow.
+    pub is_slow: bool,
     /// The size of the log entries that this node retains for other replicas.
     pub retained_log_bytes: u64,
     /// How often this node has announced all its connections and watches of a partition to the home.

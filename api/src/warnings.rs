@@ -53,6 +53,10 @@ pub enum WarningCode {
     MemoryNearlyFull,
     /// The disk of the store is so full that growth is rejected.
     DiskFull,
+    /// A node responds or syncs much more slowly than the rest.
+    SlowNode,
+    /// A node was slow, and does not lead again yet.
+    NodeRecovering,
 }
 
 impl WarningCode {
@@ -77,6 +81,8 @@ impl WarningCode {
         Self::Overloaded,
         Self::MemoryNearlyFull,
         Self::DiskFull,
+        Self::SlowNode,
+        Self::NodeRecovering,
     ];
 
     /// The code as the API and the metrics spell it.
@@ -102,6 +108,8 @@ impl WarningCode {
             Self::Overloaded => "overloaded",
             Self::MemoryNearlyFull => "memory_nearly_full",
             Self::DiskFull => "disk_full",
+            Self::SlowNode => "slow_node",
+            Self::NodeRecovering => "node_recovering",
         }
     }
 }

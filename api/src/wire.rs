@@ -219,6 +219,10 @@ pub struct NodeStatus {
     pub replica_lag_ms: Option<u64>,
     /// The number of committed log entries that the node lacks.
     pub replica_lag_entries: Option<u64>,
+    /// The median round-trip time to the node's peers, rounded up.
+    pub peer_rtt_ms: Option<u64>,
+    /// The p99 latency of the node's latest disk syncs, rounded up.
+    pub sync_p99_ms: Option<u64>,
     /// The gateways that are connected to the node. Each counts as one connection.
     pub gateways: Option<Vec<GatewayStatus>>,
 }

@@ -43,6 +43,7 @@ const LOCAL: &[&str] = &[
     "limits.compaction_s",
     "log.format",
     "log.filter",
+    "log.slow_request_ms",
 ];
 
 /// Settings that name files, may contain credentials or are lists of tables. The node compares them entry by entry, and secrets by fingerprint.

@@ -440,6 +440,9 @@ section! {
         /// How long a node can be down before its replicas are rebuilt on other nodes, in milliseconds.
         replace_after_ms: u64 = 300_000, Constraint::Integer { min: 1_000, max: 604_800_000, unit: "ms" },
             "Longer than a reboot, but short enough to restore redundancy before a second failure";
+        /// Latency above which a node that is three times slower than the rest gives up its leaderships, in milliseconds. 0 disables this.
+        slow_ms: u64 = 100, Constraint::Integer { min: 0, max: 60_000, unit: "ms" },
+            "Applies to peer round trips and disk syncs. Smaller differences are not worth a leadership transfer";
         /// Whether the cluster advances to a new protocol version as soon as all nodes are upgraded. If it is `false` on any node, the
         /// cluster waits for `rollcall finalize`.
         auto_finalize: bool = true, Constraint::Flag { recommended: None },
@@ -576,6 +579,9 @@ section! {
         filter: String = "warn,openraft=error,rollcall=info".into(), Constraint::Filter,
             "Shows Rollcall's main events and warnings from libraries. `openraft` is limited to errors because it \
              warns about every election";
+        /// Requests that take longer are logged, in milliseconds. 0 disables this.
+        slow_request_ms: u64 = 1_000, Constraint::Integer { min: 0, max: 3_600_000, unit: "ms" },
+            "A healthy cluster responds in milliseconds. Streams and backups are exempt";
     }
 }
 

@@ -21,6 +21,8 @@ export interface NodeStatus {
   disk_size_bytes?: number | null;
   replica_lag_ms?: number | null;
   replica_lag_entries?: number | null;
+  peer_rtt_ms?: number | null;
+  sync_p99_ms?: number | null;
 }
 
 export interface PartitionStatus {

@@ -39,25 +39,34 @@ const cell = (label, value, detail, classes = 'metric') =>
 function cells(node, status) {
   const address = [node.http, node.zone].filter(Boolean).join(' · ');
   const lagging = isLagging(node, status);
-  const state =
-    lagging && node.state === 'up'
-      ? badge('Catching up', 'busy')
-      : badge(format.label(node.state), TONES[node.state] ?? 'neutral');
   const lag = element('span', format.millis(node.replica_lag_ms), lagging ? 'icon warn' : '');
   const entries = node.replica_lag_entries;
+  const sync = typeof node.sync_p99_ms === 'number' ? `sync ${format.millis(node.sync_p99_ms)}` : '';
   const held = node.partitions_held;
   const release = [node.build, node.protocol && `protocol ${String(node.protocol)}`].filter(Boolean).join(' · ');
   return [
     element('th', [element('div', node.name), element('small', address)], '', { scope: 'row' }),
-    cell('State', state, since(node), 'state'),
+    cell('State', stateBadge(node, status), since(node), 'state'),
     cell('Sessions', format.count(node.sessions), ''),
     cell('Connections', format.count(node.connections), gatewayDetail(node)),
     cell('Leaders', format.count(node.partitions_led), held === null ? '' : `of ${format.plural(held, 'replica')}`),
     cell('Replica lag', lag, entries ? `${format.count(entries)} ${entries === 1 ? 'entry' : 'entries'}` : ''),
+    cell('Round trip', format.millis(node.peer_rtt_ms), sync, 'metric latency'),
     cell('Memory', format.bytes(node.rss_bytes), ''),
     diskCell(node, status),
     cell('Version', node.version ?? format.UNKNOWN, release, 'metric release'),
   ];
+}
+
+/** @param {NodeStatus} node @param {ClusterStatus} status */
+function stateBadge(node, status) {
+  if (node.state === 'up') {
+    const codes = (status.warnings ?? []).filter(({ nodes }) => nodes.includes(node.name)).map(({ code }) => code);
+    if (codes.includes('slow_node')) return badge('Slow', 'warn');
+    if (isLagging(node, status)) return badge('Catching up', 'busy');
+    if (codes.includes('node_recovering')) return badge('Recovering', 'busy');
+  }
+  return badge(format.label(node.state), TONES[node.state] ?? 'neutral');
 }
 
 /** @param {NodeStatus} node */

@@ -7,6 +7,7 @@ use super::{
     failed_home::with_failed_home,
     path_normalization,
     request_id::{self, X_REQUEST_ID},
+    waits::with_waits,
 };
 use crate::{
     api::Api,
@@ -93,10 +94,20 @@ pub(crate) async fn respond(
     } else {
         // A panic is a defect in one request. It must not affect other requests on the connection.
         let served = with_failed_home(AssertUnwindSafe(router.oneshot(request)).catch_unwind());
-        let (result, failed) = served.await;
+        let ((result, failed), waits) = with_waits(served).await;
         failed_home = failed;
         match result {
-            Ok(Ok(response)) => response,
+            Ok(Ok(response)) => {
+                let route = response.extensions().get::<Meter>().unwrap_or(api.metrics().unrouted()).route();
+                api.slow_requests().record(
+                    id.to_str().unwrap_or(""),
+                    route,
+                    response.status(),
+                    began.elapsed(),
+                    &waits,
+                );
+                response
+            }
             Err(_) => Problem::new(Code::Internal, "internal error").into_response(),
         }
     };

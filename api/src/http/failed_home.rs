@@ -1,5 +1,6 @@
 //! Records which home failed to serve a request, for the failure log. The service records it on the request's own task.
 
+use super::waits::{add_waits, with_waits};
 use rollcall_presence::{NodeName, PartitionId};
 use std::cell::RefCell;
 
@@ -43,7 +44,8 @@ pub(crate) async fn with_failed_home<T>(request: impl Future<Output = T>) -> (T,
 
 /// Runs `work` for this task's request in a separate task, which continues if the client disconnects. `None` if it panicked.
 pub async fn spawn_detached<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> Option<T> {
-    let (response, failed) = tokio::spawn(with_failed_home(work)).await.ok()?;
+    let ((response, failed), waits) = tokio::spawn(with_waits(with_failed_home(work))).await.ok()?;
+    add_waits(waits);
     if let Some(failed) = failed {
         let _ = LAST.try_with(|last| last.replace(Some(failed)));
     }

@@ -15,7 +15,7 @@ const WINDOW: Duration = Duration::from_secs(10);
 pub(crate) struct FailureLog(Mutex<LogWindow>);
 
 #[derive(Debug, Default)]
-struct LogWindow {
+pub(super) struct LogWindow {
     since: Option<Instant>,
     lines: u32,
     left_out: u64,
@@ -23,7 +23,7 @@ struct LogWindow {
 
 impl LogWindow {
     /// Counts one more line. Returns whether it may be written, and how many were left out before it.
-    fn enter(&mut self, now: Instant) -> Option<u64> {
+    pub(super) fn enter(&mut self, now: Instant) -> Option<u64> {
         if self.since.is_none_or(|since| now.duration_since(since) >= WINDOW) {
             (self.since, self.lines) = (Some(now), 0);
         }

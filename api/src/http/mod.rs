@@ -24,5 +24,7 @@ pub(crate) mod send_buffer;
 pub(crate) mod server;
 pub(crate) mod shutdown;
 pub(crate) mod silent_connections;
+pub(crate) mod slow_requests;
 pub(crate) mod stall;
 pub(crate) mod truncated_char;
+pub(crate) mod waits;

@@ -14,14 +14,24 @@ pub(crate) struct Meter(Arc<MeterInner>);
 
 #[derive(Debug)]
 struct MeterInner {
+    route: (&'static str, &'static str),
     responses: [Counter; CLASSES.len()],
     latency: LatencyHistogram,
 }
 
 impl Meter {
     /// Creates a meter that counts into `responses`, with one counter for each of [`CLASSES`], and into `latency`.
-    pub(crate) fn new(responses: [Counter; CLASSES.len()], latency: LatencyHistogram) -> Self {
-        Self(Arc::new(MeterInner { responses, latency }))
+    pub(crate) fn new(
+        route: (&'static str, &'static str),
+        responses: [Counter; CLASSES.len()],
+        latency: LatencyHistogram,
+    ) -> Self {
+        Self(Arc::new(MeterInner { route, responses, latency }))
+    }
+
+    /// The method and the path template.
+    pub(crate) fn route(&self) -> (&'static str, &'static str) {
+        self.0.route
     }
 
     /// Counts a response with this status. `elapsed` is the time since its request arrived.

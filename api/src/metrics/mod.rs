@@ -3,6 +3,7 @@
 //! Counting only increments a counter that was looked up before. The node's statistics are read on each scrape.
 
 pub(crate) mod client_requests;
+mod health;
 mod key_sets;
 pub(crate) mod latency;
 pub(crate) mod meter;
@@ -118,7 +119,7 @@ fn meter(
         labels.push(("class", class));
         requests.get_or_create_owned(&labels)
     });
-    Meter::new(responses, duration_s.get_or_create_owned(&labels))
+    Meter::new((method, route), responses, duration_s.get_or_create_owned(&labels))
 }
 
 impl Metrics {
@@ -231,6 +232,7 @@ impl Collector for StatsCollector {
         }
         warnings(&stats, &mut encoder)?;
         replication::encode(&stats, &mut encoder)?;
+        health::encode(&stats, &mut encoder)?;
         commit_durations(&stats, &mut encoder)?;
         webhooks(&stats, &mut encoder)?;
         certificates(&stats, &mut encoder)?;

@@ -43,6 +43,7 @@ impl Stage {
             presence,
             limits: Limits::default(),
             sockets_max: u32::MAX,
+            slow_request_ms: 0,
             service: fake.clone(),
             keys: Arc::new(Keys::load(&Auth::default(), Some(SECRET)).unwrap()),
             certificates: None,

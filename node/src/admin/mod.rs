@@ -10,6 +10,7 @@ pub(crate) mod recent_stats;
 pub(crate) mod replica_lag;
 pub(crate) mod report;
 pub(crate) mod reporter;
+pub(crate) mod slow_nodes;
 pub(crate) mod stats_history;
 pub(crate) mod stats_sources;
 pub mod status;

@@ -79,6 +79,8 @@ pub(crate) async fn all_stats(node: &Node, started: Instant, reports: &Reports) 
     let in_grace = join_all(node.homes.partitions().iter().map(|home| home.sessions_in_grace())).await;
     let streams: Vec<u64> = node.gateways.reports().iter().map(|gateway| gateway.streams).collect();
     let (admission_waiting, admission_rejections) = node.gate.counts();
+    let health = peers.links().health();
+    let own_health = health.nodes.get(&peers.this().node).copied().unwrap_or_default();
     NodeStats {
         sessions_in_grace: in_grace.iter().sum::<usize>() as u64,
         grace_pause_ms: grace_pause(node).map_or(0, |pause| pause.remaining_ms),
@@ -106,6 +108,9 @@ pub(crate) async fn all_stats(node: &Node, started: Instant, reports: &Reports) 
         snapshots_sent: snapshots(replication.sent),
         snapshots_received: snapshots(replication.received),
         replica_lag: replica_lag::stats(peers),
+        peer_rtt: health.round_trips,
+        sync_p99: own_health.sync_p99,
+        is_slow: own_health.slowness.is_some(),
         retained_log_bytes: replication.retained_log_bytes,
         checkpoint_waits: replication.checkpoint_waits,
         checkpoint_wait_time: replication.checkpoint_wait_time,

@@ -28,7 +28,12 @@ use rollcall_api::{
 use rollcall_cluster::Role;
 use rollcall_presence::{IncomingReplica, Member, MemberState, NodeName, PartitionId, Placement, UserId};
 use sha2::{Digest as _, Sha256};
-use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Instant};
+use std::{
+    collections::BTreeMap,
+    path::PathBuf,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 use tokio::sync::Mutex;
 
 /// Builds the responses for an operator.
@@ -200,6 +205,7 @@ impl ClusterView {
         let this = &node.registry.instance().node;
         let is_removed = node.homes.peers().links().is_removed() && !placement.members.contains_key(this);
         let events = node.homes.peers().links().event_summary();
+        let health = node.homes.peers().links().health();
         let status = |name: &NodeName, member: Option<&Member>| {
             let report = reports.get(name);
             let state = match member {
@@ -212,6 +218,7 @@ impl ClusterView {
             let lag = details.replica_lag(name, reports).filter(|_| is_measured);
             let is_missing = matches!(state, NodeState::Unreachable | NodeState::Unknown);
             let own = name == this;
+            let health = health.nodes.get(name).filter(|_| report.is_some());
             let member_field = |of: fn(&Member) -> &String, own_value: &str| {
                 if own { Some(own_value.to_owned()) } else { member.map(|member| of(member).clone()) }
             };
@@ -239,6 +246,8 @@ impl ClusterView {
                 disk_size_bytes: details.get(name).and_then(|d| d.disk_size_bytes),
                 replica_lag_ms: lag.map(|lag| lag.behind_ms),
                 replica_lag_entries: lag.map(|lag| lag.entries),
+                peer_rtt_ms: health.and_then(|health| health.peer_rtt).map(ceil_ms),
+                sync_p99_ms: health.and_then(|health| health.sync_p99).map(ceil_ms),
             }
         };
         if placement.members.is_empty() {
@@ -289,6 +298,10 @@ impl ClusterView {
             .map(|ReportedWarning { code, detail, nodes }| Warning { code, detail, nodes });
         Warning::merge(warnings.chain(replica_lag::warnings(lagging.into_values().flatten())))
     }
+}
+
+fn ceil_ms(time: Duration) -> u64 {
+    u64::try_from(time.as_micros().div_ceil(1_000)).unwrap_or(u64::MAX)
 }
 
 fn gateway_statuses(reports: Vec<GatewayReport>) -> Vec<GatewayStatus> {

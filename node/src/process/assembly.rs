@@ -10,7 +10,7 @@ use super::{
     last_seen_file::SavedLastSeen,
 };
 use crate::{
-    admin::{recent_stats, replica_lag, reporter::Reporter},
+    admin::{recent_stats, replica_lag, reporter::Reporter, slow_nodes},
     base::limits::{QUORUM_CHECK_MS, ROOMS_CHECK_MS, TICK_MS},
     edge::{node::Node, rosters::polling::poll_members, sync::HomeSync},
     home::{
@@ -135,7 +135,7 @@ impl AssembledNode {
 fn spawn_tasks(node: &Arc<Node>, reporter: &Arc<Reporter>, on_fatal: &OnFatal) -> Vec<JoinHandle<()>> {
     let home_sync = &node.sync;
     let (peers, partitions) = (node.homes.peers(), node.homes.partitions().to_vec());
-    let [of_rooms, for_grace, for_losses, for_lag] = std::array::from_fn(|_| node.clone());
+    let [of_rooms, for_grace, for_losses, for_lag, for_health] = std::array::from_fn(|_| node.clone());
     let mut tasks = vec![
         spawn_critical("advancing timers", on_fatal, tick(node.clone(), home_sync.clone())),
         spawn_supervised("maintaining rooms", move || maintain_rooms(of_rooms.clone())),
@@ -143,6 +143,7 @@ fn spawn_tasks(node: &Arc<Node>, reporter: &Arc<Reporter>, on_fatal: &OnFatal) -
         spawn_critical("sharing grace pauses", on_fatal, grace_pauses::run(node.clone())),
         spawn_supervised("tracking lost nodes", move || for_losses.rooms.clone().track_node_losses()),
         spawn_supervised("monitoring replica lag", move || replica_lag::monitor(for_lag.clone())),
+        spawn_supervised("monitoring slow nodes", move || slow_nodes::monitor(for_health.clone())),
         spawn_critical("sampling statistics", on_fatal, recent_stats::run(reporter.clone())),
         spawn_critical("checking leader leases", on_fatal, check_quorums(node.clone())),
         spawn_critical("watching the placement", on_fatal, follow_placement(node.clone(), peers.clone())),

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 use rollcall_api::repair::{RepairPartition, RepairState, RepairStatus};
 use rollcall_cluster::{
-    AdminError, Cluster, LinkError, MemoryUsage, Pressure, ReplicationStats,
+    AdminError, Cluster, HealthStats, LinkError, MemoryUsage, Pressure, ReplicationStats,
     repair::{PlannedPartition, RepairError, RepairPlan, RepairStage},
 };
 use rollcall_presence::{ClusterEvent, EventReport, EventSummary, NodeName, Placement};
@@ -74,6 +74,10 @@ impl PeerLinks for ClusterLinks {
 
     fn deaths(&self) -> u64 {
         self.cluster.death_count()
+    }
+
+    fn health(&self) -> HealthStats {
+        self.cluster.health()
     }
 
     fn replication_stats(&self) -> ReplicationStats {

@@ -243,6 +243,7 @@ fn api(
         http: settings.http.clone(),
         presence: settings.presence.clone(),
         limits: settings.limits.clone(),
+        slow_request_ms: settings.log.slow_request_ms,
         sockets_max,
         service: Arc::new(service),
         keys: keys.clone(),
@@ -341,6 +342,7 @@ async fn options(
         auto_finalize: settings.cluster.auto_finalize,
         cluster_keys: keys.all(),
         replace_after_ms: settings.cluster.replace_after_ms,
+        slow_ms: settings.cluster.slow_ms,
         // It was checked with the settings.
         zone: settings.node.zone.as_deref().and_then(|zone| ZoneName::new(zone).ok()),
         erase_within_s: settings.cluster.erase_within_s,

@@ -23,7 +23,7 @@ use crate::{
     },
 };
 use parking_lot::Mutex;
-use rollcall_api::{FailedRequest, NotifyHome, record_failed_home, token_check};
+use rollcall_api::{FailedRequest, NotifyHome, record_failed_home, record_home_wait, token_check};
 use rollcall_cluster::Role;
 use rollcall_presence::{
     NodeName, PartitionId, Rejection, RoomId, UserId, partition_of, partition_of_room,
@@ -188,7 +188,7 @@ impl Homes {
         } else {
             Box::pin(self.request_with_retry(home, request, now.checked_sub(waited).unwrap_or(now))).await
         };
-        self.record_failure(home, &reply);
+        self.record_outcome(home, now, &reply);
         expected.extract(reply?)
     }
 
@@ -229,22 +229,25 @@ impl Homes {
 
     /// Sends a request in its wire form.
     async fn request_home(&self, partition: &Arc<HomePartition>, request: HomeRequest) -> Result<HomeReply, HomeError> {
+        let began = Instant::now();
         let reply = match partition.reads.read_now(&request) {
             Some(reply) => reply,
             // Boxed, so that a read does not pay for the large future that other requests need.
-            None => Box::pin(self.request_with_retry(partition, request, Instant::now())).await,
+            None => Box::pin(self.request_with_retry(partition, request, began)).await,
         };
-        self.record_failure(partition, &reply);
+        self.record_outcome(partition, began, &reply);
         reply
     }
 
-    /// Notes for the log if a home has failed to serve a request.
-    fn record_failure(&self, partition: &HomePartition, reply: &Result<HomeReply, HomeError>) {
+    /// Notes for the log how long a home took, and whether it failed to serve the request.
+    fn record_outcome(&self, partition: &HomePartition, began: Instant, reply: &Result<HomeReply, HomeError>) {
+        let home = || match partition.role() {
+            Role::Leader { .. } => Some(self.peers.this().node.clone()),
+            Role::Follower { leader } => leader,
+        };
+        record_home_wait(began, partition.id(), home);
         if matches!(reply, Err(HomeError::Busy | HomeError::NoHome | HomeError::OutcomeUnknown | HomeError::Storage)) {
-            let home = match partition.role() {
-                Role::Leader { .. } => Some(self.peers.this().node.clone()),
-                Role::Follower { leader } => leader,
-            };
+            let home = home();
             record_failed_home(partition.id(), home.clone(), self.failure_notifier(partition.id(), home));
         }
     }

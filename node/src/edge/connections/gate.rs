@@ -8,7 +8,7 @@ use crate::base::limits::{
     SUBSCRIBE_TURNS, TURN_STALL_MS,
 };
 use parking_lot::Mutex;
-use rollcall_api::service::ServiceError;
+use rollcall_api::{record_admission_wait, service::ServiceError};
 use std::{
     collections::VecDeque,
     pin::pin,
@@ -140,12 +140,14 @@ impl Gate {
     /// Waits for a turn. The caller must poll this, and then the turn's work, without interruption.
     pub(crate) async fn turn(self: &Arc<Self>, priority: Priority) -> Result<Turn, ServiceError> {
         let ((admit, admitted), (turns, patience)) = (oneshot::channel(), priority.cost());
+        let since = Instant::now();
         {
             let (mut state, missed_homes) = (self.state.lock(), self.missed_homes.load(Ordering::Relaxed));
-            state.waiting[priority as usize].push_back(Waiter { since: Instant::now(), missed_homes, turns, admit });
+            state.waiting[priority as usize].push_back(Waiter { since, missed_homes, turns, admit });
             self.dispatch(&mut state);
         }
         let turn = timeout(patience, admitted).await;
+        record_admission_wait(since);
         turn.ok().and_then(Result::ok).ok_or_else(|| self.reject(priority))
     }
 

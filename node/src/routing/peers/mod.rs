@@ -18,7 +18,7 @@ use futures::{
 };
 use load::PeerLoad;
 use parking_lot::Mutex;
-use rollcall_cluster::{LinkError, MemoryUsage, Pressure, ReplicationStats};
+use rollcall_cluster::{HealthStats, LinkError, MemoryUsage, Pressure, ReplicationStats};
 use rollcall_presence::{EventReport, EventSummary, NodeInstance, NodeName, PROTOCOL_VERSION, Placement};
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::sync::watch;
@@ -71,6 +71,11 @@ pub trait PeerLinks: Send + Sync + 'static {
     /// The pressure on the memory limit that socket buffers count against.
     fn socket_pressure(&self) -> Pressure {
         Pressure::Normal
+    }
+
+    /// The latencies of the nodes, and which of them are slow.
+    fn health(&self) -> HealthStats {
+        HealthStats::default()
     }
 
     /// The memory of this process.
