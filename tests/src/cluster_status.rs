@@ -94,6 +94,23 @@ impl StatusAnswer {
         self.0["healthy"] == true
     }
 
+    /// The warnings with this code.
+    pub fn warnings(&self, code: &str) -> impl Iterator<Item = &Value> {
+        self.0["warnings"].as_array().into_iter().flatten().filter(move |warning| warning["code"] == code)
+    }
+
+    /// Whether a node avoids leadership because it is or was slow.
+    #[must_use]
+    pub fn has_slow_node(&self) -> bool {
+        self.warnings("slow_node").chain(self.warnings("node_recovering")).next().is_some()
+    }
+
+    /// The sum of the terms of all partitions, if each has a leader. Every election and every leadership transfer raises it.
+    #[must_use]
+    pub fn terms(&self) -> Option<u64> {
+        self.partitions().iter().map(|row| row["term"].as_u64()).sum()
+    }
+
     /// The row of a node, or `null` if there is none.
     #[must_use]
     pub fn node(&self, name: &str) -> &Value {
@@ -158,7 +175,7 @@ impl StatusAnswer {
     }
 
     /// Whether the cluster has reached its final shape: every partition is healthy and has all its replicas on `members` (one or two if there
-    /// are fewer than three nodes), leaders are spread evenly, and no replica is being moved.
+    /// are fewer than three nodes), leaders are spread evenly unless a node is slow, and no replica is being moved.
     ///
     /// # Errors
     /// What is missing.
@@ -184,7 +201,9 @@ impl StatusAnswer {
         if self.0["moves"].as_array().is_none_or(|moves| !moves.is_empty()) {
             return Err(format!("moves: {}", self.0["moves"]));
         }
-        self.even(members)?;
+        if !self.has_slow_node() {
+            self.even(members)?;
+        }
         if self.healthy() { Ok(()) } else { Err("the cluster is not healthy".into()) }
     }
 

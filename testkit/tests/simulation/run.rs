@@ -34,6 +34,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const CLOCKS_RIGHT_AFTER: Duration = Duration::from_secs(60);
 /// How long a cluster that has recovered may take to balance its leaders.
 const BALANCING_MAX: Duration = Duration::from_secs(30);
+/// How long a node that was slow may avoid leadership. No run is long enough for more than one relapse.
+const RECOVERY_MAX: Duration = Duration::from_secs(130);
 const CLIENTS: u64 = 4;
 /// How many operations each client performs.
 const OPERATIONS: u64 = 50;
@@ -229,6 +231,10 @@ fn homes(world: &World, id: PartitionId) -> Vec<u64> {
 
 /// Checks that the planner soon has nothing left to move, and that every partition is led by its preferred leader.
 async fn check_leaders(world: &World) {
+    let is_well = |cluster: &Cluster| cluster.health().nodes.values().all(|node| node.slowness.is_none());
+    if within(RECOVERY_MAX, || world.running().iter().all(|(_, _, cluster)| is_well(cluster))).await.is_none() {
+        world.record_violation("leaders-balanced", "a node still counts as slow".into());
+    }
     let imbalances = || {
         let placement = placement(world);
         let all: BTreeSet<NodeName> = placement.members.keys().cloned().collect();
