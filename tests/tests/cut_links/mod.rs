@@ -11,6 +11,7 @@ mod lagging_replica;
 mod one_frame_per_node;
 mod one_link;
 mod three_of_five;
+mod three_regions;
 mod wrong_clock;
 
 use rollcall_tests::TestCluster;

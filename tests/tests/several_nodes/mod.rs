@@ -20,4 +20,5 @@ mod replication;
 mod request_ids;
 mod rolling_restart;
 mod rooms;
+mod slow_node;
 mod stats_history;

@@ -30,7 +30,10 @@ pub(super) async fn writes(plan: &Plan, table: &mut Table) {
     for connections in &plan.connections {
         let count = connections.to_string();
         let args = ["--load", "writes", "--users", &users, "--reuse", "--connections", &count, "--duration", &duration];
+        let terms = nodes.terms().await;
         let done = nodes.bench(&args).await;
+        let what = format!("elections and leadership transfers, {connections} connections");
+        table.ours(&Figure { what, unit: "", beside: "" }, (nodes.terms().await - terms) as f64);
         table.ours(&per_s(*connections), done.figure("/answered/per_s"));
         table.ours(&latency("p50", *connections), done.figure("/answered/p50_ms"));
         table.ours(&latency("p99", *connections), done.figure("/answered/p99_ms"));

@@ -1,7 +1,7 @@
 //! Rollcall's nodes, and `rollcall bench` as the load on them.
 
 use super::Plan;
-use rollcall_tests::{ProcessCluster, processor_time, resident_kib};
+use rollcall_tests::{ProcessCluster, StatusAnswer, processor_time, resident_kib};
 use serde_json::Value;
 use std::{
     collections::BTreeMap,
@@ -62,6 +62,15 @@ impl Nodes {
         let cluster = settings.iter().fold(usual, |cluster, (name, value)| cluster.set(name, value)).start().await;
         sleep(plan.settling).await;
         Self { cluster, load: plan.load.clone() }
+    }
+
+    /// The sum of the terms of all partitions.
+    pub(super) async fn terms(&self) -> u64 {
+        self.cluster
+            .until_status(0, "all leaders", StatusAnswer::healthy)
+            .await
+            .terms()
+            .expect("a term for each leader")
     }
 
     fn processes(&self) -> Vec<u32> {

@@ -258,7 +258,7 @@ impl<'a> ScaleCluster<'a> {
         let (admin, mut terms) = (self.nodes.admin(*self.nodes.running().first()?), None);
         let are_known = async || {
             let status = StatusAnswer::ask(&admin).await;
-            terms = status.and_then(|status| status.partitions().iter().map(|row| row["term"].as_u64()).sum());
+            terms = status.and_then(|status| status.terms());
             terms.is_some()
         };
         time_until(Instant::now(), self.deadline(), are_known).await;
@@ -315,9 +315,7 @@ impl<'a> ScaleCluster<'a> {
         results.add_time(format!("{name}: longest wait for a write"), Some(self.probe.take_longest()), wait);
         let terms = self.terms().await.zip(start.terms).map(|(after, before)| after.saturating_sub(before));
         let transfers = self.transfers().saturating_sub(start.transfers);
-        if transfers > 0 {
-            results.add(format!("{name}: new terms from planned transfers"), Some(transfers as f64), "", Target::None);
-        }
+        results.add(format!("{name}: new terms from planned transfers"), Some(transfers as f64), "", Target::None);
         let others = terms.map(|terms| terms.saturating_sub(transfers) as f64);
         results.add(format!("{name}: new terms from unplanned elections"), others, "", unplanned);
     }
