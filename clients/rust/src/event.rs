@@ -78,7 +78,7 @@ impl ManualStatus {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Ending {
     /// The server closed the connection with this reason, and the client must not reconnect.
-    /// The reason `user_changed` is the follower's own: see [`Ending::is_user_changed`].
+    /// Two reasons are the follower's own: see [`Ending::is_user_changed`] and [`Ending::is_banned`].
     #[error("{0}")]
     Goodbye(String),
     /// The server rejected the token with this detail, and the source cannot renew it.
@@ -95,6 +95,12 @@ impl Ending {
     #[must_use]
     pub fn is_user_changed(&self) -> bool {
         *self == Self::user_changed()
+    }
+
+    /// Whether a reconnect was rejected because the user is banned. A ban ends an open connection with `revoked` instead.
+    #[must_use]
+    pub fn is_banned(&self) -> bool {
+        matches!(self, Self::Goodbye(reason) if reason == "banned")
     }
 }
 

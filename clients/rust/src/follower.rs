@@ -398,6 +398,10 @@ impl Follower {
                             self.state = FollowerState::Closed;
                             self.view.push(Event::Ended(Ending::Unauthenticated(detail)));
                         }
+                        Err(SocketError::Refused(ClientError::Refused { code, .. })) if code == "banned" => {
+                            self.state = FollowerState::Closed;
+                            self.view.push(Event::Ended(Ending::Goodbye(code)));
+                        }
                         Err(SocketError::Refused(ClientError::Token(error))) if error.is::<UserChanged>() => {
                             self.end_for_user_change().await;
                         }

@@ -61,7 +61,7 @@ pub enum ClientError {
     Refused {
         /// The status code.
         status: u16,
-        /// The error code, such as `conflict`. See `docs/reference/errors.md`.
+        /// The error code, such as `conflict`. See `docs/reference/errors.md`. For a banned user it is `banned`.
         code: String,
         /// The human-readable description.
         detail: String,
@@ -85,6 +85,8 @@ struct Problem {
     detail: String,
     #[serde(default)]
     user_deleted: bool,
+    #[serde(default)]
+    banned: bool,
 }
 
 /// An HTTP client for one server, with one token source. Clones share the connection pool.
@@ -344,6 +346,7 @@ pub(crate) fn status_error(url: &str, status: u16, body: &str) -> ClientError {
         Ok(problem) if status == StatusCode::UNAUTHORIZED.as_u16() => {
             ClientError::Unauthenticated { detail: problem.detail }
         }
+        Ok(problem) if problem.banned => ClientError::Refused { status, code: "banned".into(), detail: problem.detail },
         Ok(problem) => ClientError::Refused { status, code: problem.code, detail: problem.detail },
         Err(_) => {
             let detail = format!("status {status} without problem details{}", proxy_hint(status));

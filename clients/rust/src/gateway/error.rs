@@ -9,7 +9,7 @@ pub enum GatewayError {
     /// The request was rejected.
     #[error("request failed ({code}): {detail}")]
     Rejected {
-        /// The error code, such as `limit_exceeded`. See `docs/reference/errors.md`.
+        /// The error code, such as `limit_exceeded`. See `docs/reference/errors.md`. For a banned user it is `banned`.
         code: String,
         /// The human-readable description.
         detail: String,

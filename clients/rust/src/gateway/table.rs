@@ -78,6 +78,8 @@ struct Failure {
     stream: u64,
     code: String,
     detail: String,
+    #[serde(default)]
+    banned: bool,
 }
 
 struct Closing {
@@ -375,7 +377,8 @@ impl Table {
                 }
             }
             "opened" => {
-                for Failure { stream, code, detail } in frame.failed {
+                for Failure { stream, code, detail, banned } in frame.failed {
+                    let code = if banned { "banned".into() } else { code };
                     is_unavailable |= code == "unavailable";
                     self.fail(stream, (!is_transient(&code)).then_some(GatewayError::Rejected { code, detail }));
                 }
