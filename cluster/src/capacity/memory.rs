@@ -4,7 +4,7 @@ use super::system::{Cgroup, SystemLimits};
 use crate::{
     limits::{
         MEMORY_EXHAUSTED_PERCENT, MEMORY_FULL_PERCENT, MEMORY_HIGH_PERCENT, MEMORY_LIMITS_MS, MEMORY_SAMPLE_MS,
-        MEMORY_SHEDDING_MS, RESIDENT_MIN_PERCENT,
+        MEMORY_SHEDDING_MIN_PERCENT, MEMORY_SHEDDING_MS, RESIDENT_MIN_PERCENT,
     },
     pressure::Pressure,
 };
@@ -77,7 +77,7 @@ pub(super) struct MemoryMeter {
     statm: Option<File>,
     configured_bytes: Option<u64>,
     system: Mutex<SystemLimits>,
-    /// The usage of the cgroup's limit at the last measurement.
+    /// The usage of the cgroup's limit at the last measurement; 0 if closing readers would not help.
     cgroup_percent: AtomicU64,
     cgroup_full_since: Mutex<Option<Instant>>,
     last: Mutex<Option<(Instant, MemoryUsage)>>,
@@ -98,13 +98,13 @@ impl MemoryMeter {
             cgroup_full_since: Mutex::default(),
             last: Mutex::default(),
         });
-        let weak = Arc::downgrade(&meter);
+        let (weak, mut last) = (Arc::downgrade(&meter), meter.system.lock().cgroup);
         thread::Builder::new().name("memory-limits".into()).spawn(move || {
             loop {
-                thread::sleep(Duration::from_millis(MEMORY_LIMITS_MS));
+                thread::sleep(Duration::from_millis(MEMORY_LIMITS_MS[usize::from(last.is_none())]));
                 let Some(meter) = weak.upgrade() else { return };
-                let last = meter.system.lock().cgroup;
                 let limits = SystemLimits::read(last);
+                last = limits.cgroup;
                 *meter.system.lock() = limits;
             }
         })?;
@@ -138,7 +138,7 @@ impl MemoryMeter {
         let usages = [
             MemoryUsage::new(data, system.data.unwrap_or(0)),
             MemoryUsage::new(anonymous, self.configured_bytes.unwrap_or(system.machine)),
-            self.measure_cgroup(system.cgroup.filter(|_| self.configured_bytes.is_none()), anonymous),
+            self.measure_cgroup(system.cgroup, anonymous),
         ];
         let limited = usages.into_iter().filter(|usage| usage.limit_bytes > 0);
         limited.max_by_key(|usage| (usage.pressure(), usage.percent(), Reverse(usage.limit_bytes)))
@@ -147,7 +147,8 @@ impl MemoryMeter {
     fn measure_cgroup(&self, cgroup: Option<Cgroup>, anonymous: u64) -> MemoryUsage {
         let Cgroup { limit, sockets, kernel } = cgroup.unwrap_or_default();
         let mut usage = MemoryUsage::new(anonymous + sockets + kernel, limit);
-        self.cgroup_percent.store(usage.percent(), Relaxed);
+        let may_help = usage.percent() >= MEMORY_FULL_PERCENT || sockets >= limit / 100 * MEMORY_SHEDDING_MIN_PERCENT;
+        self.cgroup_percent.store(if may_help { usage.percent() } else { 0 }, Relaxed);
         let mut full_since = self.cgroup_full_since.lock();
         if usage.percent() < MEMORY_FULL_PERCENT {
             *full_since = None;

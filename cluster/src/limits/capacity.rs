@@ -10,8 +10,10 @@ pub(crate) const MEMORY_EXHAUSTED_PERCENT: u64 = 97;
 pub(crate) const RESIDENT_MIN_PERCENT: u64 = 10;
 /// How long a measurement of the memory is used, ms. It takes microseconds, and a flood allocates about 1 MB in this time.
 pub(crate) const MEMORY_SAMPLE_MS: u64 = 5;
-/// How often the system's limits and the cgroup's socket buffers are read, ms. That takes about ten files.
-pub(crate) const MEMORY_LIMITS_MS: u64 = 200;
+/// How often the system's limits are read with and without a cgroup limit, ms. That takes about ten files, but socket buffers fill quickly.
+pub(crate) const MEMORY_LIMITS_MS: [u64; 2] = [200, 1_000];
+/// While socket buffers take less of the limit, only a full node closes stalled readers early. Their reconnects would cost more.
+pub(crate) const MEMORY_SHEDDING_MIN_PERCENT: u64 = 1;
 /// How long socket buffers alone do not make the memory full, ms. Stalled readers are closed and reset within 4 s.
 pub(crate) const MEMORY_SHEDDING_MS: u64 = 5_000;
 

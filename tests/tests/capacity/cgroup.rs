@@ -3,7 +3,7 @@
 use super::until_warning;
 use crate::conflation::slow_reader;
 use rollcall_testkit::skip::not_run;
-use rollcall_tests::{Place, Server, Socket, eventually};
+use rollcall_tests::{Launch, Place, Server, Socket, eventually};
 use serde_json::json;
 use std::{fs, process::Command};
 
@@ -14,7 +14,7 @@ struct FakeCgroup(tempfile::TempDir);
 
 impl FakeCgroup {
     /// Starts a node with a limit of 2,000 MiB.
-    fn start() -> Option<(Self, Server)> {
+    fn start(launch: Launch) -> Option<(Self, Server)> {
         let cgroup = Self(tempfile::tempdir().ok()?);
         cgroup.set("memory.max", 2_000 * MIB);
         let script = r#"grep -q ^0:: /proc/self/cgroup && mount --bind "$0" /sys/fs/cgroup && exec "$@""#;
@@ -22,7 +22,7 @@ impl FakeCgroup {
             .map(String::from);
         Command::new(&within[0]).args(&within[1..]).arg("true").output().ok().filter(|run| run.status.success())?;
         let place = Place { within: within.into(), ..Place::here() };
-        Some((cgroup, Server::launch().set("presence.ping_interval_ms", 3_600_000).on(place).start()))
+        Some((cgroup, launch.set("presence.ping_interval_ms", 3_600_000).on(place).start()))
     }
 
     fn set(&self, file: &str, value: impl ToString) {
@@ -37,7 +37,9 @@ async fn until_metric(node: &Server, series: &str, value: u64) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_limit_follows_the_cgroup_and_rlimit_data() {
-    let Some((cgroup, node)) = FakeCgroup::start() else { return not_run("needs root for a mount namespace") };
+    let Some((cgroup, node)) = FakeCgroup::start(Server::launch()) else {
+        return not_run("needs root for a mount namespace");
+    };
     for (file, mib) in [("memory.max", 2_000), ("memory.max", 2_500), ("memory.high", 1_500)] {
         cgroup.set(file, mib * MIB);
         until_metric(&node, LIMIT, mib * MIB).await;
@@ -53,7 +55,9 @@ async fn the_limit_follows_the_cgroup_and_rlimit_data() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn socket_buffers_count_and_stalled_readers_go_first() {
-    let Some((cgroup, node)) = FakeCgroup::start() else { return not_run("needs root for a mount namespace") };
+    let Some((cgroup, node)) = FakeCgroup::start(Server::launch().set("limits.memory_bytes", 1_800 * MIB)) else {
+        return not_run("needs root for a mount namespace");
+    };
     let ([alice], service) = (node.people(["alice"]), node.service());
     alice.open("web", "active").await;
     let (mut late, mut stalled) = (slow_reader(&node, &service).await, slow_reader(&node, &service).await);
