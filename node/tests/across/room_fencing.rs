@@ -121,6 +121,7 @@ async fn synced_keeps_the_members_of_an_unavailable_partition_until_they_can_joi
     let kept = until(&stage, &room, "the unnamed member leaves", |page| page.total < 2).await.members;
     stage.make_home(partition_of(&waiting, PARTITIONS), 0);
     stage.until("the partition is back", || new.streams.check_partition(&waiting).is_ok()).await;
+    new.streams.mark_synced().await.unwrap();
     sleep(Duration::from_secs(1)).await; // the gateway's backoff
     let _stream = stream_in(&new, 1, &waiting, &room).await;
     assert_eq!(until(&stage, &room, "served", |_| true).await.members, kept);

@@ -111,15 +111,14 @@ impl Keeper {
 
     /// Records `synced`, and checks the partition whenever a request has failed.
     async fn maintain(&self) -> Infallible {
-        let (GatewayLink { node, gateway, epoch, partitions, .. }, id) = (&*self.link, self.partition);
+        let (GatewayLink { gateway, epoch, partitions, .. }, id) = (&*self.link, self.partition);
         let mut synced = partitions.synced.subscribe();
         partitions.update(id, |state| state.is_synced = self.grant.unsynced_since.is_none());
         let kept = self.kept_streams().await;
-        // After a `synced` that did not wait for this partition, its streams get a grace period to join their rooms again.
-        let mut rejoin_by = (*synced.borrow() && !kept.is_empty())
-            .then(|| Instant::now() + Duration::from_millis(node.presence.grace_ms));
-        self.set_available(kept).await;
+        let has_streams = !kept.is_empty();
+        self.set_available(kept, has_streams).await;
         loop {
+            let rejoin_by = partitions.get(id).rejoin_by.filter(|by| *by > Instant::now());
             if *synced.borrow_and_update() && rejoin_by.is_none() && !partitions.get(id).is_synced {
                 let result =
                     self.link.write(&gateway.lease_holder(id.0), Intent::Lease(LeaseCommand::Synced(*epoch))).await;
@@ -128,23 +127,25 @@ impl Keeper {
                 tokio::select! {
                     biased;
                     _ = synced.changed() => continue,
-                    () = sleep_until(rejoin_by.unwrap_or_else(Instant::now)), if rejoin_by.is_some() => rejoin_by = None,
+                    () = sleep_until(rejoin_by.unwrap_or_else(Instant::now)), if rejoin_by.is_some() => continue,
                     () = partitions.failure(id).notified() => {}
                 }
             }
             sleep(RETRY_AFTER).await;
             self.read().await;
             if !partitions.get(id).is_available {
-                self.set_available(Vec::new()).await;
+                self.set_available(Vec::new(), has_streams).await;
             }
         }
     }
 
-    async fn set_available(&self, kept: Vec<(i64, UserId)>) {
+    async fn set_available(&self, kept: Vec<(i64, UserId)>, has_streams: bool) {
         let Ok(report) = self.available.reserve().await else { return };
+        let is_late = has_streams && *self.link.partitions.synced.borrow();
+        let rejoin_by = is_late.then(|| Instant::now() + Duration::from_millis(self.link.node.presence.grace_ms));
         // Under one lock, so that whoever sees one of the two also sees the other.
         self.link.partitions.update(self.partition, |state| {
-            state.is_available = true;
+            (state.is_available, state.rejoin_by) = (true, rejoin_by);
             report.send(kept);
         });
     }

@@ -1,7 +1,10 @@
 //! Which partitions one connection of a gateway can use. Requests for the others fail at once, so that they hold up no healthy stream.
 
 use rollcall_presence::PartitionId;
-use tokio::sync::{Notify, watch};
+use tokio::{
+    sync::{Notify, watch},
+    time::Instant,
+};
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct PartitionState {
@@ -9,6 +12,8 @@ pub(super) struct PartitionState {
     pub(super) is_available: bool,
     /// Whether the lease waits for no `synced`.
     pub(super) is_synced: bool,
+    /// When it records a `synced` that it has missed. Its streams get a grace period to join their rooms again.
+    pub(super) rejoin_by: Option<Instant>,
 }
 
 /// What a connection shares with the keepers of its leases.

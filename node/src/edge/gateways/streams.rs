@@ -73,7 +73,7 @@ impl GatewayStreams for GatewayLink {
     async fn mark_synced(&self) -> Result<(), ServiceError> {
         self.partitions.synced.send_replace(true);
         let recorded = self.partitions.until(|all| {
-            all.iter().all(|state| state.is_synced || !state.is_available)
+            all.iter().all(|state| state.is_synced || !state.is_available || state.rejoin_by.is_some())
                 && majority::is_majority(&self.node.homes, all.iter().filter(|state| state.is_synced).count())
         });
         timeout(Duration::from_millis(HOME_DEADLINE_MS), recorded).await.map_err(|_| HomeError::NoHome.into())
