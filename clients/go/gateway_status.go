@@ -57,14 +57,15 @@ func (g *Gateway) hold(s *Stream) bool {
 }
 
 // nextRequest returns what the stream may send now, or nil. While another stream of the user has an invisible pending,
-// only statuses and restoring requests pass.
+// only statuses pass.
 func (s *Stream) nextRequest() *request {
 	r := s.requests.next()
-	if r == nil || r.isStatus() || r.restores {
+	if r == nil || r.isStatus() {
 		return r
 	}
 	for _, other := range s.g.statusSetters[s.User()] {
 		if other != s && other.requests.find((*request).hides) != nil {
+			s.limitRestoring()
 			put(&other.held, s, struct{}{})
 			// This moves its own invisible to the front, so that two streams never wait for each other.
 			s.requests.requeue()

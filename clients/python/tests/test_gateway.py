@@ -340,15 +340,17 @@ async def test_synced_waits_for_a_join_without_a_limit(server: Server, monkeypat
         relay.rejects.add("send")
         relay.client.transport.abort()
         await stream.set_state("a", {})
-        assert relay.sent[:3] == ["open", "join", "join"]
+        assert [each for each in relay.sent if each in ("join", "synced")][:2] == ["join", "join"]
 
 
 @with_deadline
 async def test_a_call_waits_for_the_rejected_invisible_of_another_stream(server: Server) -> None:
     relay, user = Relay(server.url), someone("alice")
     async with relay.gateway() as gateway:
-        first, second = gateway.open(user), gateway.open(user)
-        await asyncio.gather(first.wait_opened(), second.wait_opened())
+        first, second = gateway.open(user), gateway.open(user, rooms=["a"])
+        await asyncio.gather(first.wait_opened(), second.join("a"))
+        relay.sent.clear()
         relay.rejects.add("send")
+        relay.client.transport.abort()
         await asyncio.gather(first.set_status("invisible"), second.update(meta={"secret": 1}))
-        assert [each for each in relay.sent if each in ("status", "activity")] == ["status", "status", "activity"]
+        assert [each for each in relay.sent if each in ("status", "join")] == ["status", "status", "join"]

@@ -264,9 +264,11 @@ test('synced waits for a join without a limit', async () => {
 test('a call waits for the rejected invisible of another stream', async () => {
   const relay = await startRelay(server.url);
   const [gateway, user] = [await connect({ url: relay.url }), someone('alice')];
-  const [first, second] = [gateway.open(user), gateway.open(user)];
-  await Promise.all([first.opened, second.opened]);
+  const [first, second] = [gateway.open(user), gateway.open(user, { rooms: ['a'] })];
+  await Promise.all([first.opened, second.join('a')]);
+  relay.sent.length = 0;
   relay.intercept.set('send', rejectCalls);
+  relay.cut();
   await Promise.all([first.setStatus('invisible'), second.update({ meta: { secret: 1 } })]);
-  expect(relay.sent.filter((type) => ['status', 'activity'].includes(type))).toEqual(['status', 'status', 'activity']);
+  expect(relay.sent.slice(0, 4)).toEqual(['open', 'status', 'status', 'join']);
 });

@@ -43,6 +43,8 @@ class StreamState:
         self.requests = Requests()
         self._changed = asyncio.Event()
         self._last_id = 0
+        # The position of its restoring requests among the calls of the user.
+        self._opened_at = 0
         self._in_flight = False
         self._is_open_postponed = False
         self._failures = 0
@@ -107,6 +109,7 @@ class StreamState:
         frames += self._rooms.values()
         frames += ({"type": "watch", "users": users} for users in chunks(list(self._users), MAX_ENTRIES))
         frames += ({"type": "follow", "group": group} for group in self._groups)
+        self._opened_at = self.order.next_number()
         self.requests.restore(frames)
         self._advance()
         self._emit({"type": "reset"})
@@ -212,10 +215,11 @@ class StreamState:
     def _start_attempt(self) -> None:
         request = self.requests.current
         assert request
-        if request.is_status and self.order.is_outdated(request.number):
+        number = request.number or self._opened_at
+        if request.is_status and self.order.is_outdated(number):
             self._finish(None)
         elif self.order.hiding or (
-            not self.order.acquire(self) if request.is_status else self.order.follows_invisible(request.number)
+            not self.order.acquire(self) if request.is_status else self.order.follows_invisible(number)
         ):
             self.requests.put_back()
             self.order.after_release(self._wake)

@@ -30,6 +30,8 @@ export class StreamState {
   readonly requests = new Requests();
 
   #lastId = 0;
+  /** The position of its restoring requests among the calls of the user. */
+  #openedAt = 0;
   #inFlight = false;
   #isOpenPostponed = false;
   #failures = 0;
@@ -89,6 +91,7 @@ export class StreamState {
     frames.push(...this.#rooms.values());
     for (const users of chunks([...this.#users], MAX_ENTRIES)) frames.push({ type: 'watch', users });
     for (const group of this.#groups) frames.push({ type: 'follow', group });
+    this.#openedAt = this.order.nextNumber();
     this.requests.restore(frames);
     this.#advance();
     this.#emit({ type: 'reset' });
@@ -189,7 +192,7 @@ export class StreamState {
   #startAttempt(): void {
     const request = this.requests.current;
     if (!request) return;
-    const { isStatus, number } = request;
+    const [{ isStatus }, number] = [request, request.number || this.#openedAt];
     if (isStatus && this.order.isOutdated(number)) this.#finish();
     else if (this.order.hiding || (isStatus ? !this.order.acquire(this) : this.order.followsInvisible(number))) {
       this.requests.putBack();
