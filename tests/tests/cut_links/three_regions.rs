@@ -26,7 +26,7 @@ async fn equally_distant_nodes_hold_no_election_and_none_is_slow() {
         while began.elapsed() < DURATION {
             let (sent, count) = (Instant::now(), latencies.len());
             let path = format!("/v1/users/user-{writer}-{}/status", count % 50);
-            service.put(&path, json!({"status": "dnd", "text": count.to_string()})).await.must(200);
+            let _ = service.put(&path, json!({"status": "dnd", "text": count.to_string()})).await.must(200);
             latencies.push(sent.elapsed());
         }
         latencies
