@@ -1,7 +1,7 @@
 //! Decides whether one series of latencies has stood out from others for long enough.
 
 use super::samples::Samples;
-use crate::limits::{HEALTH_WINDOW, SLOW_AFTER, SLOW_FACTOR, SLOW_PERCENTILE};
+use crate::limits::{HEALTH_WINDOW, SLOW_AFTER, SLOW_FACTOR, SLOW_PERCENTILE, STILL_SLOW_FACTOR};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -23,7 +23,8 @@ impl LatencySeries {
     /// Returns the latency if the series is an outlier. It becomes one once slow samples span [`SLOW_AFTER`], and stays one until a
     /// whole window has none. A `floor` of zero turns this off.
     pub(super) fn compare(&mut self, others: Option<Duration>, floor: Duration, now: Instant) -> Option<Duration> {
-        let limit = others.filter(|_| !floor.is_zero()).map(|others| others.saturating_mul(SLOW_FACTOR).max(floor));
+        let factor = if self.confirmed.is_some() { STILL_SLOW_FACTOR } else { SLOW_FACTOR };
+        let limit = others.filter(|_| !floor.is_zero()).map(|others| others.saturating_mul(factor).max(floor));
         let slow =
             limit.and_then(|limit| self.samples.last_above(limit).zip(self.latency().filter(|own| *own > limit)));
         match slow {

@@ -107,6 +107,13 @@ fn the_hold_doubles_with_each_relapse_until_the_node_has_been_well_for_an_hour()
 }
 
 #[test]
+fn a_slow_node_does_not_recover_because_the_others_get_busy() {
+    let mut nodes = Nodes::new(3, 100);
+    let slow = nodes.run(15, DISTANT);
+    assert_eq!(nodes.run(15, |_, to, _| Some(if to == 0 { 250 } else { 100 })), slow);
+}
+
+#[test]
 fn a_restart_ends_the_hold() {
     let mut nodes = Nodes::new(3, 100);
     assert!(nodes.run(15, DISTANT).is_some());

@@ -12,6 +12,8 @@ pub(crate) const HEALTH_WINDOW: Duration = Duration::from_secs(5);
 pub(crate) const SLOW_PERCENTILE: usize = 90;
 /// How many times slower than the others a slow node is. Load that all nodes share stays below that.
 pub(crate) const SLOW_FACTOR: u32 = 3;
+/// A slow node stays slow above this lower factor, so that jitter of the others does not pass for its recovery.
+pub(crate) const STILL_SLOW_FACTOR: u32 = 2;
 /// How long a node must stand out: longer than a failover, or a pause that it survives.
 pub(crate) const SLOW_AFTER: Duration = Duration::from_secs(10);
 /// How long a slow node must be well before it leads again. Each relapse doubles it.
