@@ -158,11 +158,13 @@ async fn keycloak_admits_only_users_and_ignores_roles() {
     const GROUP: &str = "~2Fworkspaces~2FBack~20End";
     let member = json!({
         "iss": "https://keycloak.example.com/realms/example", "sub": UUID, "aud": ["rollcall", "account"], "azp": "web",
-        "typ": "Bearer", "scope": "openid email profile", "groups": ["/workspaces/Back End"],
+        "typ": "Bearer", "scope": "openid email profile", "groups": ["/workspaces/Back End"], "sid": UUID,
     });
     let recipe = Recipe::sign_in("Keycloak", &member, UUID, GROUP).await;
     recipe.rejects("another client", "aud", json!({"aud": "account"})).await;
     recipe.rejects("an ID token", "typ", json!({"typ": "ID"})).await;
+    recipe.rejects("a client without the groups mapper", "azp", json!({"azp": "other", "groups": null})).await;
+    recipe.rejects("a machine without the service_account scope", "sid", json!({"sid": null})).await;
     recipe.rejects("a service account", "client_id", json!({"client_id": "web"})).await;
     recipe.rejects("a service account of an older release", "clientId", json!({"clientId": "web"})).await;
     let groups = ["default-roles-example", "offline_access", "/everyone", "/workspaces/Back End"];
