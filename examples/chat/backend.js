@@ -22,7 +22,8 @@ const secret = Buffer.from(readFileSync(secretFile, 'utf8').trim().replace('whse
 /** Signs a token that is valid for ten minutes. Any JWT library can do this. */
 function signToken(user, scope = 'user') {
   const part = (value) => Buffer.from(JSON.stringify(value)).toString('base64url');
-  const claims = { sub: user, scope, rooms: ['chat'], exp: Math.floor(Date.now() / 1000) + 600 };
+  const iat = Math.floor(Date.now() / 1000);
+  const claims = { sub: user, scope, rooms: ['chat'], iat, exp: iat + 600 };
   const signed = `${part({ alg: 'HS256', kid: 'local' })}.${part(claims)}`;
   return `${signed}.${createHmac('sha256', key).update(signed).digest('base64url')}`;
 }
