@@ -1,5 +1,6 @@
 """Installs the built wheel in an empty folder outside the repository, and runs the code of the backend guide."""
 
+import asyncio
 import json
 import os
 import re
@@ -10,14 +11,15 @@ from collections.abc import Iterator
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 import httpx
 import pytest
-from support import DEADLINE_S, KEY, SECRET, Process, Server, run_server, signed, someone, until
+from support import DEADLINE_S, KEY, SECRET, Process, Reply, Script, Server, run_server, signed, someone, until
 from websockets.sync.client import ClientConnection
 from websockets.sync.client import connect as open_socket
 
-from rollcall_sdk import Rollcall
+from rollcall_sdk import AsyncRollcall, Rollcall, RollcallError
 
 PACKAGE = Path(__file__).resolve().parents[1]
 GUIDE = (PACKAGE / "../../docs/guides/backend.md").read_text()
@@ -108,13 +110,39 @@ def test_the_app_serves_a_token(app: App, server: Server) -> None:
     assert app.http.get(f"{server.url}/v1/users/me/presence", headers=headers).json()["user"] == "alice"
 
 
-def test_the_app_pushes_only_to_offline_users(app: App, backend: Rollcall) -> None:
+def test_the_app_pushes_unless_the_user_is_active(app: App, backend: Rollcall) -> None:
+    def pushes(to: str) -> bool:
+        return bool(app.http.post("/messages", json={"to": to, "text": "Hi"}).json()["pushed"])
+
     user = someone("bob")
-    assert app.http.post("/messages", json={"to": user, "text": "one"}).json() == {"pushed": True}
-    backend.sessions.open(user)
-    assert app.http.post("/messages", json={"to": user, "text": "two"}).json() == {"pushed": False}
-    assert app.http.post("/messages", json={"to": "rejected ID", "text": "three"}).json() == {"pushed": True}
-    assert app.printed("Push") == [f"Push to {user}: one", "Push to rejected ID: three"]
+    assert pushes(user)
+    assert app.printed("Push") == [f"Push to {user}: Hi"]
+    backend.status.set(user, "invisible")
+    session = backend.sessions.open(user)["session"]
+    until(lambda: not pushes(user))
+    backend.sessions.heartbeat(user, session, activity="idle")
+    assert pushes(user)
+    assert pushes("rejected ID")
+
+
+@pytest.mark.parametrize("reply", [Reply(hangs=True), Reply(body='{"activities":[{"state":"active","stale":true}]}')])
+def test_the_recipe_pushes_in_doubt_after_one_attempt(script: Script, reply: Reply) -> None:
+    node = script(reply)
+    [recipe] = re.findall(r"^async def needs_push.*?\n\n\n", GUIDE, re.MULTILINE | re.DOTALL)
+    rollcall = AsyncRollcall(node.url, key=KEY, timeout=2 * DEADLINE_S)
+    names: dict[str, Any] = {"rollcall": rollcall, "RollcallError": RollcallError}
+    exec(recipe, names)
+    assert asyncio.run(asyncio.wait_for(names["needs_push"]("bob"), DEADLINE_S))
+    assert len(node.requests) <= 1
+
+
+def test_the_app_hides_a_friend_who_has_blocked_the_user(app: App, backend: Rollcall) -> None:
+    user, friend = someone("alice"), someone("bob")
+    backend.befriend(user, friend)
+    backend.sessions.open(friend)
+    assert app.http.get(f"/users/{user}/friends").json()[0]["status"] == "online"
+    backend.blocks.update(friend, add=[user])
+    assert app.http.get(f"/users/{user}/friends").json()[0]["status"] == "offline"
 
 
 def test_the_app_syncs_a_workspace(app: App, backend: Rollcall) -> None:

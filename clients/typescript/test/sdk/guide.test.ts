@@ -134,14 +134,24 @@ describe('the app', () => {
     });
   });
 
-  test('pushes only to offline users', async () => {
+  test('pushes unless the user is active', async () => {
     const user = someone('bob');
     const message = async (to: string, text: string) => (await send('POST', '/messages', { to, text })).text();
     expect(await message(user, 'one')).toBe('{"pushed":true}');
     await rollcall.sessions.open(user);
-    expect(await message(user, 'two')).toBe('{"pushed":false}');
+    await until(() => message(user, 'two')).toBe('{"pushed":false}');
     expect(await message('rejected ID', 'three')).toBe('{"pushed":true}');
-    await until(() => printed('Push')).toEqual([`Push to ${user}: one`, 'Push to rejected ID: three']);
+    await until(() => printed('Push')).toContain(`Push to ${user}: one`);
+  });
+
+  test('hides a friend who has blocked the user', async () => {
+    const [user, friend] = [someone('alice'), someone('bob')];
+    const friends = async (): Promise<unknown> => (await fetch(`${url}/users/${user}/friends`)).json();
+    await rollcall.befriend(user, friend);
+    await rollcall.sessions.open(friend);
+    expect(await friends()).toMatchObject([{ user: friend, status: 'online' }]);
+    await rollcall.blocks.update(friend, { add: [user] });
+    expect(await friends()).toMatchObject([{ user: friend, status: 'offline' }]);
   });
 
   test('syncs a workspace', async () => {

@@ -19,10 +19,12 @@ export class Cluster {
     readonly stop: () => Promise<void>,
   ) {}
 
-  static async start(): Promise<Cluster> {
+  /** `settings` are environment variables. */
+  static async start(settings = {}): Promise<Cluster> {
     const folder = await mkdtemp(join(tmpdir(), 'rollcall-cluster-'));
     const args = ['dev', '--nodes', '3', '--port', '0', '--data-dir', join(folder, 'dev')];
-    const child = spawn(process.env.ROLLCALL ?? '', args, { stdio: ['ignore', 'pipe', 'inherit'] });
+    const env = { ...process.env, ...settings };
+    const child = spawn(process.env.ROLLCALL ?? '', args, { env, stdio: ['ignore', 'pipe', 'inherit'] });
     const output = await untilReady(child);
     const [one, two, three] = [...output.matchAll(NODE)].map(([, , url = '', id]) => ({ url, process: Number(id) }));
     if (!one || !two || !three) throw new Error(`Expected three nodes:\n${output}`);
