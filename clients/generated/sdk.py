@@ -19,6 +19,7 @@ PYTHON = ROOT / "clients/python/src/rollcall_sdk"
 
 # The schemas that the SDKs use. Those that they refer to are included automatically.
 SCHEMAS = [
+    "Ban",
     "Blocks",
     "Contacts",
     "Goodbye",
@@ -47,7 +48,9 @@ SCHEMAS = [
     "Total",
     "UnfollowedFrame",
     "UnwatchedFrame",
+    "UserActivity",
     "UserGroups",
+    "Visibility",
 ]
 
 # In addition to the standard replacements of unasync.

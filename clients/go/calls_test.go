@@ -1,6 +1,7 @@
 package rollcall_test
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -93,4 +94,63 @@ func testFeed(t fixture, c *rollcall.Client) {
 			break
 		}
 	}
+}
+
+func testFriends(t fixture, c *rollcall.Client) {
+	sizes := func() []int {
+		return []int{len(collect(c.Contacts.List(t.ctx, "friend-a"))), len(collect(c.Contacts.List(t.ctx, "friend-b")))}
+	}
+	t.ok(c.Befriend(t.ctx, "friend-a", "friend-b"))
+	t.equal(sizes(), []int{1, 1})
+	t.ok(c.Unfriend(t.ctx, "friend-a", "friend-b"))
+	t.equal(sizes(), []int{0, 0})
+	t.ok(c.Befriend(t.ctx, "friend-a", "friend-b"))
+	others := names("other", 2)
+	t.equal(must(c.Contacts.Sync(t.ctx, "friend-a", others)), rollcall.Changes{Add: others, Remove: []string{"friend-b"}})
+	t.equal(sizes(), []int{2, 1})
+}
+
+func testViewer(t fixture, c *rollcall.Client) {
+	const user, lastSeen = "viewed", int64(1732400000000)
+	t.ok(c.Groups.Update(t.ctx, "a+b", rollcall.Changes{Add: []string{user, "auth0|viewer"}}))
+	must(c.Profiles.Set(t.ctx, user, rollcall.ProfileUpdate{Name: "Ada"}))
+	t.ok(c.Users.SetLastSeen(t.ctx, user, time.UnixMilli(lastSeen)))
+	t.equal(*must(c.Presences.Get(t.ctx, user)).LastSeen, lastSeen)
+	sees := func(groups []string) []bool {
+		viewer := rollcall.Viewer{User: "auth0|viewer", Groups: groups}
+		return []bool{
+			must(c.Users.Visibility(t.ctx, user, viewer)).Reason == rollcall.ReasonGroup,
+			must(c.Presences.QueryAs(t.ctx, viewer, user))[0].LastSeen != nil,
+			must(c.Profiles.QueryAs(t.ctx, viewer, user))[0].Name != nil,
+		}
+	}
+	t.equal(sees(nil), []bool{true, true, true})
+	t.equal(sees([]string{"other", "a+b"}), []bool{true, true, true})
+	t.equal(sees([]string{}), []bool{false, false, false})
+	t.fails(errorOf(c.Presences.QueryAs(t.ctx, rollcall.Viewer{}, user)), rollcall.ErrInvalidRequest)
+}
+
+func testBan(t fixture, c *rollcall.Client) {
+	const user = "banned"
+	held := must(c.Sessions.Hold(t.ctx, user, rollcall.SessionOptions{}))
+	t.equal(must(c.Activity.Query(t.ctx, user))[0].State, rollcall.StateActive)
+	t.equal(must(c.Users.Ban(t.ctx, user, rollcall.BanOptions{ExpiresIn: time.Hour})).ExpiresAt != nil, true)
+	t.until(held.Banned)
+	t.equal(must(c.Users.Ban(t.ctx, user, rollcall.BanOptions{})), rollcall.Ban{Banned: true})
+	t.ok(c.Users.Unban(t.ctx, user))
+	t.equal(must(c.Users.GetBan(t.ctx, user)), rollcall.Ban{})
+	t.ok(held.Update(t.ctx, rollcall.SessionUpdate{Activity: rollcall.ActivityIdle}))
+	t.equal(must(c.Activity.Query(t.ctx, user))[0].State, rollcall.StateDisconnected)
+	t.ok(held.Close())
+}
+
+func testRevocation(t fixture, c *rollcall.Client, url string) {
+	const user = "signed-out"
+	token := must(c.CreateToken(user, rollcall.TokenOptions{}))
+	asUser := t.client(rollcall.Config{Token: func(context.Context) (string, error) { return token, nil }}, url)
+	earlier := rollcall.RevocationOptions{KeepFor: 2 * time.Hour, IssuedBefore: time.Now().Add(-time.Hour)}
+	t.ok(c.Users.RevokeTokens(t.ctx, user, earlier))
+	must(asUser.Status.Get(t.ctx, user))
+	t.ok(c.Users.RevokeTokens(t.ctx, user, rollcall.RevocationOptions{}))
+	t.fails(errorOf(asUser.Status.Get(t.ctx, user)), rollcall.ErrUnauthenticated)
 }

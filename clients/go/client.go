@@ -52,9 +52,10 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// Client is a backend's client. It acts for any user, and its reads ignore contacts and blocks.
+// Client is a backend's client. It acts for any user. Reads without a [Viewer] ignore contacts and blocks.
 type Client struct {
 	Presences PresenceService
+	Activity  ActivityService
 	Status    StatusService
 	Profiles  ProfileService
 	Sessions  SessionService
@@ -114,6 +115,7 @@ func New(config Config) (*Client, error) {
 		return nil, errors.New("rollcall: set Key, KeyFile or Token")
 	}
 	c.Presences = PresenceService{c}
+	c.Activity = ActivityService{c}
 	c.Status = StatusService{c}
 	c.Profiles = ProfileService{c}
 	c.Sessions = SessionService{c}

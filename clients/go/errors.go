@@ -36,6 +36,7 @@ type Error struct {
 	RequestID   string        // identifies the request in the server's log
 	RetryAfter  time.Duration // how long the server asked to wait
 	UserDeleted bool          // whether the cause of an ErrUnknownSession is that the user was deleted
+	Banned      bool          // whether the cause of an ErrForbidden is that the user is banned
 
 	cause error
 }
@@ -85,6 +86,7 @@ func responseError(response *http.Response, requestID string) error {
 		Code        Code
 		Detail      string
 		UserDeleted bool `json:"user_deleted"`
+		Banned      bool
 	}
 	err := json.NewDecoder(io.LimitReader(response.Body, maxMessageBytes)).Decode(&problem)
 	if err != nil || problem.Code == "" || problem.Detail == "" {
@@ -99,6 +101,7 @@ func responseError(response *http.Response, requestID string) error {
 		RequestID:   requestID,
 		RetryAfter:  time.Duration(seconds) * time.Second,
 		UserDeleted: problem.UserDeleted,
+		Banned:      problem.Banned,
 	}
 }
 

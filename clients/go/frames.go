@@ -45,6 +45,7 @@ type serverFrame struct {
 		Stream int64
 		Code   Code
 		Detail string
+		Banned bool
 	}
 	Frames []struct {
 		To    []int64

@@ -23,7 +23,7 @@ var (
 	errNotFlushed  = &Error{Code: ErrClosed, Detail: "the stream was closed, and the server did not confirm its status in time: set it again"}
 	errNewerStatus = &Error{Code: ErrClosed, Detail: "the stream was closed, and its user has set a newer status"}
 	errNoReply     = &Error{Code: ErrUnavailable, Detail: "the stream is interrupted"}
-	errRevoked     = &Error{Code: ErrRevoked, Detail: "the session or its user was deleted"}
+	errRevoked     = &Error{Code: ErrRevoked, Detail: "a deletion, a ban or a token revocation has ended the session"}
 )
 
 // flush is the newest status of a user that is being flushed.

@@ -186,7 +186,7 @@ func takeBatch(queue *[]*Stream, p phase, limit int) (streams []*Stream, entries
 func (g *Gateway) opened(streams []*Stream, reply *serverFrame) {
 	failed, lastErr := map[int64]error{}, reply.err()
 	for _, failure := range reply.Failed {
-		lastErr = &Error{Code: failure.Code, Detail: failure.Detail}
+		lastErr = &Error{Code: failure.Code, Detail: failure.Detail, Banned: failure.Banned}
 		failed[failure.Stream] = lastErr
 	}
 	if lastErr != nil {

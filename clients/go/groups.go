@@ -4,7 +4,6 @@ import (
 	"context"
 	"iter"
 	"net/http"
-	"slices"
 )
 
 // GroupService manages groups.
@@ -33,25 +32,10 @@ func (s GroupService) Update(ctx context.Context, group string, changes Changes)
 // Sync makes these users the only members, and returns what that changed.
 // It reads the members and writes the difference, so run one at a time per group.
 func (s GroupService) Sync(ctx context.Context, group string, users []string) (Changes, error) {
-	var current []string
-	for member, err := range s.Members(ctx, group) {
-		if err != nil {
-			return Changes{}, err
-		}
-		current = append(current, member.User)
-	}
-	changes := Changes{Add: difference(users, current), Remove: difference(current, users)}
-	if len(changes.Add)+len(changes.Remove) == 0 {
-		return changes, nil
-	}
-	return changes, s.Update(ctx, group, changes)
+	return s.c.sync(ctx, groupRoute(group).join("members"), "presences", users)
 }
 
 // Delete removes all members.
 func (s GroupService) Delete(ctx context.Context, group string) error {
 	return s.c.do(ctx, http.MethodDelete, groupRoute(group), nil, nil)
-}
-
-func difference(a, b []string) []string {
-	return slices.DeleteFunc(sortedSet(a), memberOf(sortedSet(b)))
 }

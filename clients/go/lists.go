@@ -32,6 +32,46 @@ func (s ListService[T]) Update(ctx context.Context, user string, changes Changes
 	return result.Total, err
 }
 
+// Sync makes these users the only entries, and returns what that changed.
+// It reads the list and writes the difference, so run one at a time per user.
+func (s ListService[T]) Sync(ctx context.Context, user string, users []string) (Changes, error) {
+	return s.c.sync(ctx, userRoute(user).join(s.name), s.name, users)
+}
+
+// Befriend adds two users to each other's contacts. It makes two writes, so repeat it after an error.
+func (c *Client) Befriend(ctx context.Context, user, other string) error {
+	_, err := c.Contacts.Update(ctx, user, Changes{Add: []string{other}})
+	if err == nil {
+		_, err = c.Contacts.Update(ctx, other, Changes{Add: []string{user}})
+	}
+	return err
+}
+
+// Unfriend removes two users from each other's contacts. It makes two writes, so repeat it after an error.
+func (c *Client) Unfriend(ctx context.Context, user, other string) error {
+	_, err := c.Contacts.Update(ctx, user, Changes{Remove: []string{other}})
+	if err == nil {
+		_, err = c.Contacts.Update(ctx, other, Changes{Remove: []string{user}})
+	}
+	return err
+}
+
+// sync makes users the only entries of a list, whose pages have their entries in the given field.
+func (c *Client) sync(ctx context.Context, r route, field string, users []string) (Changes, error) {
+	var current []string
+	for entry, err := range items[struct{ User string }](ctx, c, r, field) {
+		if err != nil {
+			return Changes{}, err
+		}
+		current = append(current, entry.User)
+	}
+	changes := Changes{Add: difference(users, current), Remove: difference(current, users)}
+	if len(changes.Add)+len(changes.Remove) == 0 {
+		return changes, nil
+	}
+	return changes, c.update(ctx, r, changes, nil)
+}
+
 // update sends changes in at least one request. Removals come first, so that they make room in a full list.
 func (c *Client) update(ctx context.Context, r route, changes Changes, result any) error {
 	add, remove := sortedSet(changes.Add), sortedSet(changes.Remove)
@@ -56,4 +96,8 @@ func memberOf(sorted []string) func(string) bool {
 		_, found := slices.BinarySearch(sorted, id)
 		return found
 	}
+}
+
+func difference(a, b []string) []string {
+	return slices.DeleteFunc(sortedSet(a), memberOf(sortedSet(b)))
 }

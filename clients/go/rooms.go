@@ -45,7 +45,7 @@ func (s RoomService) Get(ctx context.Context, room string, options RoomOptions) 
 
 // Query returns the sizes of any number of rooms, in the same order.
 func (s RoomService) Query(ctx context.Context, rooms ...string) ([]RoomTotal, error) {
-	return query[RoomTotal](ctx, s.c, "/rooms/query", "rooms", "rooms", rooms)
+	return query[RoomTotal](ctx, s.c, "/rooms/query", "rooms", "rooms", rooms, nil)
 }
 
 // List iterates over the rooms that are not empty. To confirm that a room is empty, use Get or Query and check Stale.

@@ -11,6 +11,25 @@ const (
 	ActivityIdle   Activity = "idle"
 )
 
+// ActivityState: `active` if a connected session is active, else `idle` if one is connected, else
+// `disconnected`.
+type ActivityState string
+
+// Values of [ActivityState]. A newer server may have more.
+const (
+	StateActive       ActivityState = "active"
+	StateIdle         ActivityState = "idle"
+	StateDisconnected ActivityState = "disconnected"
+)
+
+// Ban: Whether a user is banned.
+type Ban struct {
+	// True while the ban lasts.
+	Banned bool `json:"banned"`
+	// When it ends, in Unix milliseconds. Null if there is none, or if it lasts until it is lifted.
+	ExpiresAt *int64 `json:"expires_at"`
+}
+
 // Block: A blocked user.
 type Block struct {
 	User string `json:"user"`
@@ -233,6 +252,8 @@ type Session struct {
 	Opened int64 `json:"opened"`
 	// When the session was last known to be alive, in Unix milliseconds.
 	LastHeartbeat int64 `json:"last_heartbeat"`
+	// False during the grace period, and for a stream that is not open on its gateway's current connection.
+	Connected bool `json:"connected"`
 	// Shown with the session's dnd status if the manual status has no text.
 	Text *string `json:"text"`
 }
@@ -330,6 +351,18 @@ type UnwatchedFrame struct {
 	Users []string `json:"users"`
 }
 
+// UserActivity: Whether a user is at a device, regardless of invisibility and privacy.
+type UserActivity struct {
+	User  string        `json:"user"`
+	State ActivityState `json:"state"`
+	// The distinct devices of the active connected sessions, sorted.
+	Devices []string `json:"devices"`
+	// Whether the manual status or a session status is dnd.
+	DND bool `json:"dnd"`
+	// True if the user's partition leader cannot confirm this.
+	Stale bool `json:"stale"`
+}
+
 // UserGroup: A group that the user is a member of.
 type UserGroup struct {
 	Group string `json:"group"`
@@ -344,6 +377,32 @@ type UserProfile struct {
 	// The display name.
 	Name *string `json:"name"`
 }
+
+// Visibility: What a viewer sees of a user, and why.
+type Visibility struct {
+	// Whether the viewer may see the user's presence and profile.
+	Visible bool             `json:"visible"`
+	Reason  VisibilityReason `json:"reason"`
+	// The groups that they share, sorted.
+	Groups []string `json:"groups"`
+	// Whether the user is invisible, and so looks offline even to those who may see them.
+	Invisible bool     `json:"invisible"`
+	Presence  Presence `json:"presence"`
+}
+
+// VisibilityReason: The first rule that decides whether a viewer may see a user.
+type VisibilityReason string
+
+// Values of [VisibilityReason]. A newer server may have more.
+const (
+	ReasonSelf            VisibilityReason = "self"
+	ReasonBlockedByUser   VisibilityReason = "blocked_by_user"
+	ReasonBlockedByViewer VisibilityReason = "blocked_by_viewer"
+	ReasonEveryone        VisibilityReason = "everyone"
+	ReasonContact         VisibilityReason = "contact"
+	ReasonGroup           VisibilityReason = "group"
+	ReasonNotAContact     VisibilityReason = "not_a_contact"
+)
 
 // Watch: Whether a connection watches the user's contacts from the start.
 type Watch string

@@ -33,7 +33,7 @@ func (s SessionService) End(ctx context.Context, user, session string) error {
 }
 
 // Hold opens a session, and keeps it alive until it is closed or ctx ends. Later failures are logged, and a session
-// that has ended early is opened again with its latest values, unless the user was deleted.
+// that has ended early is opened again with its latest values, unless the user was deleted or banned.
 func (s SessionService) Hold(ctx context.Context, user string, options SessionOptions) (*HeldSession, error) {
 	options, err := clone(options)
 	if err != nil {
@@ -58,6 +58,7 @@ type HeldSession struct {
 	stop        context.CancelFunc
 	done        chan struct{}
 	userDeleted atomic.Bool
+	banned      atomic.Bool
 
 	// These belong to run, which makes all requests, so that only one of them reopens the session.
 	values SessionOptions
@@ -98,13 +99,16 @@ func (h *HeldSession) Close() error {
 // UserDeleted reports whether the session has ended because its user was deleted.
 func (h *HeldSession) UserDeleted() bool { return h.userDeleted.Load() }
 
+// Banned reports whether the session has ended because its user was banned.
+func (h *HeldSession) Banned() bool { return h.banned.Load() }
+
 func (h *HeldSession) run(ctx context.Context) {
 	defer close(h.done)
 	defer h.stop()
 	detached := context.WithoutCancel(ctx)
 	interval := func() time.Duration { return time.Duration(h.opened.HeartbeatMS) * time.Millisecond }
 	failures, due := 0, time.After(interval())
-	for !h.UserDeleted() {
+	for !h.UserDeleted() && !h.Banned() {
 		select {
 		case call := <-h.calls:
 			call()
@@ -120,7 +124,7 @@ func (h *HeldSession) run(ctx context.Context) {
 			return
 		}
 	}
-	h.c.log.Warn("a held session has ended because its user was deleted", "user", h.user)
+	h.c.log.Warn("a held session has ended because its user was deleted or banned", "user", h.user, "banned", h.Banned())
 }
 
 // extend sends one heartbeat, which needs no idempotency key.
@@ -153,6 +157,10 @@ func (h *HeldSession) reopenIfEnded(ctx context.Context, heartbeatErr error, val
 	}
 	// Canceling this request would leave a session that nobody ends.
 	opened, err := h.c.Sessions.Open(context.WithoutCancel(ctx), h.user, values)
+	if e, ok := errors.AsType[*Error](err); ok && e.Banned {
+		h.banned.Store(true)
+		return nil
+	}
 	if err == nil {
 		h.opened = opened
 	}

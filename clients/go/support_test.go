@@ -130,6 +130,8 @@ func TestServer(parent *testing.T) {
 	for name, test := range map[string]func(fixture, *rollcall.Client){
 		"users": testUsers, "lists": testLists, "groups": testGroups, "held session": testHeldSession, "feed": testFeed,
 		"stream": testStream, "bad stream": testBadStream, "takeover": testTakeover, "concurrency": testConcurrency,
+		"friends": testFriends, "viewer": testViewer, "ban": testBan,
+		"revocation":    func(t fixture, c *rollcall.Client) { testRevocation(t, c, url) },
 		"first example": func(t fixture, _ *rollcall.Client) { testFirstExample(t, url) },
 	} {
 		t.Run(name, func(sub *testing.T) {

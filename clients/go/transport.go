@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -122,12 +123,15 @@ func items[T any](ctx context.Context, c *Client, r route, field string) iter.Se
 
 func (r route) page(cursor string) route { return r.with("limit", pageSize).with("cursor", cursor) }
 
-// query looks up any number of IDs, which it sends in the field in. The results are in the field out.
-func query[T any](ctx context.Context, c *Client, path, in, out string, ids []string) ([]T, error) {
+// query looks up any number of IDs, which it sends in the field in, with any other fields.
+// The results are in the field out.
+func query[T any](ctx context.Context, c *Client, path, in, out string, ids []string, other map[string]any) ([]T, error) {
 	all := make([]T, 0, len(ids))
 	for part := range slices.Chunk(ids, maxQueryIDs) {
+		body := map[string]any{in: part}
+		maps.Copy(body, other)
 		var response map[string]json.RawMessage
-		if err := c.do(ctx, http.MethodPost, route{path: path}, map[string]any{in: part}, &response); err != nil {
+		if err := c.do(ctx, http.MethodPost, route{path: path}, body, &response); err != nil {
 			return nil, err
 		}
 		var list []T

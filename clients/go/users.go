@@ -5,6 +5,7 @@ import (
 	"iter"
 	"net/http"
 	"strings"
+	"time"
 )
 
 // PresenceService reads presences.
@@ -17,7 +18,7 @@ func (s PresenceService) Get(ctx context.Context, user string) (Presence, error)
 
 // Query returns the presences of any number of users, in the same order.
 func (s PresenceService) Query(ctx context.Context, users ...string) ([]Presence, error) {
-	return query[Presence](ctx, s.c, "/presence/query", "users", "presences", users)
+	return query[Presence](ctx, s.c, "/presence/query", "users", "presences", users, nil)
 }
 
 // List iterates over the users with one of these statuses, by default all who are not offline, in no particular order.
@@ -31,6 +32,15 @@ func (s PresenceService) list(ctx context.Context, r route, statuses []PresenceS
 		names = append(names, string(status))
 	}
 	return items[Presence](ctx, s.c, r.with("status", strings.Join(names, ",")), "presences")
+}
+
+// ActivityService reports who is using the app, to decide on push messages.
+type ActivityService struct{ c *Client }
+
+// Query returns whether each user is connected and active, in the same order.
+// It ignores invisibility, so never show the result to users.
+func (s ActivityService) Query(ctx context.Context, users ...string) ([]UserActivity, error) {
+	return query[UserActivity](ctx, s.c, "/activity/query", "users", "activities", users, nil)
 }
 
 // StatusService manages manual statuses.
@@ -61,7 +71,7 @@ func (s ProfileService) Get(ctx context.Context, user string) (Profile, error) {
 
 // Query returns the profiles of any number of users, in the same order.
 func (s ProfileService) Query(ctx context.Context, users ...string) ([]UserProfile, error) {
-	return query[UserProfile](ctx, s.c, "/profiles/query", "users", "profiles", users)
+	return query[UserProfile](ctx, s.c, "/profiles/query", "users", "profiles", users, nil)
 }
 
 // Set replaces the whole profile.
@@ -77,7 +87,12 @@ func (s ProfileService) Delete(ctx context.Context, user string) error {
 // UserService manages users.
 type UserService struct{ c *Client }
 
-// Delete ends the user's sessions and deletes their data.
+// SetLastSeen imports a last-seen time, unless the user ever had a session.
+func (s UserService) SetLastSeen(ctx context.Context, user string, at time.Time) error {
+	return s.c.do(ctx, http.MethodPut, userRoute(user).join("last-seen"), map[string]int64{"at": at.UnixMilli()}, nil)
+}
+
+// Delete ends the user's sessions and deletes their data. Their tokens stay valid: call RevokeTokens first.
 func (s UserService) Delete(ctx context.Context, user string) error {
 	return s.c.do(ctx, http.MethodDelete, userRoute(user), nil, nil)
 }

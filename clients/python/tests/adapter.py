@@ -14,7 +14,9 @@ from rollcall_sdk.gateway import Gateway, Stream
 
 
 def error_code(error: Exception) -> str:
-    return error.code if isinstance(error, RollcallError) else repr(error)
+    if not isinstance(error, RollcallError):
+        return repr(error)
+    return "banned" if error.banned else error.code
 
 
 class Instance:

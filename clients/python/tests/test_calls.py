@@ -3,6 +3,7 @@
 import json
 import pickle
 from collections.abc import Callable
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import httpx
@@ -186,3 +187,59 @@ def test_more_claims_cannot_widen_a_token(rollcall: Rollcall) -> None:
     token = rollcall.create_token("alice", claims={"name": "Alice", "scope": "admin", "rooms": ["*"]})
     claims = jwt.decode(token, options={"verify_signature": False})
     assert (claims["name"], claims["scope"], claims.get("rooms")) == ("Alice", "user", None)
+
+
+def test_friendships_have_two_directions_and_a_sync_has_one(rollcall: Rollcall) -> None:
+    alice, bob = someone("alice"), someone("bob")
+
+    def lists() -> list[list[str]]:
+        return [[entry["user"] for entry in rollcall.contacts.list(user)] for user in (alice, bob)]
+
+    rollcall.befriend(alice, bob)
+    assert lists() == [[bob], [alice]]
+    rollcall.unfriend(alice, bob)
+    assert lists() == [[], []]
+    rollcall.befriend(alice, bob)
+    assert rollcall.contacts.sync(alice, ["carol"]) == {"added": ["carol"], "removed": [bob]}
+    assert lists() == [["carol"], [alice]]
+
+
+def test_a_read_as_a_viewer_counts_all_groups_or_only_the_given_ones(rollcall: Rollcall) -> None:
+    alice, bob, group = someone("alice"), someone("auth0|bob"), someone("a+b")
+    rollcall.groups.update(group, add=[alice, bob])
+    rollcall.profiles.set(alice, name="Alice")
+    rollcall.users.set_last_seen(alice, datetime.fromtimestamp(1_732_400_000, UTC))
+
+    def seen(groups: list[str] | None) -> list[object]:
+        return [
+            rollcall.users.visibility(alice, bob, groups=groups)["reason"],
+            rollcall.presences.query_as(bob, [alice], groups=groups)[0]["last_seen"],
+            rollcall.profiles.query_as(bob, [alice], groups=groups)[0]["name"],
+        ]
+
+    assert seen(None) == seen(["other", group]) == ["group", 1_732_400_000_000, "Alice"]
+    assert seen([]) == ["not_a_contact", None, None]
+
+
+def test_a_ban_ends_a_held_session_and_can_be_lifted(rollcall: Rollcall) -> None:
+    user = someone("mallory")
+    with rollcall.sessions.hold(user) as session:
+        assert rollcall.users.ban(user, expires_in=3600)["expires_at"]
+        until(lambda: session.banned)
+        assert rollcall.users.ban(user) == {"banned": True, "expires_at": None}
+        rollcall.users.unban(user)
+        session.update(activity="idle")
+        assert rollcall.activity.query([user])[0]["state"] == "disconnected"
+    assert not rollcall.users.get_ban(user)["banned"]
+
+
+def test_a_revocation_rejects_the_tokens_before_its_cutoff(connect: Connect, server: Server) -> None:
+    user, rollcall = someone("alice"), connect(server.url)
+    as_user = connect(server.url, token=rollcall.create_token(user))
+    with pytest.raises(ValueError, match="time zone"):
+        rollcall.users.revoke_tokens(user, issued_before=datetime.now())
+    rollcall.users.revoke_tokens(user, keep_for=7200, issued_before=datetime.now(UTC) - timedelta(hours=1))
+    as_user.status.get(user)
+    rollcall.users.revoke_tokens(user)
+    with pytest.raises(RollcallError, match="unauthenticated"):
+        as_user.status.get(user)

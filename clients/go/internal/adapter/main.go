@@ -55,6 +55,9 @@ func main() {
 
 func code(err error) string {
 	if e, ok := errors.AsType[*rollcall.Error](err); ok {
+		if e.Banned {
+			return "banned"
+		}
 		return string(e.Code)
 	}
 	return err.Error()

@@ -21,7 +21,8 @@ import (
 // The schemas that the SDK uses. Those that they refer to are included automatically.
 var roots = strings.Fields(`Block Contact GatewayWelcomeFrame GroupFrame GroupSize Heartbeat MembersFrame OpenSession
 	OpenedSession PresenceFrame ProblemCode Profile ProfileWish RemovedFrame RoomFrame RoomTotal RosterFrame Session
-	SettingFrame SnapshotFrame Status FirstWatch UnfollowedFrame UnwatchedFrame UserGroup UserProfile`)
+	SettingFrame SnapshotFrame Status FirstWatch UnfollowedFrame UnwatchedFrame UserGroup UserProfile
+	Ban UserActivity Visibility`)
 
 // Names that differ in Go.
 var renamed = map[string]string{
@@ -33,6 +34,7 @@ var renamed = map[string]string{
 // The prefix of an enum's constants, where that is not its name.
 var prefixes = map[string]string{
 	"ManualStatus": "Manual", "PresenceStatus": "Status", "ProblemCode": "Err", "SessionStatus": "Session",
+	"ActivityState": "State", "VisibilityReason": "Reason",
 }
 
 type schema struct {

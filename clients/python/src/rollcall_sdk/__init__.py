@@ -11,6 +11,7 @@ from ._tokens import Algorithm
 from ._types import Room, SyncResult
 from ._webhooks import RoomChange, WebhookEvent, verify_webhook
 from .schemas import (
+    Ban,
     Contact,
     GroupSize,
     Member,
@@ -20,14 +21,17 @@ from .schemas import (
     RoomTotal,
     Session,
     Status,
+    UserActivity,
     UserGroup,
     UserProfile,
+    Visibility,
 )
 
 __all__ = [
     "Algorithm",
     "AsyncHeldSession",
     "AsyncRollcall",
+    "Ban",
     "Contact",
     "FeedEvent",
     "GroupSize",
@@ -44,8 +48,10 @@ __all__ = [
     "Session",
     "Status",
     "SyncResult",
+    "UserActivity",
     "UserGroup",
     "UserProfile",
+    "Visibility",
     "WebhookEvent",
     "escape_group",
     "verify_webhook",

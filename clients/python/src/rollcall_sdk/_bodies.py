@@ -1,14 +1,37 @@
-"""The request bodies that HTTP calls and gateway streams share."""
+"""Builds the request bodies of HTTP calls and gateway streams."""
 
 import math
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from copy import deepcopy
+from datetime import datetime
 from typing import Any
+
+from ._ids import to_list, user_id
+
+
+def without_none(**fields: Any) -> dict[str, Any]:
+    return {name: value for name, value in fields.items() if value is not None}
+
+
+def whole_seconds(seconds: float | None) -> int | None:
+    return None if seconds is None else math.ceil(seconds)
+
+
+def unix_ms(time: datetime | int | None) -> int | None:
+    if not isinstance(time, datetime):
+        return time
+    # `utcnow()` would be read as local time, and a cutoff that is hours early revokes nothing.
+    if time.utcoffset() is None:
+        raise ValueError("a datetime must have a time zone, as in datetime.now(UTC)")
+    return round(time.timestamp() * 1000)
+
+
+def viewer_body(viewer: str, groups: Iterable[str] | None) -> dict[str, Any]:
+    return {"as": user_id(viewer)} | without_none(groups=None if groups is None else to_list(groups, "groups"))
 
 
 def status_body(status: str, text: str | None, meta: dict[str, Any] | None, expires_in: float | None) -> dict[str, Any]:
-    seconds = None if expires_in is None else math.ceil(expires_in)
-    return {"status": status, "text": text, "meta": meta, "expires_in_s": seconds}
+    return {"status": status, "text": text, "meta": meta, "expires_in_s": whole_seconds(expires_in)}
 
 
 def with_changes(values: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]:

@@ -23,6 +23,7 @@ class RollcallError(Exception):
         request_id: Identifies the request in the server's log.
         retry_after: The seconds that the server asked to wait before a retry.
         user_deleted: Whether the cause of an `unknown_session` is that the user was deleted.
+        banned: Whether the cause of a `forbidden` is that the user is banned.
     """
 
     def __init__(
@@ -34,6 +35,7 @@ class RollcallError(Exception):
         request_id: str | None = None,
         retry_after: int | None = None,
         user_deleted: bool = False,
+        banned: bool = False,
     ) -> None:
         super().__init__(code, detail)
         self.code = code
@@ -42,6 +44,7 @@ class RollcallError(Exception):
         self.request_id = request_id
         self.retry_after = retry_after
         self.user_deleted = user_deleted
+        self.banned = banned
 
     def __str__(self) -> str:
         return f"{self.code}: {self.detail}" + (f" (request {self.request_id})" if self.request_id else "")
@@ -76,6 +79,7 @@ def response_error(response: httpx.Response) -> RollcallError:
         request_id=response.request.headers["x-request-id"],
         retry_after=int(retry_after) if retry_after.isdecimal() else None,
         user_deleted=problem.get("user_deleted") is True,
+        banned=problem.get("banned") is True,
     )
 
 

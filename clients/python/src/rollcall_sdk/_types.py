@@ -15,7 +15,7 @@ class Room(TypedDict):
 
 
 class SyncResult(TypedDict):
-    """The users that `groups.sync` added and removed."""
+    """The users that `sync` added and removed."""
 
     added: list[str]
     removed: list[str]

@@ -10,6 +10,27 @@ Whether the device is in use.
 """
 
 
+ActivityState: TypeAlias = Literal["active", "idle", "disconnected"]
+"""
+`active` if a connected session is active, else `idle` if one is connected, else `disconnected`.
+"""
+
+
+class Ban(TypedDict):
+    """
+    Whether a user is banned.
+    """
+
+    banned: bool
+    """
+    True while the ban lasts.
+    """
+    expires_at: int | None
+    """
+    When it ends, in Unix milliseconds. Null if there is none, or if it lasts until it is lifted.
+    """
+
+
 Device: TypeAlias = str
 """
 A device type chosen by the client, such as web, mobile or bot.
@@ -235,6 +256,14 @@ class UserProfile(TypedDict):
     The display name.
     """
     user: UserId
+
+
+VisibilityReason: TypeAlias = Literal[
+    "self", "blocked_by_user", "blocked_by_viewer", "everyone", "contact", "group", "not_a_contact"
+]
+"""
+The first rule that decides whether a viewer may see a user.
+"""
 
 
 class Block(TypedDict):
@@ -517,6 +546,10 @@ class Problem(TypedDict):
     An error response (RFC 9457).
     """
 
+    banned: NotRequired[bool]
+    """
+    Present with `forbidden` if the user is banned. Do not retry.
+    """
     code: ProblemCode
     detail: str
     """
@@ -625,6 +658,10 @@ class Session(TypedDict):
     """
 
     activity: Activity
+    connected: bool
+    """
+    False during the grace period, and for a stream that is not open on its gateway's current connection.
+    """
     device: Device
     kind: SessionKind
     last_heartbeat: int
@@ -697,6 +734,48 @@ class UnwatchedFrame(TypedDict):
 
     type: Literal["unwatched"]
     users: list[UserId]
+
+
+class UserActivity(TypedDict):
+    """
+    Whether a user is at a device, regardless of invisibility and privacy.
+    """
+
+    devices: list[Device]
+    """
+    The distinct devices of the active connected sessions, sorted.
+    """
+    dnd: bool
+    """
+    Whether the manual status or a session status is dnd.
+    """
+    stale: bool
+    """
+    True if the user's partition leader cannot confirm this.
+    """
+    state: ActivityState
+    user: UserId
+
+
+class Visibility(TypedDict):
+    """
+    What a viewer sees of a user, and why.
+    """
+
+    groups: list[GroupId]
+    """
+    The groups that they share, sorted.
+    """
+    invisible: bool
+    """
+    Whether the user is invisible, and so looks offline even to those who may see them.
+    """
+    presence: Presence
+    reason: VisibilityReason
+    visible: bool
+    """
+    Whether the viewer may see the user's presence and profile.
+    """
 
 
 class GroupFrame(TypedDict):

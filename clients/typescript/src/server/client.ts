@@ -1,10 +1,11 @@
 // The entry point for backends: options, tokens, and the groups of calls.
 import { Gateway, type GatewayOptions } from './gateway/gateway.js';
 import { Groups } from './groups.js';
-import { ManualStatuses, Presences, Profiles, Rooms, UserList, Users } from './resources.js';
+import { Activities, ManualStatuses, Presences, Profiles, Rooms, UserList } from './resources.js';
 import { Sessions } from './sessions.js';
 import { Signer, type KeyOptions, type TokenOptions } from './tokens.js';
 import { Transport, type TransportOptions } from './transport.js';
+import { Users } from './users.js';
 
 export interface Options extends TransportOptions, KeyOptions {
   /** A token with the `service` scope, or a function that is called for each request. Default: signed with `key`. */
@@ -14,6 +15,7 @@ export interface Options extends TransportOptions, KeyOptions {
 /** A backend's client for Rollcall. It acts for any user. Create one and share it. */
 export class Rollcall {
   readonly presences: Presences;
+  readonly activity: Activities;
   readonly status: ManualStatuses;
   readonly profiles: Profiles;
   readonly sessions: Sessions;
@@ -37,6 +39,7 @@ export class Rollcall {
     const transport = new Transport(options, () => this.serviceToken());
     this.#transport = transport;
     this.presences = new Presences(transport);
+    this.activity = new Activities(transport);
     this.status = new ManualStatuses(transport);
     this.profiles = new Profiles(transport);
     this.sessions = new Sessions(transport);
@@ -45,6 +48,18 @@ export class Rollcall {
     this.groups = new Groups(transport);
     this.rooms = new Rooms(transport);
     this.users = new Users(transport);
+  }
+
+  /** Adds two users to each other's contacts. It makes two writes, so repeat it after an error. */
+  async befriend(user: string, other: string): Promise<void> {
+    await this.contacts.update(user, { add: [other] });
+    await this.contacts.update(other, { add: [user] });
+  }
+
+  /** Removes two users from each other's contacts. It makes two writes, so repeat it after an error. */
+  async unfriend(user: string, other: string): Promise<void> {
+    await this.contacts.update(user, { remove: [other] });
+    await this.contacts.update(other, { remove: [user] });
   }
 
   /** Connects a gateway, for a server that holds its users' connections itself. Requires the `ws` package. */

@@ -30,6 +30,7 @@ interface Context {
   requestId?: string | undefined;
   retryAfter?: number | undefined;
   userDeleted?: boolean;
+  banned?: boolean | undefined;
   cause?: unknown;
 }
 
@@ -44,17 +45,20 @@ export class RollcallError extends Error {
   readonly retryAfter: number | undefined;
   /** Whether the cause of an `unknown_session` is that the user was deleted. */
   readonly userDeleted: boolean;
+  /** Whether the cause of a `forbidden` is that the user is banned. */
+  readonly banned: boolean;
 
   constructor(
     readonly code: ErrorCode,
     readonly detail: string,
-    { status, requestId, retryAfter, userDeleted = false, cause }: Context = {},
+    { status, requestId, retryAfter, userDeleted = false, banned = false, cause }: Context = {},
   ) {
     super(`${code}: ${detail}${requestId ? ` (request ${requestId})` : ''}`, cause === undefined ? {} : { cause });
     this.status = status;
     this.requestId = requestId;
     this.retryAfter = retryAfter;
     this.userDeleted = userDeleted;
+    this.banned = banned;
   }
 }
 
@@ -75,9 +79,9 @@ export function responseError(
 ): RollcallError {
   const retryAfter = /^\d+$/.exec(response.headers.get('retry-after') ?? '');
   const context = { status: response.status, requestId, retryAfter: retryAfter ? Number(retryAfter[0]) : undefined };
-  const { code, detail, user_deleted } = (parseObject(body) ?? {}) as Record<string, unknown>;
+  const { code, detail, user_deleted, banned } = (parseObject(body) ?? {}) as Record<string, unknown>;
   if (typeof code === 'string' && typeof detail === 'string') {
-    return new RollcallError(code, detail, { ...context, userDeleted: user_deleted === true });
+    return new RollcallError(code, detail, { ...context, userDeleted: user_deleted === true, banned: banned === true });
   }
   const hint = `HTTP ${String(response.status)} without a Rollcall body. Check the URL and any proxy.`;
   return new RollcallError('unexpected_response', hint, context);

@@ -1,13 +1,16 @@
 // The calls for groups. Their routes accept no idempotency key, and are safe to retry without one.
-import { groupPath, splitChanges, toArray, userPath, type Changes, type Ids } from './ids.js';
+import {
+  difference,
+  groupPath,
+  splitChanges,
+  toArray,
+  userPath,
+  type Changes,
+  type Ids,
+  type SyncResult,
+} from './ids.js';
 import type { GroupSize, Presence, PresencePage, PresenceStatus, UserGroup, UserGroups } from './schemas.js';
 import type { Transport } from './transport.js';
-
-/** The users that `sync` added and removed. */
-export interface SyncResult {
-  added: string[];
-  removed: string[];
-}
 
 export class Groups {
   readonly #transport: Transport;
@@ -41,11 +44,7 @@ export class Groups {
 
   /** Makes these users the only members. It reads the members and writes the difference, so run one at a time per group. */
   async sync(group: string, users: Ids): Promise<SyncResult> {
-    const wanted = new Set(toArray(users, 'users'));
-    const current = new Set<string>();
-    for await (const { user } of this.members(group)) current.add(user);
-    const removed = [...current].filter((user) => !wanted.has(user)).sort();
-    const added = [...wanted].filter((user) => !current.has(user)).sort();
+    const { added, removed } = await difference(this.members(group), users);
     if (added.length || removed.length) await this.update(group, { add: added, remove: removed });
     return { added, removed };
   }

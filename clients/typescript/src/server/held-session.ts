@@ -20,7 +20,8 @@ export class HeldSession {
   readonly #finished: Promise<void>;
   #values: OpenSession;
   #opened: OpenedSession;
-  #userDeleted = false;
+  /** The error after which the session must not be opened again. */
+  #endedBy: RollcallError | undefined;
   /** Requests run one at a time, so that only one of them reopens the session. */
   #queue = Promise.resolve();
 
@@ -34,7 +35,12 @@ export class HeldSession {
 
   /** Whether the session has ended because its user was deleted. */
   get userDeleted(): boolean {
-    return this.#userDeleted;
+    return this.#endedBy?.userDeleted ?? false;
+  }
+
+  /** Whether the session has ended because its user was banned. */
+  get banned(): boolean {
+    return this.#endedBy?.banned ?? false;
   }
 
   /** Changes the session. Omitted fields stay, but `status` also replaces `text`. After the end, it does nothing. */
@@ -64,7 +70,7 @@ export class HeldSession {
       }
     }
     await this.#queue;
-    if (this.#userDeleted) return;
+    if (this.#endedBy) return;
     // If this fails, the session expires on its own.
     await this.#transport
       .call('DELETE', sessionPath(this.#user, this.#opened.session))
@@ -79,17 +85,22 @@ export class HeldSession {
 
   async #heartbeat(request: Request): Promise<void> {
     if (this.#stop.signal.aborted) return;
+    try {
+      await this.#extendOrReopen(request);
+    } catch (error) {
+      if (!(error instanceof RollcallError && (error.userDeleted || error.banned))) throw error;
+      this.#endedBy = error;
+      this.#stop.abort();
+      this.#transport.report(error);
+    }
+  }
+
+  async #extendOrReopen(request: Request): Promise<void> {
     const values = withChanges(this.#values, request.body ?? {});
     try {
       await this.#transport.call('PUT', sessionPath(this.#user, this.#opened.session), request);
     } catch (error) {
-      if (!(error instanceof RollcallError && error.code === 'unknown_session')) throw error;
-      if (error.userDeleted) {
-        this.#userDeleted = true;
-        this.#stop.abort();
-        this.#transport.report(error);
-        return;
-      }
+      if (!(error instanceof RollcallError && error.code === 'unknown_session') || error.userDeleted) throw error;
       this.#opened = await this.#transport.call('POST', `${userPath(this.#user)}/sessions`, { body: values });
     }
     this.#values = values;

@@ -49,3 +49,20 @@ export function splitChanges({ add = [], remove = [] }: Changes): { add: string[
     remove: ids.filter((id) => removed.has(id)),
   }));
 }
+
+/** The users that `sync` added and removed. */
+export interface SyncResult {
+  added: string[];
+  removed: string[];
+}
+
+/** The changes that turn `entries` into `users`. */
+export async function difference(entries: AsyncIterable<{ user: string }>, users: Ids): Promise<SyncResult> {
+  const wanted = new Set(toArray(users, 'users'));
+  const current = new Set<string>();
+  for await (const { user } of entries) current.add(user);
+  return {
+    added: [...wanted].filter((user) => !current.has(user)).sort(),
+    removed: [...current].filter((user) => !wanted.has(user)).sort(),
+  };
+}

@@ -8,12 +8,13 @@ export type { FeedEvent, FollowOptions } from './feed.js';
 export type { GatewayWelcome, StreamEvent } from './gateway/frames.js';
 export type { Gateway, GatewayOptions, StreamOptions } from './gateway/gateway.js';
 export type { CloseOptions, Stream, StreamEvents } from './gateway/stream.js';
-export type { SyncResult } from './groups.js';
 export type { HeldSession } from './held-session.js';
-export type { Changes, Ids } from './ids.js';
-export type { Room, StatusOptions } from './resources.js';
+export type { Changes, Ids, SyncResult } from './ids.js';
+export type { Room, StatusOptions, ViewerOptions } from './resources.js';
 export type {
   Activity,
+  ActivityState,
+  Ban,
   Contact,
   GroupSize,
   Heartbeat,
@@ -29,9 +30,13 @@ export type {
   SessionStatus,
   Status,
   StatusSetting,
+  UserActivity,
   UserGroup,
   UserProfile,
+  Visibility,
+  VisibilityReason,
 } from './schemas.js';
 export type { Algorithm, TokenOptions } from './tokens.js';
+export type { RevocationOptions } from './users.js';
 export { verifyWebhook } from './webhooks.js';
 export type { RoomChange, WebhookEvent, WebhookHeaders } from './webhooks.js';

@@ -1,8 +1,9 @@
-// The calls for presences, manual statuses, profiles, contacts, blocks, rooms and users.
+// The calls for presences, manual statuses, activity, profiles, contacts, blocks and rooms.
 import { follow, type FeedEvent, type FollowOptions } from './feed.js';
-import { chunks, roomPath, splitChanges, toArray, userPath, type Changes, type Ids } from './ids.js';
+import { chunks, difference, roomPath, splitChanges, toArray, userId, userPath } from './ids.js';
+import type { Changes, Ids, SyncResult } from './ids.js';
 import type * as wire from './schemas.js';
-import type { Transport } from './transport.js';
+import { checkedTimeout, type Request, type Transport } from './transport.js';
 
 /** The server's limit for one query. */
 const QUERY_MAX_IDS = 500;
@@ -16,11 +17,41 @@ export interface StatusOptions {
   expiresIn?: number | undefined;
 }
 
+/** Rounds up. JSON would turn NaN into null, which the server treats like an omitted field. */
+export function wholeNumber(value: number | undefined, name: string, unit = 'seconds'): number | undefined {
+  if (value !== undefined && !Number.isFinite(value)) throw new RangeError(`${name} must be a number of ${unit}.`);
+  return value && Math.ceil(value);
+}
+
 export function statusBody(status: wire.ManualStatus, { text, meta, expiresIn }: StatusOptions): object {
-  // JSON would turn NaN into null, which means never.
-  if (expiresIn !== undefined && !Number.isFinite(expiresIn))
-    throw new RangeError('expiresIn must be a number of seconds.');
-  return { status, text, meta, expires_in_s: expiresIn && Math.ceil(expiresIn) };
+  return { status, text, meta, expires_in_s: wholeNumber(expiresIn, 'expiresIn') };
+}
+
+export interface ViewerOptions {
+  /** Only these of the viewer's groups count, as for a token in `groups_mode = "active"`. Default: all. */
+  groups?: Ids | undefined;
+}
+
+const asViewer = (viewer: string, { groups }: ViewerOptions): Request => ({
+  body: { as: userId(viewer), groups: groups && toArray(groups, 'groups') },
+});
+
+const QUERY_PATHS = { presences: '/presence/query', profiles: '/profiles/query', activities: '/activity/query' };
+
+/** Looks up any number of users. `field` has the results in each response. */
+async function queryUsers<T>(
+  transport: Transport,
+  field: keyof typeof QUERY_PATHS,
+  users: Ids,
+  request: Request = {},
+): Promise<T[]> {
+  const all = [];
+  for (const part of chunks(toArray(users, 'users'), QUERY_MAX_IDS)) {
+    const body = { ...request.body, users: part };
+    const response = await transport.call<Record<typeof field, T[]>>('POST', QUERY_PATHS[field], { ...request, body });
+    all.push(...response[field]);
+  }
+  return all;
 }
 
 /** A room with all its listed members. Act on a user's absence only if `stale` is `false`. */
@@ -40,14 +71,12 @@ export class Presences {
 
   /** The presences of any number of users, in the same order. */
   async query(users: Ids): Promise<wire.Presence[]> {
-    const all = [];
-    for (const part of chunks(toArray(users, 'users'), QUERY_MAX_IDS)) {
-      const { presences } = await this.#transport.call<wire.Presences>('POST', '/presence/query', {
-        body: { users: part },
-      });
-      all.push(...presences);
-    }
-    return all;
+    return queryUsers(this.#transport, 'presences', users);
+  }
+
+  /** The presences as the viewer gets them. Users whom the viewer may not see are offline. */
+  async queryAs(viewer: string, users: Ids, options: ViewerOptions = {}): Promise<wire.Presence[]> {
+    return queryUsers(this.#transport, 'presences', users, asViewer(viewer, options));
   }
 
   /** All users with one of these statuses, in no particular order. Default: all users who are not offline. */
@@ -61,6 +90,23 @@ export class Presences {
   /** Follows the change feed. It reconnects and resumes until the loop is left or the server rejects the token. */
   follow(options: FollowOptions = {}): AsyncGenerator<FeedEvent> {
     return follow(this.#transport, options);
+  }
+}
+
+export class Activities {
+  readonly #transport: Transport;
+
+  constructor(transport: Transport) {
+    this.#transport = transport;
+  }
+
+  /**
+   * Whether each user is connected and active, in the same order. It ignores invisibility, so never show it to users.
+   * With `timeout`, each request for 500 users gets that many milliseconds, and is not retried.
+   */
+  async query(users: Ids, { timeout }: { timeout?: number | undefined } = {}): Promise<wire.UserActivity[]> {
+    const request = timeout === undefined ? {} : { once: true, timeout: checkedTimeout(timeout) };
+    return queryUsers(this.#transport, 'activities', users, request);
   }
 }
 
@@ -101,12 +147,12 @@ export class Profiles {
 
   /** The profiles of any number of users, in the same order. */
   async query(users: Ids): Promise<wire.UserProfile[]> {
-    const all = [];
-    for (const part of chunks(toArray(users, 'users'), QUERY_MAX_IDS)) {
-      const body = { users: part };
-      all.push(...(await this.#transport.call<wire.Profiles>('POST', '/profiles/query', { body })).profiles);
-    }
-    return all;
+    return queryUsers(this.#transport, 'profiles', users);
+  }
+
+  /** The profiles as the viewer gets them. Those that the viewer may not see are empty. */
+  async queryAs(viewer: string, users: Ids, options: ViewerOptions = {}): Promise<wire.UserProfile[]> {
+    return queryUsers(this.#transport, 'profiles', users, asViewer(viewer, options));
   }
 
   /** Replaces the whole profile. */
@@ -142,6 +188,13 @@ export class UserList {
       ({ total } = await this.#transport.call<wire.Total>('POST', `${userPath(user)}/${this.#name}`, { body }));
     }
     return total;
+  }
+
+  /** Makes these users the only entries. It reads the list and writes the difference, so run one at a time per user. */
+  async sync(user: string, users: Ids): Promise<SyncResult> {
+    const { added, removed } = await difference(this.list(user), users);
+    if (added.length || removed.length) await this.update(user, { add: added, remove: removed });
+    return { added, removed };
   }
 }
 
@@ -183,18 +236,5 @@ export class Rooms {
   /** Removes all of the user's connections from the room. The user can join again if their token allows it. */
   async removeUser(room: string, user: string): Promise<void> {
     await this.#transport.call('DELETE', roomPath(room) + userPath(user));
-  }
-}
-
-export class Users {
-  readonly #transport: Transport;
-
-  constructor(transport: Transport) {
-    this.#transport = transport;
-  }
-
-  /** Ends the user's sessions and deletes their data. */
-  async delete(user: string): Promise<void> {
-    await this.#transport.call('DELETE', userPath(user));
   }
 }

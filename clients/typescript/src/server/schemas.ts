@@ -8,6 +8,21 @@ export interface components {
          * @enum {string}
          */
         Activity: "active" | "idle";
+        /**
+         * @description `active` if a connected session is active, else `idle` if one is connected, else `disconnected`.
+         * @enum {string}
+         */
+        ActivityState: "active" | "idle" | "disconnected";
+        /** @description Whether a user is banned. */
+        Ban: {
+            /** @description True while the ban lasts. */
+            banned: boolean;
+            /**
+             * @description When it ends, in Unix milliseconds. Null if there is none, or if it lasts until it is lifted.
+             * @example 1732400000000
+             */
+            expires_at: number | null;
+        };
         /** @description A blocked user. */
         Block: {
             /**
@@ -219,6 +234,8 @@ export interface components {
         };
         /** @description An error response (RFC 9457). */
         Problem: {
+            /** @description Present with `forbidden` if the user is banned. Do not retry. */
+            banned?: boolean;
             code: components["schemas"]["ProblemCode"];
             /** @description An explanation for developers. For validation errors, it names the invalid field. */
             detail: string;
@@ -309,6 +326,8 @@ export interface components {
         /** @description A live session. */
         Session: {
             activity: components["schemas"]["Activity"];
+            /** @description False during the grace period, and for a stream that is not open on its gateway's current connection. */
+            connected: boolean;
             device: components["schemas"]["Device"];
             kind: components["schemas"]["SessionKind"];
             /**
@@ -395,6 +414,17 @@ export interface components {
             type: "unwatched";
             users: components["schemas"]["UserId"][];
         };
+        /** @description Whether a user is at a device, regardless of invisibility and privacy. */
+        UserActivity: {
+            /** @description The distinct devices of the active connected sessions, sorted. */
+            devices: components["schemas"]["Device"][];
+            /** @description Whether the manual status or a session status is dnd. */
+            dnd: boolean;
+            /** @description True if the user's partition leader cannot confirm this. */
+            stale: boolean;
+            state: components["schemas"]["ActivityState"];
+            user: components["schemas"]["UserId"];
+        };
         /** @description A group that the user is a member of. */
         UserGroup: {
             /**
@@ -419,6 +449,22 @@ export interface components {
             name: string | null;
             user: components["schemas"]["UserId"];
         };
+        /** @description What a viewer sees of a user, and why. */
+        Visibility: {
+            /** @description The groups that they share, sorted. */
+            groups: components["schemas"]["GroupId"][];
+            /** @description Whether the user is invisible, and so looks offline even to those who may see them. */
+            invisible: boolean;
+            presence: components["schemas"]["Presence"];
+            reason: components["schemas"]["VisibilityReason"];
+            /** @description Whether the viewer may see the user's presence and profile. */
+            visible: boolean;
+        };
+        /**
+         * @description The first rule that decides whether a viewer may see a user.
+         * @enum {string}
+         */
+        VisibilityReason: "self" | "blocked_by_user" | "blocked_by_viewer" | "everyone" | "contact" | "group" | "not_a_contact";
     };
     responses: never;
     parameters: never;
@@ -427,6 +473,8 @@ export interface components {
     pathItems: never;
 }
 export type Activity = components['schemas']['Activity'];
+export type ActivityState = components['schemas']['ActivityState'];
+export type Ban = components['schemas']['Ban'];
 export type Block = components['schemas']['Block'];
 export type Blocks = components['schemas']['Blocks'];
 export type Contact = components['schemas']['Contact'];
@@ -475,9 +523,12 @@ export type StatusSetting = components['schemas']['StatusSetting'];
 export type Total = components['schemas']['Total'];
 export type UnfollowedFrame = components['schemas']['UnfollowedFrame'];
 export type UnwatchedFrame = components['schemas']['UnwatchedFrame'];
+export type UserActivity = components['schemas']['UserActivity'];
 export type UserGroup = components['schemas']['UserGroup'];
 export type UserGroups = components['schemas']['UserGroups'];
 export type UserId = components['schemas']['UserId'];
 export type UserProfile = components['schemas']['UserProfile'];
+export type Visibility = components['schemas']['Visibility'];
+export type VisibilityReason = components['schemas']['VisibilityReason'];
 export type $defs = Record<string, never>;
 export type operations = Record<string, never>;

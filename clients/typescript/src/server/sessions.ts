@@ -33,7 +33,7 @@ export class Sessions {
 
   /**
    * Keeps a session open while `block` runs, and returns its result. If the session cannot be opened, `block` does not run.
-   * Later failures go to `onError`, and a session that has ended early is opened again, unless the user was deleted.
+   * Later failures go to `onError`. A session that ends early is opened again, unless the user was deleted or banned.
    */
   async hold<T>(user: string, options: OpenSession, block: (session: HeldSession) => T | Promise<T>): Promise<T> {
     const session = new HeldSession(this.#transport, user, options, await this.open(user, options));

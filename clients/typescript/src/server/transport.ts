@@ -105,11 +105,9 @@ export class Transport {
     const { timeout = 10_000, retries = 5, onError = (error) => console.warn(String(error)) } = options;
     const [first, ...others] = [options.url].flat().map(baseUrl);
     if (first === undefined) throw new TypeError('url must list at least one URL.');
-    if (!(timeout > 0 && timeout <= TIMER_MAX_MS))
-      throw new RangeError('timeout must be a positive number of milliseconds.');
     if (!Number.isInteger(retries) || retries < 0) throw new RangeError('retries must be 0 or a positive integer.');
     this.#urls = [first, ...others];
-    this.timeout = timeout;
+    this.timeout = checkedTimeout(timeout);
     this.retries = retries;
     this.#onError = onError;
     this.token = token;
@@ -190,6 +188,11 @@ export class Transport {
     if (!body) throw responseError(response, text, attempt.requestId);
     return body;
   }
+}
+
+export function checkedTimeout(ms: number): number {
+  if (!(ms > 0 && ms <= TIMER_MAX_MS)) throw new RangeError('timeout must be a positive number of milliseconds.');
+  return ms;
 }
 
 function baseUrl(text: string): string {

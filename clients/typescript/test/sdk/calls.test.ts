@@ -265,3 +265,55 @@ test('the feed starts with a reset, and resumes without one after a restart of t
   expect(await typesUntil(feed, missed)).toEqual(['presence']);
   expect(await typesUntil(rollcall.presences.follow({ after: first.id }), missed)).toEqual(['presence']);
 });
+
+test('friendships have two directions, and a sync has one', async () => {
+  const [alice, bob] = [someone('alice'), someone('bob')];
+  const lists = () => Promise.all([alice, bob].map(async (user) => usersOf(await all(rollcall.contacts.list(user)))));
+  await rollcall.befriend(alice, bob);
+  expect(await lists()).toEqual([[bob], [alice]]);
+  await rollcall.unfriend(alice, bob);
+  expect(await lists()).toEqual([[], []]);
+  await rollcall.befriend(alice, bob);
+  expect(await rollcall.contacts.sync(alice, ['carol'])).toEqual({ added: ['carol'], removed: [bob] });
+  expect(await lists()).toEqual([['carol'], [alice]]);
+});
+
+test('a read as a viewer counts all groups, or only the given ones', async () => {
+  const [alice, bob, group] = [someone('alice'), someone('auth0|bob'), someone('a+b')];
+  await rollcall.groups.update(group, { add: [alice, bob] });
+  await rollcall.profiles.set(alice, { name: 'Alice' });
+  await rollcall.users.setLastSeen(alice, new Date(1_732_400_000_000));
+  const seen = async (groups?: string[]) => [
+    (await rollcall.users.visibility(alice, bob, { groups })).reason,
+    (await rollcall.presences.queryAs(bob, [alice], { groups }))[0]?.last_seen,
+    (await rollcall.profiles.queryAs(bob, [alice], { groups }))[0]?.name,
+  ];
+  expect(await seen()).toEqual(['group', 1_732_400_000_000, 'Alice']);
+  expect(await seen(['other', group])).toEqual(await seen());
+  expect(await seen([])).toEqual(['not_a_contact', null, null]);
+  await expect(rollcall.presences.queryAs(undefined as never, [alice])).rejects.toThrow('must be a string');
+});
+
+test('a ban ends a held session, and can be lifted', async () => {
+  const [user, onError] = [someone('mallory'), vi.fn()];
+  await expect(rollcall.users.ban(user, { expiresIn: NaN })).rejects.toThrow(RangeError);
+  await new Rollcall({ url: server.url, key, onError }).sessions.hold(user, {}, async (session) => {
+    expect((await rollcall.users.ban(user, { expiresIn: 3_600 })).expires_at).toBeGreaterThan(Date.now());
+    await until(() => session.banned).toBe(true);
+    expect(await rollcall.users.ban(user)).toEqual({ banned: true, expires_at: null });
+    await rollcall.users.unban(user);
+    await session.update({ activity: 'idle' });
+    expect(await rollcall.sessions.list(user)).toEqual([]);
+  });
+  expect(onError.mock.lastCall).toMatchObject([{ code: 'forbidden', banned: true }]);
+  expect(await rollcall.users.getBan(user)).toMatchObject({ banned: false });
+});
+
+test('a revocation rejects the tokens before its cutoff', async () => {
+  const user = someone('alice');
+  const asUser = new Rollcall({ url: server.url, token: rollcall.createToken(user) });
+  await rollcall.users.revokeTokens(user, { keepFor: 7_200, issuedBefore: new Date(Date.now() - 3_600_000) });
+  await asUser.status.get(user);
+  await rollcall.users.revokeTokens(user);
+  await expect(asUser.status.get(user)).rejects.toMatchObject({ status: 401, banned: false });
+});

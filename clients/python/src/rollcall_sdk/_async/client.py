@@ -7,9 +7,10 @@ import httpx
 
 from .._tokens import LIFETIME_S, Algorithm, Signer, load_key
 from .groups import AsyncGroups
-from .resources import AsyncManualStatuses, AsyncPresences, AsyncProfiles, AsyncRooms, AsyncUserList, AsyncUsers
+from .resources import AsyncActivities, AsyncManualStatuses, AsyncPresences, AsyncProfiles, AsyncRooms, AsyncUserList
 from .sessions import AsyncSessions
 from .transport import AsyncTransport
+from .users import AsyncUsers
 
 
 class AsyncRollcall:
@@ -53,6 +54,7 @@ class AsyncRollcall:
         self._token = token
         self._transport = AsyncTransport(url, self.service_token, timeout, retries, http_client)
         self.presences = AsyncPresences(self._transport)
+        self.activity = AsyncActivities(self._transport)
         self.status = AsyncManualStatuses(self._transport)
         self.profiles = AsyncProfiles(self._transport)
         self.sessions = AsyncSessions(self._transport)
@@ -61,6 +63,16 @@ class AsyncRollcall:
         self.groups = AsyncGroups(self._transport)
         self.rooms = AsyncRooms(self._transport)
         self.users = AsyncUsers(self._transport)
+
+    async def befriend(self, user: str, other: str) -> None:
+        """Adds two users to each other's contacts. It makes two writes, so repeat it after an error."""
+        await self.contacts.update(user, add=[other])
+        await self.contacts.update(other, add=[user])
+
+    async def unfriend(self, user: str, other: str) -> None:
+        """Removes two users from each other's contacts. It makes two writes, so repeat it after an error."""
+        await self.contacts.update(user, remove=[other])
+        await self.contacts.update(other, remove=[user])
 
     def create_token(
         self,

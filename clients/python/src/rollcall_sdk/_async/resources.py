@@ -1,28 +1,42 @@
-"""The calls for presences, manual statuses, profiles, contacts, blocks, rooms and users."""
+"""The calls for presences, manual statuses, activity, profiles, contacts, blocks and rooms."""
 
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable
 from typing import Any, Literal, cast
 
-from .._bodies import status_body
+from .._bodies import status_body, viewer_body
 from .._feed import FeedEvent, Position
 from .._ids import QUERY_MAX_IDS, chunks, room_path, split_changes, to_list, user_path
-from .._types import Room
+from .._types import Room, SyncResult
 from ..schemas import (
     Contact,
     ManualStatus,
     MemberPage,
     Presence,
-    Presences,
     Profile,
-    Profiles,
     RoomTotal,
     RoomTotals,
     Status,
     Total,
+    UserActivity,
     UserProfile,
 )
 from .feed import follow
 from .transport import AsyncTransport
+
+QUERY_PATHS = {"presences": "/presence/query", "profiles": "/profiles/query", "activities": "/activity/query"}
+
+
+async def _query_users(
+    transport: AsyncTransport, field: str, users: Iterable[str], body: dict[str, Any], timeout: float | None = None
+) -> list[Any]:
+    """Looks up any number of users. `field` has the results in each response."""
+    results = []
+    for part in chunks(to_list(users, "users"), QUERY_MAX_IDS):
+        response = await transport.call(
+            "POST", QUERY_PATHS[field], {**body, "users": part}, once=timeout is not None, timeout=timeout
+        )
+        results += response[field]
+    return results
 
 
 class AsyncPresences:
@@ -35,11 +49,16 @@ class AsyncPresences:
 
     async def query(self, users: Iterable[str]) -> list[Presence]:
         """The presences of any number of users, in the same order."""
-        presences = []
-        for part in chunks(to_list(users, "users"), QUERY_MAX_IDS):
-            response: Presences = await self._transport.call("POST", "/presence/query", {"users": part})
-            presences += response["presences"]
-        return presences
+        return await _query_users(self._transport, "presences", users, {})
+
+    async def query_as(
+        self, viewer: str, users: Iterable[str], *, groups: Iterable[str] | None = None
+    ) -> list[Presence]:
+        """The presences as the viewer gets them. Users whom the viewer may not see are offline.
+
+        With `groups`, only those of the viewer's groups count, as for a token in `groups_mode = "active"`.
+        """
+        return await _query_users(self._transport, "presences", users, viewer_body(viewer, groups))
 
     def list(self, *, status: Iterable[Literal["online", "away", "dnd"]] | None = None) -> AsyncIterator[Presence]:
         """All users with one of these statuses, in no particular order. Default: all users who are not offline."""
@@ -54,6 +73,18 @@ class AsyncPresences:
             from_start: Without `after`: whether to begin with a reset and all users who are not offline.
         """
         return follow(self._transport, Position(after or None, from_start))
+
+
+class AsyncActivities:
+    def __init__(self, transport: AsyncTransport) -> None:
+        self._transport = transport
+
+    async def query(self, users: Iterable[str], *, timeout: float | None = None) -> list[UserActivity]:
+        """Whether each user is connected and active, in the same order.
+
+        It ignores invisibility, so never show it to users. `timeout` replaces the client's, and disables retries.
+        """
+        return await _query_users(self._transport, "activities", users, {}, timeout)
 
 
 class AsyncManualStatuses:
@@ -92,11 +123,16 @@ class AsyncProfiles:
 
     async def query(self, users: Iterable[str]) -> list[UserProfile]:
         """The profiles of any number of users, in the same order."""
-        profiles = []
-        for part in chunks(to_list(users, "users"), QUERY_MAX_IDS):
-            response: Profiles = await self._transport.call("POST", "/profiles/query", {"users": part})
-            profiles += response["profiles"]
-        return profiles
+        return await _query_users(self._transport, "profiles", users, {})
+
+    async def query_as(
+        self, viewer: str, users: Iterable[str], *, groups: Iterable[str] | None = None
+    ) -> list[UserProfile]:
+        """The profiles as the viewer gets them. Those that the viewer may not see are empty.
+
+        With `groups`, only those of the viewer's groups count, as for a token in `groups_mode = "active"`.
+        """
+        return await _query_users(self._transport, "profiles", users, viewer_body(viewer, groups))
 
     async def set(self, user: str, *, name: str | None = None, meta: dict[str, Any] | None = None) -> Profile:
         """Replaces the whole profile."""
@@ -123,6 +159,18 @@ class AsyncUserList:
         for body in split_changes(add, remove):
             response: Total = await self._transport.call("POST", f"{user_path(user)}/{self._name}", body)
         return response["total"]
+
+    async def sync(self, user: str, users: Iterable[str]) -> SyncResult:
+        """Makes these users the only entries.
+
+        It reads the list and writes the difference, so run one at a time per user.
+        """
+        wanted = set(to_list(users, "users"))
+        current = {entry["user"] async for entry in self.list(user)}
+        added, removed = sorted(wanted - current), sorted(current - wanted)
+        if added or removed:
+            await self.update(user, add=added, remove=removed)
+        return {"added": added, "removed": removed}
 
 
 class AsyncRooms:
@@ -155,12 +203,3 @@ class AsyncRooms:
     async def remove_user(self, room: str, user: str) -> None:
         """Removes all of the user's connections from the room. The user can join again if their token allows it."""
         await self._transport.call("DELETE", room_path(room) + user_path(user))
-
-
-class AsyncUsers:
-    def __init__(self, transport: AsyncTransport) -> None:
-        self._transport = transport
-
-    async def delete(self, user: str) -> None:
-        """Ends the user's sessions and deletes their data."""
-        await self._transport.call("DELETE", user_path(user))

@@ -36,7 +36,7 @@ class AsyncSessions:
     async def hold(self, user: str, **options: Unpack[OpenSession]) -> AsyncIterator[AsyncHeldSession]:
         """Keeps a session open during the block. If the session cannot be opened, the block does not run.
 
-        Later failures are logged, and a session that has ended early is opened again, unless the user was deleted.
+        Later failures are logged. A session that ends early is opened again, unless the user was deleted or banned.
         """
         session = AsyncHeldSession(self._transport, user, options, await self.open(user, **options))
         async with async_background(session._keep_alive):

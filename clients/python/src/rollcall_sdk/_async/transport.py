@@ -18,6 +18,12 @@ from .._retries import RETRY_WINDOW_S, Urls, retry_delay
 PAGE_SIZE = 1000
 
 
+def _checked_timeout(seconds: float) -> float:
+    if not 0 < seconds < math.inf:
+        raise ValueError("timeout must be a positive number of seconds")
+    return seconds
+
+
 class AsyncTransport:
     def __init__(
         self,
@@ -27,12 +33,10 @@ class AsyncTransport:
         retries: int,
         http_client: httpx.AsyncClient | None,
     ) -> None:
-        if not 0 < timeout < math.inf:
-            raise ValueError("timeout must be a positive number of seconds")
         if retries < 0:
             raise ValueError("retries must be 0 or a positive integer")
         self.urls = Urls(url)
-        self.timeout = timeout
+        self.timeout = _checked_timeout(timeout)
         self.token = token
         self.retries = retries
         self.pool = AsyncPool(http_client)
@@ -45,15 +49,17 @@ class AsyncTransport:
         query: dict[str, Any] | None,
         headers: dict[str, str],
         body: dict[str, Any] | None = None,
+        timeout: float | None = None,
         read_timeout: float | None = None,
     ) -> httpx.Request:
+        timeout = self.timeout if timeout is None else _checked_timeout(timeout)
         return self.pool.http.build_request(
             method,
             url,
             params={name: value for name, value in (query or {}).items() if value is not None},
             headers={"authorization": f"Bearer {self.token()}", "x-request-id": str(uuid4()), **headers},
             json=body,
-            timeout=httpx.Timeout(self.timeout, read=read_timeout or self.timeout),
+            timeout=httpx.Timeout(timeout, read=read_timeout or timeout),
         )
 
     async def call(
@@ -64,6 +70,7 @@ class AsyncTransport:
         *,
         query: dict[str, Any] | None = None,
         once: bool = False,
+        timeout: float | None = None,
     ) -> Any:
         """Sends a request, and retries it after a transient failure.
 
@@ -77,7 +84,10 @@ class AsyncTransport:
         while True:
             url = self.urls.current
             try:
-                return await self._send(self.build(method, f"{url}/v1{path}", query=query, headers=headers, body=body))
+                request = self.build(
+                    method, f"{url}/v1{path}", query=query, headers=headers, body=body, timeout=timeout
+                )
+                return await self._send(request)
             except RollcallError as error:
                 if not is_transient(error):
                     raise

@@ -8,9 +8,10 @@ import httpx
 
 from .._tokens import LIFETIME_S, Algorithm, Signer, load_key
 from .groups import SyncGroups
-from .resources import SyncManualStatuses, SyncPresences, SyncProfiles, SyncRooms, SyncUserList, SyncUsers
+from .resources import SyncActivities, SyncManualStatuses, SyncPresences, SyncProfiles, SyncRooms, SyncUserList
 from .sessions import SyncSessions
 from .transport import SyncTransport
+from .users import SyncUsers
 
 
 class Rollcall:
@@ -54,6 +55,7 @@ class Rollcall:
         self._token = token
         self._transport = SyncTransport(url, self.service_token, timeout, retries, http_client)
         self.presences = SyncPresences(self._transport)
+        self.activity = SyncActivities(self._transport)
         self.status = SyncManualStatuses(self._transport)
         self.profiles = SyncProfiles(self._transport)
         self.sessions = SyncSessions(self._transport)
@@ -62,6 +64,16 @@ class Rollcall:
         self.groups = SyncGroups(self._transport)
         self.rooms = SyncRooms(self._transport)
         self.users = SyncUsers(self._transport)
+
+    def befriend(self, user: str, other: str) -> None:
+        """Adds two users to each other's contacts. It makes two writes, so repeat it after an error."""
+        self.contacts.update(user, add=[other])
+        self.contacts.update(other, add=[user])
+
+    def unfriend(self, user: str, other: str) -> None:
+        """Removes two users from each other's contacts. It makes two writes, so repeat it after an error."""
+        self.contacts.update(user, remove=[other])
+        self.contacts.update(other, remove=[user])
 
     def create_token(
         self,

@@ -17,10 +17,12 @@ class HeldSession:
 
     Attributes:
         user_deleted: Whether the session has ended because its user was deleted.
+        banned: Whether it has ended because its user was banned.
     """
 
     def __init__(self, transport: SyncTransport, user: str, values: OpenSession, opened: OpenedSession) -> None:
         self.user_deleted = False
+        self.banned = False
         self._transport = transport
         self._user = user
         self._values = with_changes(values, {})
@@ -60,16 +62,22 @@ class HeldSession:
         with self._lock:
             if self._has_ended:
                 return
-            values = with_changes(self._values, changes or {})
-            path = session_path(self._user, self._opened["session"])
             try:
-                self._transport.call("PUT", path, changes, once=changes is None)
+                self._extend_or_reopen(changes)
             except RollcallError as error:
-                if error.code != "unknown_session":
+                if not (error.user_deleted or error.banned):
                     raise
-                if error.user_deleted:
-                    self.user_deleted = self._has_ended = True
-                    logger.warning("a held session has ended because its user was deleted: %s", error)
-                    return
-                self._opened = self._transport.call("POST", f"{user_path(self._user)}/sessions", values)
-            self._values = values
+                self._has_ended, self.user_deleted, self.banned = True, error.user_deleted, error.banned
+                cause = "banned" if error.banned else "deleted"
+                logger.warning("a held session has ended because its user was %s: %s", cause, error)
+
+    def _extend_or_reopen(self, changes: dict[str, Any] | None) -> None:
+        values = with_changes(self._values, changes or {})
+        path = session_path(self._user, self._opened["session"])
+        try:
+            self._transport.call("PUT", path, changes, once=changes is None)
+        except RollcallError as error:
+            if error.code != "unknown_session" or error.user_deleted:
+                raise
+            self._opened = self._transport.call("POST", f"{user_path(self._user)}/sessions", values)
+        self._values = values

@@ -1,29 +1,43 @@
 # Generated from _async/resources.py by `just sdk`. Do not edit.
-"""The calls for presences, manual statuses, profiles, contacts, blocks, rooms and users."""
+"""The calls for presences, manual statuses, activity, profiles, contacts, blocks and rooms."""
 
 from collections.abc import Generator, Iterable, Iterator
 from typing import Any, Literal, cast
 
-from .._bodies import status_body
+from .._bodies import status_body, viewer_body
 from .._feed import FeedEvent, Position
 from .._ids import QUERY_MAX_IDS, chunks, room_path, split_changes, to_list, user_path
-from .._types import Room
+from .._types import Room, SyncResult
 from ..schemas import (
     Contact,
     ManualStatus,
     MemberPage,
     Presence,
-    Presences,
     Profile,
-    Profiles,
     RoomTotal,
     RoomTotals,
     Status,
     Total,
+    UserActivity,
     UserProfile,
 )
 from .feed import follow
 from .transport import SyncTransport
+
+QUERY_PATHS = {"presences": "/presence/query", "profiles": "/profiles/query", "activities": "/activity/query"}
+
+
+def _query_users(
+    transport: SyncTransport, field: str, users: Iterable[str], body: dict[str, Any], timeout: float | None = None
+) -> list[Any]:
+    """Looks up any number of users. `field` has the results in each response."""
+    results = []
+    for part in chunks(to_list(users, "users"), QUERY_MAX_IDS):
+        response = transport.call(
+            "POST", QUERY_PATHS[field], {**body, "users": part}, once=timeout is not None, timeout=timeout
+        )
+        results += response[field]
+    return results
 
 
 class SyncPresences:
@@ -36,11 +50,14 @@ class SyncPresences:
 
     def query(self, users: Iterable[str]) -> list[Presence]:
         """The presences of any number of users, in the same order."""
-        presences = []
-        for part in chunks(to_list(users, "users"), QUERY_MAX_IDS):
-            response: Presences = self._transport.call("POST", "/presence/query", {"users": part})
-            presences += response["presences"]
-        return presences
+        return _query_users(self._transport, "presences", users, {})
+
+    def query_as(self, viewer: str, users: Iterable[str], *, groups: Iterable[str] | None = None) -> list[Presence]:
+        """The presences as the viewer gets them. Users whom the viewer may not see are offline.
+
+        With `groups`, only those of the viewer's groups count, as for a token in `groups_mode = "active"`.
+        """
+        return _query_users(self._transport, "presences", users, viewer_body(viewer, groups))
 
     def list(self, *, status: Iterable[Literal["online", "away", "dnd"]] | None = None) -> Iterator[Presence]:
         """All users with one of these statuses, in no particular order. Default: all users who are not offline."""
@@ -55,6 +72,18 @@ class SyncPresences:
             from_start: Without `after`: whether to begin with a reset and all users who are not offline.
         """
         return follow(self._transport, Position(after or None, from_start))
+
+
+class SyncActivities:
+    def __init__(self, transport: SyncTransport) -> None:
+        self._transport = transport
+
+    def query(self, users: Iterable[str], *, timeout: float | None = None) -> list[UserActivity]:
+        """Whether each user is connected and active, in the same order.
+
+        It ignores invisibility, so never show it to users. `timeout` replaces the client's, and disables retries.
+        """
+        return _query_users(self._transport, "activities", users, {}, timeout)
 
 
 class SyncManualStatuses:
@@ -93,11 +122,14 @@ class SyncProfiles:
 
     def query(self, users: Iterable[str]) -> list[UserProfile]:
         """The profiles of any number of users, in the same order."""
-        profiles = []
-        for part in chunks(to_list(users, "users"), QUERY_MAX_IDS):
-            response: Profiles = self._transport.call("POST", "/profiles/query", {"users": part})
-            profiles += response["profiles"]
-        return profiles
+        return _query_users(self._transport, "profiles", users, {})
+
+    def query_as(self, viewer: str, users: Iterable[str], *, groups: Iterable[str] | None = None) -> list[UserProfile]:
+        """The profiles as the viewer gets them. Those that the viewer may not see are empty.
+
+        With `groups`, only those of the viewer's groups count, as for a token in `groups_mode = "active"`.
+        """
+        return _query_users(self._transport, "profiles", users, viewer_body(viewer, groups))
 
     def set(self, user: str, *, name: str | None = None, meta: dict[str, Any] | None = None) -> Profile:
         """Replaces the whole profile."""
@@ -124,6 +156,18 @@ class SyncUserList:
         for body in split_changes(add, remove):
             response: Total = self._transport.call("POST", f"{user_path(user)}/{self._name}", body)
         return response["total"]
+
+    def sync(self, user: str, users: Iterable[str]) -> SyncResult:
+        """Makes these users the only entries.
+
+        It reads the list and writes the difference, so run one at a time per user.
+        """
+        wanted = set(to_list(users, "users"))
+        current = {entry["user"] for entry in self.list(user)}
+        added, removed = sorted(wanted - current), sorted(current - wanted)
+        if added or removed:
+            self.update(user, add=added, remove=removed)
+        return {"added": added, "removed": removed}
 
 
 class SyncRooms:
@@ -156,12 +200,3 @@ class SyncRooms:
     def remove_user(self, room: str, user: str) -> None:
         """Removes all of the user's connections from the room. The user can join again if their token allows it."""
         self._transport.call("DELETE", room_path(room) + user_path(user))
-
-
-class SyncUsers:
-    def __init__(self, transport: SyncTransport) -> None:
-        self._transport = transport
-
-    def delete(self, user: str) -> None:
-        """Ends the user's sessions and deletes their data."""
-        self._transport.call("DELETE", user_path(user))

@@ -37,7 +37,7 @@ class SyncSessions:
     def hold(self, user: str, **options: Unpack[OpenSession]) -> Iterator[HeldSession]:
         """Keeps a session open during the block. If the session cannot be opened, the block does not run.
 
-        Later failures are logged, and a session that has ended early is opened again, unless the user was deleted.
+        Later failures are logged. A session that ends early is opened again, unless the user was deleted or banned.
         """
         session = HeldSession(self._transport, user, options, self.open(user, **options))
         with sync_background(session._keep_alive):

@@ -19,6 +19,12 @@ from .._retries import RETRY_WINDOW_S, Urls, retry_delay
 PAGE_SIZE = 1000
 
 
+def _checked_timeout(seconds: float) -> float:
+    if not 0 < seconds < math.inf:
+        raise ValueError("timeout must be a positive number of seconds")
+    return seconds
+
+
 class SyncTransport:
     def __init__(
         self,
@@ -28,12 +34,10 @@ class SyncTransport:
         retries: int,
         http_client: httpx.Client | None,
     ) -> None:
-        if not 0 < timeout < math.inf:
-            raise ValueError("timeout must be a positive number of seconds")
         if retries < 0:
             raise ValueError("retries must be 0 or a positive integer")
         self.urls = Urls(url)
-        self.timeout = timeout
+        self.timeout = _checked_timeout(timeout)
         self.token = token
         self.retries = retries
         self.pool = SyncPool(http_client)
@@ -46,15 +50,17 @@ class SyncTransport:
         query: dict[str, Any] | None,
         headers: dict[str, str],
         body: dict[str, Any] | None = None,
+        timeout: float | None = None,
         read_timeout: float | None = None,
     ) -> httpx.Request:
+        timeout = self.timeout if timeout is None else _checked_timeout(timeout)
         return self.pool.http.build_request(
             method,
             url,
             params={name: value for name, value in (query or {}).items() if value is not None},
             headers={"authorization": f"Bearer {self.token()}", "x-request-id": str(uuid4()), **headers},
             json=body,
-            timeout=httpx.Timeout(self.timeout, read=read_timeout or self.timeout),
+            timeout=httpx.Timeout(timeout, read=read_timeout or timeout),
         )
 
     def call(
@@ -65,6 +71,7 @@ class SyncTransport:
         *,
         query: dict[str, Any] | None = None,
         once: bool = False,
+        timeout: float | None = None,
     ) -> Any:
         """Sends a request, and retries it after a transient failure.
 
@@ -78,7 +85,10 @@ class SyncTransport:
         while True:
             url = self.urls.current
             try:
-                return self._send(self.build(method, f"{url}/v1{path}", query=query, headers=headers, body=body))
+                request = self.build(
+                    method, f"{url}/v1{path}", query=query, headers=headers, body=body, timeout=timeout
+                )
+                return self._send(request)
             except RollcallError as error:
                 if not is_transient(error):
                     raise

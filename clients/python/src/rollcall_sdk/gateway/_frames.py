@@ -65,7 +65,7 @@ class Outgoing(NamedTuple):
 def frame_error(frame: Frame) -> RollcallError:
     after_ms = frame.get("after_ms")
     seconds = None if after_ms is None else math.ceil(after_ms / 1000)
-    return RollcallError(frame["code"], frame["detail"], retry_after=seconds)
+    return RollcallError(frame["code"], frame["detail"], retry_after=seconds, banned=frame.get("banned") is True)
 
 
 def encode(frame: Frame) -> bytes:

@@ -176,7 +176,10 @@ class Multiplexer:
         elif frame["type"] == "closed":
             for stream in self._find(frame["streams"]):
                 if frame["reason"] == "revoked":
-                    self.remove(stream, RollcallError("revoked", "The session or its user was deleted."))
+                    self.remove(
+                        stream,
+                        RollcallError("revoked", "A deletion, a ban or a token revocation has ended the session."),
+                    )
                 elif stream.phase == "open":
                     self._reopen(stream, None)
                     self.on_rejected(stream)

@@ -40,6 +40,7 @@ interface Failure {
   code: string;
   detail: string;
   after_ms?: number | null;
+  banned?: boolean;
 }
 
 type Result = { type: 'ok'; id: number } | ({ type: 'error'; id: number | null } & Failure);
@@ -55,8 +56,8 @@ export interface Outgoing {
   onReply?: (reply: Reply) => void;
 }
 
-export const frameError = ({ code, detail, after_ms }: Failure) =>
-  new RollcallError(code, detail, { retryAfter: after_ms == null ? undefined : after_ms / 1_000 });
+export const frameError = ({ code, detail, after_ms, banned }: Failure) =>
+  new RollcallError(code, detail, { retryAfter: after_ms == null ? undefined : after_ms / 1_000, banned });
 
 export const isRetryable = ({ code }: Failure) => code === 'unavailable' || code === 'rate_limited';
 

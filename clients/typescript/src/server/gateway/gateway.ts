@@ -251,7 +251,10 @@ export class Gateway {
     for (const id of notice.streams) {
       const stream = this.#streams.get(id);
       if (stream && notice.reason === 'revoked') {
-        this.#remove(stream, new RollcallError('revoked', 'The session or its user was deleted.'));
+        this.#remove(
+          stream,
+          new RollcallError('revoked', 'A deletion, a ban or a token revocation has ended the session.'),
+        );
       } else if (stream?.phase === 'open') {
         this.#reopen(stream);
         this.#onRejected(stream);

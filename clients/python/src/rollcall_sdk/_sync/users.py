@@ -1,0 +1,56 @@
+# Generated from _async/users.py by `just sdk`. Do not edit.
+"""The calls about a user as a whole: visibility, bans, token revocation, imports and deletion."""
+
+from collections.abc import Iterable
+from datetime import datetime
+from typing import cast
+from urllib.parse import quote
+
+from .._bodies import unix_ms, whole_seconds, without_none
+from .._ids import to_list, user_id, user_path
+from ..schemas import Ban, Visibility
+from .transport import SyncTransport
+
+
+class SyncUsers:
+    def __init__(self, transport: SyncTransport) -> None:
+        self._transport = transport
+
+    def visibility(self, user: str, viewer: str, *, groups: Iterable[str] | None = None) -> Visibility:
+        """Whether the viewer may see the user, and why. With `groups`, only those of the viewer's groups count."""
+        path = f"{user_path(user)}/visibility/{quote(user_id(viewer), safe='')}"
+        query = {"groups": None if groups is None else ",".join(to_list(groups, "groups"))}
+        return cast(Visibility, self._transport.call("GET", path, query=query))
+
+    def ban(self, user: str, *, expires_in: float | None = None) -> Ban:
+        """Disconnects the user and locks them out, for `expires_in` seconds or until `unban`. Their data stays."""
+        body = without_none(expires_in_s=whole_seconds(expires_in))
+        return cast(Ban, self._transport.call("PUT", f"{user_path(user)}/ban", body))
+
+    def get_ban(self, user: str) -> Ban:
+        return cast(Ban, self._transport.call("GET", f"{user_path(user)}/ban"))
+
+    def unban(self, user: str) -> None:
+        self._transport.call("DELETE", f"{user_path(user)}/ban")
+
+    def revoke_tokens(
+        self, user: str, *, keep_for: float | None = None, issued_before: datetime | int | None = None
+    ) -> None:
+        """Disconnects the user, and rejects the tokens that were issued so far. Newer tokens work.
+
+        Args:
+            user: The user ID.
+            keep_for: The seconds for which old tokens are rejected. Use your longest token lifetime. Default: a day.
+            issued_before: The cutoff for `iat`, at most a minute ahead. An integer is in Unix milliseconds.
+                Default: the next full second.
+        """
+        body = without_none(keep_s=whole_seconds(keep_for), issued_before=unix_ms(issued_before))
+        self._transport.call("POST", f"{user_path(user)}/revoke-tokens", body)
+
+    def set_last_seen(self, user: str, at: datetime | int) -> None:
+        """Imports a last-seen time, unless the user ever had a session. An integer is in Unix milliseconds."""
+        self._transport.call("PUT", f"{user_path(user)}/last-seen", {"at": unix_ms(at)})
+
+    def delete(self, user: str) -> None:
+        """Ends the user's sessions and deletes their data. Their tokens stay valid: call `revoke_tokens` first."""
+        self._transport.call("DELETE", user_path(user))
