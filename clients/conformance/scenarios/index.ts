@@ -1,6 +1,7 @@
 // All scenarios. The files with the longest ones come first.
 import './reconnect.js';
 import './tokens.js';
+import './bans.js';
 import './gateway.js';
 import './gateway-rejections.js';
 import './last-values.js';

@@ -1,6 +1,6 @@
 // When a user client reconnects, and what happens to its session.
 import assert from 'node:assert/strict';
-import { scenariosFor, type Context } from '../src/scenario.js';
+import { scenariosFor } from '../src/scenario.js';
 import { until } from '../src/wait.js';
 import {
   attemptsWithin,
@@ -9,7 +9,7 @@ import {
   FIRST_BACKOFF_MS,
   openSocket,
   resumesAfter,
-  shows,
+  staysClosed,
   survivesKill,
   waitsAfter,
 } from './steps.js';
@@ -94,11 +94,6 @@ scenario('repeats an activity that was lost with the connection', async (t) => {
   link.cut();
   await until(async () => (await t.cluster.presence(t.alice)).status, 'away');
 });
-
-async function staysClosed(t: Context): Promise<void> {
-  await shows(t, ({ state }) => state, 'closed');
-  assert.equal(await attemptsWithin(t, FIRST_BACKOFF_MS), 0);
-}
 
 scenario('ends its session when it is closed', async (t) => {
   await connect(t);

@@ -96,6 +96,11 @@ export async function attemptsWithin(t: Context, ms: number): Promise<number> {
   return t.proxy.attempts.filter(({ at }) => at > start && at < start + ms).length;
 }
 
+export async function staysClosed(t: Context): Promise<void> {
+  await shows(t, ({ state }) => state, 'closed');
+  assert.equal(await attemptsWithin(t, FIRST_BACKOFF_MS), 0);
+}
+
 /** Waits for the request after the one at `index`, and checks that it was not early. Timers may be off by a little. */
 export async function waitsAfter(t: Context, index: number, ms: number): Promise<void> {
   const next = await found(() => t.proxy.attempts[index + 1]);

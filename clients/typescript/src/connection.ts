@@ -37,7 +37,7 @@ const runtime: Partial<typeof globalThis> = globalThis;
  * - `connecting`: the first connection is not open yet.
  * - `connected`: the presences are up to date.
  * - `reconnecting`: the connection is lost, and the client is trying again, or is suspended.
- * - `disconnected`: the client does not try again. It was closed, its user changed, or another connection took over its session.
+ * - `disconnected`: the client does not try again. It was closed, its user changed or is banned, or its session was revoked or taken over.
  */
 export type ConnectionState = 'connecting' | 'connected' | 'reconnecting' | 'disconnected';
 
@@ -166,6 +166,7 @@ export class Connection {
     if (this.#open) return;
     this.#open = true;
     this.tokens.onOpened();
+    this.#reported.clear();
     // Deferred, because React's strict mode opens, closes and opens again at once.
     this.#connectIn(0);
     this.#setState('connecting');
@@ -242,12 +243,14 @@ export class Connection {
     try {
       response = await fetch(url, { method: request.method ?? 'GET', headers, body: json, signal });
       if (response.status === 204) return;
-      body = (await response.json()) as { code?: string; detail?: string; user_deleted?: boolean };
+      body = (await response.json()) as { code?: string; detail?: string; user_deleted?: boolean; banned?: boolean };
     } catch (error) {
       throw unreachable(url, token, error);
     }
     if (response.ok) return body;
     if (body.user_deleted) body.code = 'revoked';
+    if (body.banned) body.code = 'banned';
+    if (body.code === 'unauthenticated' && token === this.tokens.current) this.tokens.discard();
     throw body.code && body.detail ? new RollcallError(body.code, body.detail) : unreachable(url, token);
   }
 
@@ -426,7 +429,11 @@ export class Connection {
   }
 
   /** Handles an error without an id. Such an error concerns the whole connection. */
-  #onConnectionError({ code, detail, after_ms }: ErrorFrame): void {
+  #onConnectionError({ code, detail, after_ms, banned }: ErrorFrame): void {
+    if (banned) {
+      this.close(CLOSE_LOST);
+      return this.report(new RollcallError('banned', detail));
+    }
     const pingMs = this.#requestedPingMs();
     if (code === 'invalid_request' && (pingMs || !this.legacy) && this.state !== 'connected') {
       // An older server rejects parameters that it does not know. The newest one is dropped first.

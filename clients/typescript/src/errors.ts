@@ -3,6 +3,7 @@
  * - `unreachable`: the connection could not be opened.
  * - `no_websocket`: the runtime has no `WebSocket`, and the `WebSocket` option is not set.
  * - `revoked`: the session was ended through the API.
+ * - `banned`: the user is banned, so the client does not reconnect.
  * - `user_changed`: `getToken` returned another user's token, so the client has closed.
  * - `closed`: the client is closed, or was closed during the call.
  * - All other codes come from the server, with its message.
@@ -12,6 +13,7 @@ export type ErrorCode =
   | 'unreachable'
   | 'no_websocket'
   | 'revoked'
+  | 'banned'
   | 'user_changed'
   | 'closed'
   | 'unauthenticated'

@@ -83,6 +83,7 @@ export interface ErrorFrame {
   id: number | null;
   code: string;
   detail: string;
+  banned?: boolean;
   after_ms: number | null;
 }
 

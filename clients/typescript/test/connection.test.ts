@@ -92,6 +92,17 @@ test('a revoked session is told as an error', async () => {
   expect(events.connection.at(-1)).toBe('disconnected');
 });
 
+test('an HTTP request drops a revoked token, and reports a ban', async () => {
+  const getToken = vi.fn(() => tokenFor(600));
+  const { rollcall } = await connected(server, { getToken });
+  vi.spyOn(globalThis, 'fetch')
+    .mockResolvedValueOnce(Response.json({ code: 'unauthenticated', detail: 'iat' }, { status: 401 }))
+    .mockResolvedValueOnce(Response.json({ code: 'forbidden', detail: 'no', banned: true }, { status: 403 }));
+  await expect(rollcall.setProfile({ name: 'Ada' })).rejects.toMatchObject({ code: 'unauthenticated' });
+  await expect(rollcall.setProfile({ name: 'Ada' })).rejects.toMatchObject({ code: 'banned' });
+  expect(getToken).toHaveBeenLastCalledWith({ rooms: [], fresh: true });
+});
+
 test('a token is replaced before it ends, without a new connection', async () => {
   const getToken = vi.fn(() => tokenFor(600));
   await connected(server, { getToken });

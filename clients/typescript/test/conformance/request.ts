@@ -29,4 +29,7 @@ export interface Request {
 
 export type Operations = Record<string, (request: Request) => unknown>;
 
-export const errorCode = (error: unknown) => (error as { code?: string }).code ?? String(error);
+export function errorCode(error: unknown): string {
+  const { code, banned } = error as { code?: string; banned?: boolean };
+  return banned ? 'banned' : (code ?? String(error));
+}

@@ -41,7 +41,7 @@ public enum class ConnectionState {
     /** The client waits for [Rollcall.resume]. */
     SUSPENDED,
 
-    /** The app or the server has ended the session, or the user has changed. This is final. */
+    /** The app or the server has ended the session, or the user has changed or is banned. This is final. */
     CLOSED,
 }
 
@@ -83,7 +83,7 @@ internal class Connection(
 
         fun onError(error: RollcallException)
 
-        /** The server has ended the session. */
+        /** The server has ended the session, or has banned the user. */
         fun onEnded(error: RollcallException)
     }
 
@@ -186,6 +186,7 @@ internal class Connection(
     private suspend fun awaitNetworkChange(since: Long) = networkChanges.first { it != since }
 
     private fun onFailure(error: RollcallException) {
+        if (error.code == "banned") return listener.onEnded(error)
         if (error.code == "unauthenticated" || error.code == "forbidden") tokens.onRejected()
         // Losing a connection is routine, and each failed attempt causes the same error.
         if (error.code == "unreachable" && state.value == ConnectionState.CONNECTED) return

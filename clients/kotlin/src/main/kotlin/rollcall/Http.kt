@@ -60,11 +60,17 @@ internal suspend fun Call.await(): String = suspendCancellableCoroutine { contin
 }
 
 @Serializable
-private class Problem(val code: String, val detail: String, @SerialName("user_deleted") val isUserDeleted: Boolean = false)
+private class Problem(
+    val code: String,
+    val detail: String,
+    @SerialName("user_deleted") val isUserDeleted: Boolean = false,
+    @SerialName("banned") val isBanned: Boolean = false,
+)
 
 internal fun Response.toException(): RollcallException {
     val problem = runCatching { decode<Problem>(peekBody(ERROR_MAX_BYTES).string()) }.getOrNull()
     if (problem?.isUserDeleted == true) return RollcallException("revoked", "The user was deleted.")
+    if (problem?.isBanned == true) return RollcallException("banned", problem.detail)
     return RollcallException(
         problem?.code ?: when (code) {
             HttpURLConnection.HTTP_BAD_REQUEST -> "invalid_request"
