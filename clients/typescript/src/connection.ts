@@ -483,7 +483,11 @@ function unreachable(address: string, token = '', cause?: unknown): RollcallErro
   // Browsers do not reveal why a handshake has failed.
   const hint =
     token.length > LARGE_TOKEN_BYTES
-      ? `The token has ${String(token.length)} bytes, which may exceed a proxy's header size limit. Raise that limit, or use fewer claims. Otherwise check that the server is running and allows this origin.`
-      : 'Check that the server is running and that http.allowed_origins includes this origin.';
-  return new RollcallError('unreachable', `Cannot connect to ${hostOf(address)}. ${hint}`, cause);
+      ? ` The token has ${String(token.length)} bytes, which may exceed a proxy's header size limit.`
+      : '';
+  return new RollcallError(
+    'unreachable',
+    `Cannot connect to ${hostOf(address)}.${hint} Check that the server is running and that http.allowed_origins includes this origin.`,
+    cause,
+  );
 }
