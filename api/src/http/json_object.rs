@@ -135,16 +135,11 @@ impl<'a> ObjectMembers<'a> {
         let texts: Vec<String> = serde_json::from_str(json).map_err(|error| {
             let entries: Vec<&RawValue> = serde_json::from_str(json).unwrap_or_default();
             match entries.iter().position(|entry| serde_json::from_str::<String>(entry.get()).is_err()) {
-                Some(at) => {
-                    invalid_member(&format!("{name}[{at}]"), &error, "must be a string; put numeric ids in quotes")
-                }
+                Some(at) => invalid_entry(name, at, if is_truncated_char(&error) { CUT } else { rule }),
                 None => invalid_member(name, &error, rule),
             }
         })?;
-        let ids = texts
-            .iter()
-            .enumerate()
-            .map(|(at, text)| new(text).map_err(|e| Problem::invalid(&format!("{name}[{at}]"), e)));
+        let ids = texts.iter().enumerate().map(|(at, text)| new(text).map_err(|e| invalid_entry(name, at, e)));
         ids.collect::<Result<_, _>>().map(Some)
     }
 
@@ -234,6 +229,11 @@ fn invalid_member(name: &str, error: &serde_json::Error, rule: &str) -> Problem 
     Problem::invalid(name, if is_truncated_char(error) { CUT } else { rule })
 }
 
+/// The problem with the entry `at` of the list `name`. Like any other, it begins with the name of the member.
+fn invalid_entry(name: &str, at: usize, rule: impl fmt::Display) -> Problem {
+    Problem::invalid(name, format_args!("{rule} (at {name}[{at}])"))
+}
+
 /// The users that the body of a bulk call adds, and those that it removes. Duplicates count once.
 /// Neither may name the `owner` of the list.
 pub(crate) fn add_and_remove(
@@ -244,16 +244,13 @@ pub(crate) fn add_and_remove(
     body.finish()?;
     for (name, ids) in [("add", &added), ("remove", &removed)] {
         if let Some(at) = ids.iter().position(|id| Some(id) == owner) {
-            return Err(Problem::invalid(&format!("{name}[{at}]"), "must not be the user's own id"));
+            return Err(invalid_entry(name, at, "must not be the user's own id"));
         }
     }
     let (add, remove) = (BTreeSet::from_iter(added), BTreeSet::from_iter(removed.iter().cloned()));
     check_id_count("add and remove together", add.len() + remove.len(), limits::LIST_CHANGE_MAX_IDS)?;
     if let Some((at, both)) = removed.iter().enumerate().find(|(_, id)| add.contains(*id)) {
-        return Err(Problem::invalid(
-            &format!("remove[{at}]"),
-            format_args!("{both} cannot be in both add and remove"),
-        ));
+        return Err(invalid_entry("remove", at, format_args!("{both} cannot be in both add and remove")));
     }
     Ok((add.into_iter().collect(), remove.into_iter().collect()))
 }

@@ -138,13 +138,13 @@ async fn a_last_seen_time_is_imported_only_for_a_user_who_never_had_a_session() 
 async fn a_rejected_bulk_call_names_the_position_of_the_bad_entry() {
     let [alice] = usual().people(["alice"]);
     for (body, position) in [
-        (json!({"add": ["b", "b", "no spaces"]}), "add[2]: "),
-        (json!({"remove": ["b", 7]}), "remove[1]: "),
-        (json!({"add": ["z", alice.id]}), "add[1]: "),
-        (json!({"add": ["b"], "remove": ["z", "b"]}), "remove[1]: "),
+        (json!({"add": ["b", "b", "no spaces"]}), "add[2]"),
+        (json!({"remove": ["b", 7]}), "remove[1]"),
+        (json!({"add": ["z", alice.id]}), "add[1]"),
+        (json!({"add": ["b"], "remove": ["z", "b"]}), "remove[1]"),
     ] {
         let detail = alice.post("/v1/users/me/contacts", body).await.problem(400, "invalid_request");
-        assert!(detail.starts_with(position), "{detail}");
+        assert!(detail.contains(position), "{detail}");
     }
 }
 
