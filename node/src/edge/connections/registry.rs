@@ -52,7 +52,7 @@ pub struct RegisteredConnection {
     /// When it was last seen, as reported to its home.
     pub last_contact: UnixMs,
     /// The token that an observer was opened with, unless it is exempt from bans.
-    pub(crate) observer_token: Option<Box<UserToken>>,
+    observer_token: Option<Box<UserToken>>,
     /// `false` if it is only a part of a gateway's socket.
     is_socket: bool,
 }
@@ -305,6 +305,13 @@ impl ConnectionRegistry {
     /// Remembers the token of an observer, which has no session that a ban could end.
     pub(crate) fn set_observer_token(&self, number: u64, token: UserToken) {
         self.update(number, |of| of.observer_token = Some(Box::new(token)));
+    }
+
+    /// Those tokens for the users of a partition, each with the number of its connection.
+    pub(crate) fn observer_tokens(&self, partition: PartitionId) -> Vec<(u64, UserToken)> {
+        let table = self.table.lock();
+        let numbers = table.by_partition.get(&partition).into_iter().flatten();
+        numbers.filter_map(|n| Some((*n, table.by_number.get(n)?.observer_token.as_deref()?.clone()))).collect()
     }
 
     /// Remembers whether a connection follows its user's contacts.

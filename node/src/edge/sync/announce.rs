@@ -200,8 +200,7 @@ impl HomeSync {
         if self.homes.peers().protocol_version() < PROTOCOL_WITH_RESTRICTIONS {
             return Ok(());
         }
-        let connections = self.registry.of_partition(partition).connections.into_iter();
-        let observers: Vec<_> = connections.filter_map(|of| Some((of.number, of.observer_token?))).collect();
+        let observers = self.registry.observer_tokens(partition);
         for page in observers.chunks(SUBJECTS_PER_REQUEST) {
             let users = page.iter().map(|(_, token)| token.user.clone()).collect();
             let Ok((all, false)) = self.homes.request_partition(partition, call::restrictions(users)).await else {
