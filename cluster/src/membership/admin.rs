@@ -75,6 +75,9 @@ impl Controller {
         if current.protocol_version < PROTOCOL_WITH_FIVE_REPLICAS {
             return Err(AdminError::NotFinalized);
         }
+        if !self.quorum_contact.borrow().reaches_majority && current.members.len() > 1 {
+            return Err(AdminError::NoLeader);
+        }
         // The links show a failure seconds before the node is declared dead.
         let is_up = |(name, member): &(&NodeName, &Member)| {
             member.accepts_replicas() && (*name == self.me() || self.context.link.reaches(name, member.raft_id))

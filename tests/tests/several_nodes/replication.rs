@@ -80,6 +80,11 @@ async fn the_setting_creates_five_replicas_and_a_removal_leaves_three() {
     await_factor(&cluster, 3).await;
     assert_ends(start(&cluster, &["replication", "5"]), 1, "5 replicas need 5 nodes");
     assert_ends(start(&cluster, &["replication", "4"]), 2, "3, 5");
+    (1..4).for_each(|at| cluster.kill9(at));
+    eventually("a node without a quorum is unavailable", async || {
+        (cluster.admin(0).put(PATH, json!({"replication": 3})).await.status == 503).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test]
