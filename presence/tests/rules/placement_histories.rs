@@ -165,6 +165,35 @@ proptest! {
     }
 
     #[test]
+    fn a_group_of_three_never_loses_its_majority_while_one_node_at_a_time_is_down(
+        history in any_history(),
+        nodes in 3..6usize,
+    ) {
+        let mut cluster = Cluster::new(9, 3);
+        (1..nodes).for_each(|at| cluster.start(at));
+        cluster.declare_all();
+        cluster.settle();
+        for event in &history {
+            let members = &cluster.placement.members;
+            let staying = members.values().filter(|member| member.keeps_replicas()).count();
+            match event {
+                Event::Die(_) if members.keys().any(|name| !cluster.live.contains(name)) => continue,
+                // With two nodes, a partition has a single voter. This test does not cover that.
+                Event::Remove(_) if staying <= 3 => continue,
+                _ => cluster.act(event),
+            }
+            for (group, at) in cluster.groups.iter().zip(&cluster.placement.partitions) {
+                prop_assert!(group.has_quorum(&cluster.live), "after {:?}: {:?} of {:?}", event, group, at);
+            }
+        }
+    }
+}
+
+proptest! {
+    // Plans for more nodes take longer.
+    #![proptest_config(ProptestConfig { cases: 40, max_shrink_iters: 20_000, ..ProptestConfig::default() })]
+
+    #[test]
     fn placement_converges_while_the_replication_factor_changes(
         history in any_history(),
         nodes in 3..8usize,
@@ -186,30 +215,6 @@ proptest! {
                 Event::Die(_) if members.keys().filter(|name| !cluster.live.contains(*name)).count() >= 2 => continue,
                 Event::Remove(_) if members.values().filter(|member| member.keeps_replicas()).count() <= 5 => continue,
                 Event::SetReplication(_) => continue,
-                _ => cluster.act(event),
-            }
-            for (group, at) in cluster.groups.iter().zip(&cluster.placement.partitions) {
-                prop_assert!(group.has_quorum(&cluster.live), "after {:?}: {:?} of {:?}", event, group, at);
-            }
-        }
-    }
-
-    #[test]
-    fn a_group_of_three_never_loses_its_majority_while_one_node_at_a_time_is_down(
-        history in any_history(),
-        nodes in 3..6usize,
-    ) {
-        let mut cluster = Cluster::new(9, 3);
-        (1..nodes).for_each(|at| cluster.start(at));
-        cluster.declare_all();
-        cluster.settle();
-        for event in &history {
-            let members = &cluster.placement.members;
-            let staying = members.values().filter(|member| member.keeps_replicas()).count();
-            match event {
-                Event::Die(_) if members.keys().any(|name| !cluster.live.contains(name)) => continue,
-                // With two nodes, a partition has a single voter. This test does not cover that.
-                Event::Remove(_) if staying <= 3 => continue,
                 _ => cluster.act(event),
             }
             for (group, at) in cluster.groups.iter().zip(&cluster.placement.partitions) {

@@ -38,7 +38,8 @@ pub(crate) async fn lose_two_nodes(world: &Arc<World>) {
             world.kill(n, true);
         }
     }
-    heal(world).await;
+    let healed_ms = heal(world).await;
+    world.note(format_args!("all partitions serve {healed_ms} ms after the loss of two nodes"));
     let deadline = Instant::now() + FAILOVER_MAX;
     // This request changes nothing, but is committed.
     while let Some((n, _, cluster)) = world.rng.one(&world.running())
