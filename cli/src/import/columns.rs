@@ -43,15 +43,20 @@ impl Columns {
         })?;
         let others = filled.into_iter().filter(|at| options.kind == Kind::Profiles && !required.contains(at));
         let meta: Vec<_> = others.map(|at| (first.text(at).to_owned(), at)).collect();
-        // A whole table of users has columns such as password hashes.
-        if !meta.is_empty() && !first.text(required[0]).eq_ignore_ascii_case("user") {
+        let columns = Self { required, meta, width };
+        columns.check_meta(first).map(|()| columns)
+    }
+
+    /// Rejects meta keys that nobody has selected. A whole table of users has columns such as password hashes.
+    pub(super) fn check_meta(&self, header: &Row) -> Result<(), String> {
+        if !self.meta.is_empty() && !header.text(self.required[0]).eq_ignore_ascii_case("user") {
             return Err(format!(
                 "{} would be visible to other users: list the user, the name and any meta keys with --columns, or \
                  name the user's column `user` to import them all",
-                list(meta.iter().map(|(key, _)| key.as_str()))
+                list(self.meta.iter().map(|(key, _)| key.as_str()))
             ));
         }
-        Ok(Self { required, meta, width })
+        Ok(())
     }
 
     fn selected(options: &InputOptions, header: Option<&Row>, width: usize) -> Result<Self, String> {
@@ -143,7 +148,8 @@ fn by_name(options: &InputOptions, header: &Row, filled: &[usize]) -> Option<[us
             let is_directed = header.texts().flat_map(words).any(|word| DIRECTED.contains(&&*word));
             // The keys of an object have no reliable order.
             let is_unordered = header.separator == Separator::Json && first.is_empty() && second.is_empty();
-            let is_doubtful = is_directed || is_unordered || first == [*other] || second == [*one];
+            let lacks_name = options.kind == Kind::Profiles && !stem(header.text(*other)).contains("name");
+            let is_doubtful = lacks_name || is_directed || is_unordered || first == [*other] || second == [*one];
             (options.mutual || !is_doubtful).then_some([*one, *other])
         }
         _ => None,

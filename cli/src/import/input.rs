@@ -7,7 +7,7 @@ use super::{
     values,
 };
 use crate::{
-    table::{Dialect, FirstRow, ReadOptions, Row, Table, TableError},
+    table::{Dialect, FirstRow, ReadOptions, Row, Table, TableError, is_like_header},
     terminal::counted,
 };
 use std::io::Read;
@@ -96,8 +96,10 @@ pub(super) fn read(
         next = table.next_record()?;
         for (at, key) in table.keys.iter().enumerate().skip(known_keys) {
             if options.kind == Kind::Profiles && options.columns.is_empty() {
-                report(format!("also reading the meta key {key:?}"));
+                let line = next.as_ref().map_or(first.line, |row| row.line);
                 columns.meta.push((key.clone(), at));
+                columns.check_meta(&first).map_err(|why| InputError::Columns { line, why })?;
+                report(format!("also reading the meta key {key:?}"));
             }
         }
         known_keys = table.keys.len();
@@ -137,7 +139,18 @@ impl Input {
     }
 
     fn add_valid(&mut self, row: &Row, columns: &Columns, options: &InputOptions, now_ms: u64) -> Result<(), String> {
-        check_shape(row, columns, options)?;
+        check_shape(row, columns)?;
+        // Only a row with a new id is examined, which keeps the others fast.
+        let is_declared_data = options.verbatim_ids || options.no_header;
+        if !is_declared_data
+            && !self.plan.ids.contains(row.text(columns.required[0]))
+            && is_like_header(columns.required.map(|at| row.text(at)))
+        {
+            return Err(
+                "this looks like a header: pass --skip-lines for a title above it, or --verbatim-ids if it is data"
+                    .into(),
+            );
+        }
         let id = |n: usize| values::id(row.text(columns.required[n]), options.kind.columns()[n], options);
         let (plan, owner) = (&mut self.plan, id(0)?);
         let number = plan.ids.number(owner);
@@ -181,18 +194,11 @@ impl Input {
     }
 }
 
-fn check_shape(row: &Row, columns: &Columns, options: &InputOptions) -> Result<(), String> {
-    let is_name = |n: usize| row.text(columns.required[n]).eq_ignore_ascii_case(options.kind.columns()[n]);
+fn check_shape(row: &Row, columns: &Columns) -> Result<(), String> {
     let why = match &row.error {
         Some(error) => return Err(error.clone()),
         None if row.cells.len() > columns.width => "more columns than in the first row",
         None if !row.has_empty_end && columns.required.iter().any(|at| *at >= row.cells.len()) => "too few columns",
-        None if is_name(0) && is_name(1) && !options.verbatim_ids => {
-            return Err(format!(
-                "this is a header: if the lines above are a title, pass --skip-lines {}",
-                row.line - 1
-            ));
-        }
         None => return Ok(()),
     };
     Err(format!("{why}: {} (check the quotes, or pass --separator)", list(row.texts())))

@@ -113,6 +113,9 @@ fn profiles_keep_their_text() {
             ("profiles", r#"{"user":7,"name":"\"Zoë\" O, N","meta":{"team":"a\\b"},"x":null}"#),
         ],
     );
+    let late = "{\"id\":1,\"name\":\"Ann\"}\n".repeat(300) + r#"{"id":2,"email":"a@b.example"}"#;
+    assert!(import("profiles", late.as_bytes()).unwrap_err().contains("line 301: \"email\" would be visible"));
+    assert!(import("profiles", late.replace("id", "user").as_bytes()).unwrap().contains("email"));
     let excel = b"user;name;team\r\n7;\"\"\"Zo\xEB\"\" O, N\";a\\b\r\n";
     assert!(import("profiles", excel).unwrap_err().contains("--encoding"));
     assert_eq!(import("profiles --encoding windows-1252", excel).as_deref(), Ok(wanted));
@@ -143,7 +146,9 @@ fn a_rejection_names_the_line_and_the_cause_or_the_option() {
         ("contacts", "wer,wen\nann,bob\n", "line 1: ", "--header or --no-header"),
         ("contacts", "wer,wen\nann,bob\nwer,wen\n", "line 1: ", "--header or --no-header"),
         ("contacts", "user1,user2\nuser7,user9\n", "line 1: ", "--header or --no-header"),
-        ("contacts", "1,2\nuser,other\n", "line 2: ", "this is a header"),
+        ("contacts", "1,2\nuser,other\n", "line 2: ", "looks like a header"),
+        ("contacts", "Friends,2026-12-28\nuser_id,friend_id\n1,2\n", "line 2: ", "--skip-lines"),
+        ("profiles", "user,email\n1,a@b.example\n", "line 1: ", "--columns"),
         ("contacts", "owner,pal\nann,owner\n", "line 1: ", "--header or --no-header"),
         ("contacts", "-[ RECORD 1 ]\nuser  | 1\nother | 2\n", "", "psql --csv"),
         ("contacts", "1,2,3\n", "line 1: ", "--columns"),

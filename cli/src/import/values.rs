@@ -118,7 +118,10 @@ pub(super) fn profile(row: &Row, columns: &Columns, options: &InputOptions) -> R
     if let Some(name) = &name
         && (name.len() > PROFILE_NAME_MAX_BYTES || name.contains(char::is_control))
     {
-        return Err(format!("the name {} must be one line of at most {PROFILE_NAME_MAX_BYTES} bytes", quote(name)));
+        return Err(format!(
+            "the name {} must be at most {PROFILE_NAME_MAX_BYTES} bytes without control characters",
+            quote(name)
+        ));
     }
     let mut meta = Map::new();
     for (key, at) in &columns.meta {

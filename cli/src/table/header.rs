@@ -29,7 +29,7 @@ pub(super) fn locate(rows: &[&Row]) -> (usize, FirstRow) {
         return (at, FirstRow::Header);
     }
     for (at, row) in top.iter().enumerate() {
-        let is_named = names(row) >= 2 && !has_digit(row);
+        let is_named = names(row.texts()) >= 2 && !has_digit(row);
         let is_set_apart = at > 0 && top[at - 1].line + 1 < row.line;
         let is_title = |title: &&Row| {
             let is_prose = title.text(0).contains(' ') || title.text(0).ends_with(':');
@@ -52,7 +52,7 @@ fn classify(rows: &[&Row]) -> FirstRow {
     let is_like_rest = first.filled().take(2).any(has_similar);
     let is_above_values =
         |at: &usize| !first.text(*at).is_empty() && !rest.is_empty() && rest.iter().all(|row| is_value(row.text(*at)));
-    let (names, contrasts) = (names(first), (0..first.cells.len()).filter(is_above_values).count());
+    let (names, contrasts) = (names(first.texts()), (0..first.cells.len()).filter(is_above_values).count());
     match (names, first.texts().any(is_value)) {
         (3.., false) => FirstRow::Header,
         (2.., true) => FirstRow::Ambiguous,
@@ -66,12 +66,17 @@ fn classify(rows: &[&Row]) -> FirstRow {
     }
 }
 
+/// Whether both cells are usual column names, unlike ids such as `user1`.
+pub(crate) fn is_like_header(cells: [&str; 2]) -> bool {
+    cells.iter().all(|text| !text.contains(|c: char| c.is_ascii_digit())) && names(cells.into_iter()) == 2
+}
+
 fn has_digit(row: &Row) -> bool {
     row.texts().any(|text| text.contains(|c: char| c.is_ascii_digit()))
 }
 
 /// How many cells are usual column names.
-fn names(row: &Row) -> usize {
+fn names<'a>(cells: impl Iterator<Item = &'a str>) -> usize {
     let is_known = |word: &String| {
         let word = word.strip_suffix(['1', '2']).unwrap_or(word);
         VOCABULARY.split(' ').any(|known| word.strip_prefix(known).is_some_and(|rest| matches!(rest, "" | "id")))
@@ -80,7 +85,7 @@ fn names(row: &Row) -> usize {
         words.iter().any(is_known)
             && words.iter().all(|word| is_known(word) || matches!(&**word, "1" | "2" | "a" | "b"))
     };
-    row.texts().map(words).filter(is_name).count()
+    cells.map(words).filter(is_name).count()
 }
 
 /// Whether no column would be named `text`: it is a number, a time, an address, a generated id or a null marker.

@@ -21,6 +21,10 @@ impl Ids {
         number
     }
 
+    pub(crate) fn contains(&self, id: &str) -> bool {
+        self.numbers.contains_key(id)
+    }
+
     pub(crate) fn text(&self, number: u32) -> &str {
         &self.texts[number as usize]
     }

@@ -12,7 +12,7 @@ mod reader;
 mod row;
 
 pub(crate) use delimited::Dialect;
-pub(crate) use header::{FirstRow, words};
+pub(crate) use header::{FirstRow, is_like_header, words};
 pub(crate) use ids::Ids;
 pub(crate) use lines::TableError;
 pub(crate) use reader::{ReadOptions, Table, open};
