@@ -149,7 +149,10 @@ fn by_name(options: &InputOptions, header: &Row, filled: &[usize]) -> Option<[us
             // The keys of an object have no reliable order.
             let is_unordered = header.separator == Separator::Json && first.is_empty() && second.is_empty();
             let lacks_name = options.kind == Kind::Profiles && !stem(header.text(*other)).contains("name");
-            let is_doubtful = lacks_name || is_directed || is_unordered || first == [*other] || second == [*one];
+            // Under `user_id,blocker_id`, the second user owns the list.
+            let is_owner_last = options.kind.is_list() && find(synonyms(options.kind)[0]).contains(other);
+            let is_reversed = is_owner_last || first == [*other] || second == [*one];
+            let is_doubtful = lacks_name || is_directed || is_unordered || is_reversed;
             (options.mutual || !is_doubtful).then_some([*one, *other])
         }
         _ => None,

@@ -154,6 +154,7 @@ fn a_rejection_names_the_line_and_the_cause_or_the_option() {
         ("contacts", "1,2,3\n", "line 1: ", "--columns"),
         ("contacts", "auth0|1|auth0|2\n", "line 1: ", "--separator"),
         ("contacts", "follower_id,followee_id\n1,2\n", "line 1: ", "--columns"),
+        ("blocks", "user_id,blocker_id\n1,2\n", "line 1: ", "--columns"),
         ("blocks", "user_id,blocked_by\n1,2\n", "line 1: ", "--columns"),
         ("groups", "user_id,guild\n1,2\n", "line 1: ", "--columns"),
         ("contacts --columns user,pal", "user,other\n1,2\n", "line 1: ", "no column \"pal\""),
