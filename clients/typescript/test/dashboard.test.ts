@@ -68,7 +68,8 @@ describe.runIf(executablePath)('the dashboard', () => {
   }
 
   beforeAll(async () => {
-    cluster = await Cluster.start();
+    // The sessions send no heartbeats, and must outlast all tests.
+    cluster = await Cluster.start({ ROLLCALL_PRESENCE__SESSION_TTL_MS: '3600000' });
     browser = await chromium.launch({ ...(executablePath && { executablePath }), args: ['--no-sandbox'] });
     admin = token('admin');
     for (const path of ['groups/globex/members/bob', 'groups/acme/members/bob']) {
