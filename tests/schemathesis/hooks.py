@@ -69,3 +69,9 @@ def filter_case(ctx, case):
     if "other" in path and path.get("other") == path.get("user"):
         return False
     return _fits(case.body, unquote(str(path.get("user"))))
+
+
+@schemathesis.hook
+def before_add_examples(ctx, examples):
+    # Cases that are built from the document's examples do not pass through `filter_case`.
+    examples[:] = [case for case in examples if _fits(case.body, None)]
