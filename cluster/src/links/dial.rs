@@ -11,7 +11,7 @@ use super::{
         PRESENCE_QUEUE_MAX_MESSAGES, PROTOCOL, RAFT_QUEUE_MAX_BYTES, RAFT_QUEUE_MAX_MESSAGES, UNREACHABLE_LOG_AFTER_MS,
     },
     link_context::{DialedMember, LaneSlot, LinkContext, LiveLane},
-    liveness::silence,
+    liveness::{KEEP_ALIVE, silence},
     local_addresses::address_hint,
     outbox::{Incoming, LaneOutbox, OutboxStream},
     pairing::OutgoingLane,
@@ -199,13 +199,15 @@ impl OpenLane {
     /// Reads responses until the lane ends, and returns how it ended.
     async fn read(&self, context: &LinkContext, incoming: &mut Incoming) -> String {
         let DialedLane { member, lane, live } = &self.dialed;
+        let pings = (*lane == Lane::Raft).then_some(&*live.outbox);
+        let mut expects_keep_alives = false;
         loop {
             let frame = tokio::select! {
                 biased;
                 frame = incoming.message() => frame,
                 reason = live.outbox.aborted() => return reason.into(),
-                () = silence(context.transport.keep_alive, &live.outbox), if *lane == Lane::Raft => {
-                    context.abort_presence_lanes(member, "the Raft lane timed out");
+                () = silence(context.transport.keep_alive, pings), if pings.is_some() || expects_keep_alives => {
+                    context.abort_presence_lanes(member, "another lane timed out");
                     return "nothing received within the keep-alive timeout".into();
                 }
             };
@@ -218,6 +220,9 @@ impl OpenLane {
                 let Ok(message) = message else { return "malformed frame".into() };
                 if message.kind == FrameKind::Goodbye {
                     return "closed by the peer".into();
+                }
+                if message.id == 0 {
+                    expects_keep_alives = message.kind == KEEP_ALIVE;
                 }
                 if !live.requests.complete(message) {
                     return "unexpected message kind".into();

@@ -35,7 +35,7 @@ pub(crate) const CONCURRENT_REQUESTS_MAX: usize = 4_096;
 pub(crate) const RAFT_RESPONSE_MAX_MS: u64 = 10_000;
 /// How long any response may take, ms, even if the request allows more.
 pub(crate) const RESPONSE_MAX_MS: u64 = 60_000;
-/// Silence after which a connection sends an HTTP/2 ping, ms. The Raft lane notices a dead peer sooner.
+/// Silence after which a connection sends an HTTP/2 ping, ms. The lanes notice a dead peer sooner.
 pub(crate) const HTTP2_PING_INTERVAL_MS: u64 = 2_000;
 /// How long that ping may take, ms. It waits behind a stream's window, which takes half as long at 2 Mbit/s.
 pub(crate) const HTTP2_PING_TIMEOUT_MS: u64 = 8_000;

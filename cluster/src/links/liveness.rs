@@ -1,7 +1,12 @@
-//! Judges a Raft lane by its progress.
+//! Judges a lane by its progress.
 //!
-//! The dialer gives up when it receives nothing, even after a ping. A ping can wait behind a large append, so the acceptor reports when
-//! bytes arrive that complete no request yet. Both messages have the id 0, which no request has, and every release tolerates them.
+//! The dialer of a Raft lane gives up when it receives nothing, even after a ping. A ping can wait behind a large append, so the acceptor
+//! reports when bytes arrive that complete no request yet.
+//!
+//! The acceptor of a presence lane sends keep-alives unasked, because a ping would wait behind all notifications. The dialer expects them
+//! from the first one on, since release 0.2.0 sends none.
+//!
+//! All these messages have the id 0, which no request has, and every release tolerates them.
 
 use super::{
     frame::{FrameKind, LaneMessage},
@@ -15,14 +20,21 @@ use std::{
 };
 use tokio::time::sleep;
 
+/// A keep-alive on a presence lane.
+pub(super) const KEEP_ALIVE: FrameKind = FrameKind::NoResponse;
+/// Suspends the timeout of a presence lane until the next keep-alive: a large response follows, and the dialer sees only whole frames.
+pub(super) const SUSPEND_TIMEOUT: FrameKind = FrameKind::Busy;
+
 /// The timeout passes in this many steps. However long this process is paused or starved of CPU time, that uses up only one.
 const TIMEOUT_STEPS: u32 = 4;
 
-/// Pings the peer, and returns when it has been silent for too long. The caller drops this future whenever a frame arrives.
-pub(super) async fn silence(keep_alive: KeepAlive, outbox: &LaneOutbox) {
+/// Pings the peer through `pings`, and returns when it has been silent for too long. The caller drops it whenever a frame arrives.
+pub(super) async fn silence(keep_alive: KeepAlive, pings: Option<&LaneOutbox>) {
     sleep(keep_alive.interval).await;
-    let ping = LaneMessage::new(FrameKind::Request, 0, RaftLaneRequest::Control(Vec::new()).encoded());
-    let _ = outbox.push(ping); // a full queue has other requests to respond to
+    if let Some(outbox) = pings {
+        let ping = LaneMessage::new(FrameKind::Request, 0, RaftLaneRequest::Control(Vec::new()).encoded());
+        let _ = outbox.push(ping); // a full queue has other requests to respond to
+    }
     for _ in 0..TIMEOUT_STEPS {
         sleep(keep_alive.timeout / TIMEOUT_STEPS).await;
     }
@@ -52,9 +64,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_pause_of_this_process_is_not_the_silence_of_its_peer() {
         let ((outbox, _stream), started) = (LaneOutbox::new(10, 1_000), Instant::now());
-        silence(KeepAlive::default(), &outbox).await;
+        silence(KeepAlive::default(), Some(&outbox)).await;
         assert_eq!(started.elapsed(), Duration::from_millis(1_500));
-        let mut silent = pin!(silence(KeepAlive::default(), &outbox));
+        let mut silent = pin!(silence(KeepAlive::default(), Some(&outbox)));
         for _ in 0..TIMEOUT_STEPS {
             assert!(futures::poll!(&mut silent).is_pending());
             advance(Duration::from_secs(10)).await;

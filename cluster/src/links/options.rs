@@ -24,7 +24,7 @@ impl fmt::Debug for TlsPem {
     }
 }
 
-/// How a node notices that its Raft lane to a peer is dead.
+/// How a node notices that a lane to a peer is dead.
 #[derive(Debug, Clone, Copy)]
 pub struct KeepAlive {
     /// How long the lane may be silent before a ping is sent.

@@ -7,13 +7,14 @@ use super::{
     frame::{FrameKind, LaneMessage, Messages},
     handshake::Lane,
     interface::Peer,
-    limits::{CONCURRENT_REQUESTS_MAX, RAFT_RESPONSE_MAX_MS, RESPONSE_MAX_MS},
+    limits::{CONCURRENT_REQUESTS_MAX, FRAME_MERGE_BYTES, RAFT_RESPONSE_MAX_MS, RESPONSE_MAX_MS},
     link_context::LinkContext,
-    liveness::report_progress,
+    liveness::{KEEP_ALIVE, SUSPEND_TIMEOUT, report_progress},
     outbox::{Incoming, LaneOutbox, Priority, PushError},
     pairing::IncomingLane,
     wire::{RaftLaneRequest, encode_response},
 };
+use crate::ticks::aligned_interval;
 use bytes::Bytes;
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use std::{sync::atomic::AtomicUsize, time::Duration};
@@ -56,13 +57,20 @@ impl<'a> LaneServer<'a> {
         received_bytes: &AtomicUsize,
     ) -> &'static str {
         let keep_alive = self.context.transport.keep_alive;
+        let mut keep_alives = aligned_interval(keep_alive.interval);
         let mut responses = PendingResponses::new();
         loop {
             tokio::select! {
                 biased;
                 reason = outbox.aborted() => return reason,
+                _ = keep_alives.tick(), if self.paired.is_some() => {
+                    let _ = outbox.push(LaneMessage::empty(KEEP_ALIVE)); // a full queue has other messages to show progress
+                }
                 Some((response, deadline)) = responses.next(), if !responses.is_empty() => {
                     let id = response.id;
+                    if self.lane == Lane::Presence && response.len() > FRAME_MERGE_BYTES {
+                        let _ = outbox.push(LaneMessage::empty(SUSPEND_TIMEOUT)); // a full queue rejects the response too
+                    }
                     // An append is awaited beyond its deadline.
                     let expires = (self.lane == Lane::Presence).then_some(deadline);
                     let pushed = match outbox.push_with(response, Priority::Normal, expires).map(drop) {

@@ -1,6 +1,6 @@
 //! Tests of links with little bandwidth, and of requests that are canceled before they leave.
 
-use super::support::{DEADLINE, NodeOptions, TestNode, heartbeat, introduce, linked, two};
+use super::support::{DEADLINE, NodeOptions, TestNode, heartbeat, introduce, linked, two, until};
 use crate::raft::{
     messages::RaftRequest,
     types::{CommittedLeader, LogId, RaftEntry},
@@ -8,8 +8,11 @@ use crate::raft::{
 use futures::FutureExt;
 use openraft::entry::RaftEntry as _;
 use rollcall_presence::{NodeName, PartitionId};
-use rollcall_testkit::proxy::{Links, Shape};
-use std::sync::Arc;
+use rollcall_testkit::proxy::{Cut, Links, Shape};
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering::Relaxed},
+};
 
 #[tokio::test]
 async fn a_lane_stays_up_while_one_append_takes_longer_than_the_keep_alive_timeout() {
@@ -37,4 +40,31 @@ async fn a_canceled_request_leaves_the_queue() {
         assert_eq!(response, None, "the queue is full");
     }
     assert!(a.request(&b, b"x").await.is_ok());
+}
+
+#[tokio::test]
+async fn a_presence_lane_outlasts_a_slow_response_but_not_the_silence_of_its_connection() {
+    let links = Links::default();
+    let (proxies, dialed) = (links.clone(), AtomicUsize::new(0));
+    // Each connection gets a proxy of its own.
+    let dial = Arc::new(move |_: &NodeName, address: &str| {
+        proxies.dial(&dialed.fetch_add(1, Relaxed).to_string(), "b", address)
+    });
+    let a = TestNode::start("a", NodeOptions { dial: Some(dial), ..NodeOptions::default() }).await;
+    let b = TestNode::start("b", NodeOptions::default()).await;
+    introduce(&[&a, &b]);
+    linked(&a, &b).await;
+    let echo = || a.link.request_presence(&b.name, vec![0; 80_000], DEADLINE);
+    echo().await.unwrap();
+    let presence = (0..100).map(|n: u32| n.to_string()).max_by_key(|proxy| links.bytes(proxy, "b")).unwrap();
+    links.shape(&presence, "b", Shape { bytes_per_s: Some(40_000), ..Shape::default() });
+    echo().await.unwrap();
+    // Its response follows the keep-alives that waited behind the large one.
+    a.request(&b, b"x").await.unwrap();
+
+    links.cut(&presence, "b", Cut::Silent);
+    assert!(a.request(&b, b"x").await.is_err());
+    assert!(a.received.count("-b") > 0, "the request timed out before the lane did");
+    until("the other side notices", || b.received.count("-a") > 0).await;
+    linked(&a, &b).await;
 }
