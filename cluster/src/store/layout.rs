@@ -7,6 +7,7 @@
 //! | `compacting/`, `state-copy-ID/` | the copies that a [rewrite](super::rewrite) makes of them |
 //! | `protocol-6` | empty; exists once the cluster has reached that version |
 
+pub(super) use super::space::STATE_DIR;
 use super::{checkpoint_row::CheckpointRow, disk::OpenDisk, fjall_disk::FjallDisk, metadata::BatchRow, wal_disk};
 use std::{
     fs::{self, File},
@@ -15,8 +16,6 @@ use std::{
     sync::Arc,
 };
 
-/// The directory of the state store.
-pub(super) const STATE_DIR: &str = "state";
 /// The directory of the copy of sled's database.
 pub(super) const COPY_DIR: &str = "compacting";
 /// The directory of a [preview](super::preview) or an [undo](super::undo). With this prefix, 0.2.0 also removes what a crash leaves of it.

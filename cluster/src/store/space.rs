@@ -3,13 +3,15 @@
 //! Only reading all rows shows how much of the database file is in use. The scrub does that, and saves the result for the next start. The
 //! saved result is a hint: without it a start does not compact, and with a wrong one it gives up at its time limit.
 
-use super::{layout::STATE_DIR, metadata::StateHeader, page_cache::files};
+use super::{metadata::StateHeader, page_cache::files};
 use crate::limits::{
     COMPACTED_PERCENT, COMPACTED_ROW_BYTES, COMPACTION_BYTES_PER_S, COMPACTION_ROWS_PER_S, DISK_AMPLE_BYTES,
     DISK_AVAILABLE_MIN_PERCENT,
 };
 use std::{fs, io, ops::AddAssign, os::unix::fs::MetadataExt as _, path::Path, time::Duration};
 
+/// The directory of the state store.
+pub(super) const STATE_DIR: &str = "state";
 /// The file with the last [`Measurement`], in the data directory.
 const MEASUREMENT_FILE: &str = "store-size";
 
