@@ -76,6 +76,7 @@ mod tests {
             monitor: false,
             rooms: Default::default(),
             until,
+            issued_at: None,
             key: Arc::default(),
             policy: Arc::default(),
             groups: None,
