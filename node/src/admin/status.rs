@@ -36,6 +36,9 @@ use std::{
 };
 use tokio::sync::Mutex;
 
+/// How long the status waits for a leadership transfer: a few round trips to a distant node.
+const TRANSFER_WAIT: Duration = Duration::from_secs(1);
+
 /// Builds the responses for an operator.
 pub struct ClusterView {
     cluster_id: String,
@@ -160,7 +163,7 @@ impl ClusterView {
         let placement = homes.peers().placement();
         let has_placement_leader = homes.peers().links().has_placement_leader();
         let (reports, mut warnings, details, mut gateways) =
-            join4(self.reports(), self.warnings(), self.details(), self.gateways()).await;
+            join4(self.reports_after_transfers(homes), self.warnings(), self.details(), self.gateways()).await;
         let mut nodes = self.nodes(node, &placement, has_placement_leader, &reports, &details);
         nodes.iter_mut().for_each(|node| node.gateways = gateways.remove(&node.name));
         // Without a quorum, a dead node cannot be declared so. Its replicas are missing, not catching up.
@@ -263,6 +266,24 @@ impl ClusterView {
             _ => None,
         });
         reports.await
+    }
+
+    /// During a leadership transfer, neither node reports that it leads. So if all members respond but a partition has no leader, this
+    /// asks again before the cluster is called unhealthy.
+    async fn reports_after_transfers(&self, homes: &Homes) -> Reports {
+        let (began, members) = (tokio::time::Instant::now(), homes.peers().placement().members.len());
+        let mut reports = self.reports().await;
+        while reports.len() == members
+            && began.elapsed() < TRANSFER_WAIT
+            && homes.partitions().iter().any(|home| led(&reports, home.id()).is_none())
+        {
+            tokio::time::sleep(TRANSFER_WAIT / 10).await;
+            for (node, mut later) in self.reports().await {
+                later.led.retain(|partition| led(&reports, partition.id).is_none());
+                reports.entry(node).and_modify(|report| report.led.append(&mut later.led));
+            }
+        }
+        reports
     }
 
     async fn details(&self) -> ClusterDetails {
