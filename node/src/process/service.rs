@@ -20,7 +20,7 @@ use crate::{
     webhooks::Webhooks,
     wire::{
         call::{self, Call},
-        request::{HomeError, ListedSession},
+        request::ListedSession,
     },
 };
 use async_trait::async_trait;
@@ -153,9 +153,8 @@ impl PresenceService for NodeService {
         if self.protocol_version() < PROTOCOL_WITH_RESTRICTIONS {
             return Ok(None);
         }
-        let (all, false) = self.request(user, call::restrictions(vec![user.clone()])).await? else {
-            return Err(HomeError::NoHome.into());
-        };
+        let call = || call::restrictions(vec![user.clone()]);
+        let (all, _) = Reads::of(&self.node).request_fresh(user, call, |(_, stale)| *stale).await?;
         Ok(all.first().and_then(|restrictions| restrictions.at(self.node.clock.unix_ms()).banned_until))
     }
 

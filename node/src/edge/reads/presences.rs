@@ -4,7 +4,7 @@
 //! steps, so that the response time does not tell them apart.
 
 use crate::{
-    base::limits::{PROFILE_READ_CONCURRENCY, SUBJECTS_PER_REQUEST},
+    base::limits::{HOME_POLL_MS, HOME_WAIT_MS, PROFILE_READ_CONCURRENCY, SUBJECTS_PER_REQUEST},
     edge::{connections::admission::Admission, node::Node, rosters::member::Times, watches::subscribe::Watches},
     routing::homes::Homes,
     time::clock::Clock,
@@ -16,7 +16,11 @@ use crate::{
 use futures::future::{try_join, try_join_all};
 use rollcall_api::service::{GroupScope, ServiceError, VisiblePresence};
 use rollcall_presence::{PartitionId, Profile, PublicPresence, UserId, Viewer, visibility::viewer_allows};
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+use tokio::time::{Instant, sleep};
 
 /// A request for presences at one home. Its response says whether they are stale.
 type PresenceCall = Call<(Vec<PublicPresence>, bool)>;
@@ -45,6 +49,24 @@ impl<'a> Reads<'a> {
     pub(crate) async fn request<R>(&self, user: &UserId, call: Call<R>) -> Result<R, ServiceError> {
         self.admission.admit_request()?;
         Ok(self.homes.request(user, call).await?)
+    }
+
+    /// Like [`request`](Self::request), but waits for the home where a replica would respond.
+    pub(crate) async fn request_fresh<R>(
+        &self,
+        user: &UserId,
+        call: impl Fn() -> Call<R>,
+        is_stale: fn(&R) -> bool,
+    ) -> Result<R, ServiceError> {
+        let deadline = Instant::now() + Duration::from_millis(HOME_WAIT_MS);
+        while Instant::now() < deadline {
+            let reply = self.request(user, call()).await?;
+            if !is_stale(&reply) {
+                return Ok(reply);
+            }
+            sleep(Duration::from_millis(HOME_POLL_MS)).await;
+        }
+        Err(HomeError::NoHome.into())
     }
 
     /// Whether the viewer still has the groups that it was read with. That needs no request if its home `confirmed` them a moment ago.

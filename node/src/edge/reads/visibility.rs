@@ -17,15 +17,15 @@ pub(crate) async fn explain(
     scope: &GroupScope,
 ) -> Result<Explanation, ServiceError> {
     let reads = Reads::of(node);
-    let ((by_user, mut groups), (by_viewer, of_viewer), (setting, _, stale), is_contact) = try_join4(
-        reads.request(user, call::check_viewer(user.clone(), vec![viewer.clone()])),
-        reads.request(viewer, call::check_viewer(viewer.clone(), vec![user.clone()])),
-        reads.request(user, call::status(user.clone())),
+    let ((by_user, mut groups), (by_viewer, of_viewer), (setting, ..), is_contact) = try_join4(
+        reads.request_fresh(user, || call::check_viewer(user.clone(), vec![viewer.clone()]), |(read, _)| read.stale),
+        reads.request_fresh(viewer, || call::check_viewer(viewer.clone(), vec![user.clone()]), |(read, _)| read.stale),
+        reads.request_fresh(user, || call::status(user.clone()), |(.., stale)| *stale),
         has_contact(&reads, user, viewer),
     )
     .await?;
     let partition = node.homes.partition(node.homes.partition_of(user)).ok_or(ServiceError::Internal)?;
-    if stale || by_user.stale || by_viewer.stale || !partition.reads.knows_visibility() {
+    if !partition.reads.knows_visibility() {
         return Err(HomeError::NoHome.into());
     }
     groups.retain(|group| scope.includes(group) && of_viewer.contains(group));
