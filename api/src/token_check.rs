@@ -67,6 +67,8 @@ impl TokenChecker {
         if let Some(Code::Banned | Code::ClaimRejected) = checked.as_ref().err().map(|problem| problem.code).or(failure)
         {
             self.denied.insert(&token.user, 0, None);
+        } else if failure.is_some() {
+            return Ok(()); // a retry would not help an invalid request
         }
         checked
     }
