@@ -34,6 +34,9 @@ def _fits(body, user):
     # These times cannot be in the future.
     if any((body.get(name) or 0) > time.time() * 1000 for name in ("at", "issued_before")):
         return False
+    # Such a cutoff is taken for seconds.
+    if 1e9 <= (body.get("issued_before") or 0) < 5e9:
+        return False
     # An id cannot be in both lists, or be the user's own.
     add, remove = body.get("add") or [], body.get("remove") or []
     if isinstance(add, list) and isinstance(remove, list):

@@ -210,6 +210,7 @@ async fn a_lifted_ban_and_a_newer_token_let_the_user_back_in() {
     old.open("web", "active").await;
 
     let cutoff_s = now_s();
+    service.post(revoke, json!({"issued_before": cutoff_s})).await.problem(400, "invalid_request");
     service.post(revoke, json!({"issued_before": (cutoff_s + 600) * 1_000})).await.problem(400, "invalid_request");
     let _ = service.post(revoke, json!({"issued_before": cutoff_s * 1_000})).await.must(204);
     let mut socket = client(&server, "alice", cutoff_s).connect("").await;

@@ -20,7 +20,7 @@ const LEEWAY_S: u64 = 10;
 const APP: &str = "main";
 /// Detects a time in a wrong unit. If the time divided by 1,000, 10^6 or 10^9 falls into this range of seconds (the years 2001 to
 /// 2128), it was meant as ms, µs or ns. Far larger numbers mean "never" and are accepted.
-const PLAUSIBLE_S: std::ops::Range<f64> = 1e9..5e9;
+pub(crate) const PLAUSIBLE_S: std::ops::Range<f64> = 1e9..5e9;
 
 /// The claims of a token by name. A value is parsed only when its claim is checked, so unchecked claims may hold anything.
 #[derive(Debug)]

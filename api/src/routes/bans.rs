@@ -2,6 +2,7 @@
 
 use crate::{
     api::Api,
+    auth::claims::PLAUSIBLE_S,
     clock::now_ms,
     http::{
         json_object::INTEGER_MAX,
@@ -79,6 +80,10 @@ pub(crate) async fn revoke_tokens(State(api): State<Api>, request: Request) -> H
     body.finish()?;
     if issued_before > Some(now_ms() + REVOCATION_AHEAD_MAX_MS) {
         return Err(Problem::invalid("issued_before", "must be at most a minute ahead; it is in Unix milliseconds"));
+    }
+    if issued_before.is_some_and(|cutoff| PLAUSIBLE_S.contains(&(cutoff as f64))) {
+        // It would sign the user off, and revoke nothing.
+        return Err(Problem::invalid("issued_before", "is in seconds, but must be in milliseconds"));
     }
     audit(&call, "keep_s", Some(keep_s));
     audit(&call, "issued_before", issued_before);
