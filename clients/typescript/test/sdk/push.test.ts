@@ -7,7 +7,7 @@ import { connect } from '../../src/index.js';
 import { Rollcall, RollcallError } from '../../src/server/index.js';
 import { Cluster } from '../support/cluster.js';
 import { script, until } from '../support/scripted.js';
-import { someone } from '../support/server.js';
+import { mint, someone } from '../support/server.js';
 
 const guide = await readFile('../../docs/guides/backend.md', 'utf8');
 const recipe = /^async function needsPush.*?^}$/ms.exec(guide)?.[0] ?? '';
@@ -40,6 +40,17 @@ async function activeClient(device = 'web', url = node.url) {
   await until(() => client.connectionState).toBe('connected');
   await expectDecision(user, 'no push');
   return { user, client };
+}
+
+/** A new cluster is still adding replicas, and cannot lose a node yet. */
+async function untilReplicated(): Promise<void> {
+  const token = mint(String(key).trimEnd(), {
+    sub: 'test',
+    scope: 'monitor',
+    exp: Math.floor(Date.now() / 1_000) + 600,
+  });
+  const status = () => fetch(`${node.url}/v1/cluster/status`, { headers: { authorization: `Bearer ${token}` } });
+  await until(async (): Promise<unknown> => (await status()).json()).toMatchObject({ moves: [] });
 }
 
 test('an active tab gets no push, and an idle one does', async () => {
@@ -97,6 +108,7 @@ test('a stale response causes a push', async () => {
 });
 
 test('a hung server causes a push after one short attempt, and the next call fails over', async () => {
+  await untilReplicated();
   const { user } = await activeClient();
   const rollcall = new Rollcall({ url: [otherNode.url, node.url], key });
   process.kill(otherNode.process, 'SIGSTOP');
@@ -106,6 +118,7 @@ test('a hung server causes a push after one short attempt, and the next call fai
 });
 
 test('a user whose node has died gets a push while they are still online', async () => {
+  await untilReplicated();
   const { user } = await activeClient('web', otherNode.url);
   process.kill(otherNode.process, 'SIGKILL');
   await until(() => backend.activity.query([user])).toMatchObject([{ state: 'disconnected', stale: false }]);
