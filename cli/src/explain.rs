@@ -10,7 +10,7 @@ use super::{
 };
 use rollcall_client::{Client, ClientError, Presence, Status};
 use rollcall_presence::GroupId;
-use serde::Deserialize;
+use serde::{Deserialize, de::IgnoredAny};
 use std::io::Write as _;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -43,6 +43,11 @@ struct Ban {
     banned: bool,
 }
 
+#[derive(Deserialize)]
+struct History {
+    entries: Vec<IgnoredAny>,
+}
+
 /// Prints the explanation.
 pub(crate) async fn run(options: &ExplainOptions) -> Result<(), Failure> {
     let client = Client::new(client::server(&options.client)?, Credentials::of(&options.client)?.service_tokens())?;
@@ -59,7 +64,8 @@ pub(crate) async fn run(options: &ExplainOptions) -> Result<(), Failure> {
     let (forward, reverse): (Visibility<'_>, Visibility<'_>) = (client.read(&forward)?, client.read(&reverse)?);
     let mut lines = vec![format!("{viewer} sees: {}", terminal::line(&forward.presence, terminal::now_ms()))];
     lines.extend(permission(viewer, user, &forward, &reverse));
-    lines.extend(state(user, &forward));
+    let history: History = client.read(&client.get(&format!("/v1/users/{user}/history?limit=1")).await?)?;
+    lines.extend(state(user, &forward, &history));
     for id in [user].into_iter().chain((viewer != user).then_some(viewer)) {
         match client.get(&format!("/v1/users/{id}/ban")).await.and_then(|text| client.read(&text)) {
             Ok(Ban { banned: true }) => {
@@ -120,14 +126,18 @@ fn permission(viewer: &str, user: &str, forward: &Visibility<'_>, reverse: &Visi
 }
 
 /// Why the user is offline, apart from the viewer's permission.
-fn state(user: &str, Visibility { visible, invisible, presence, .. }: &Visibility<'_>) -> Option<String> {
+fn state(
+    user: &str,
+    Visibility { visible, invisible, presence, .. }: &Visibility<'_>,
+    history: &History,
+) -> Option<String> {
     if *invisible {
         Some(format!("{user} is invisible, and looks offline to everyone. To end that: DELETE /v1/users/{user}/status"))
     } else if !visible || presence.status != Status::Offline {
         None
-    } else if presence.version == 0 {
+    } else if history.entries.is_empty() {
         Some(format!(
-            "{user} has never been online. Check that the user's tokens have exactly this ID, including its case."
+            "{user} has no session on record. Check that the user's tokens have exactly this ID, including its case."
         ))
     } else {
         Some(format!("{user} has no session. For the reason: GET /v1/users/{user}/history"))

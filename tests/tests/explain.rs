@@ -44,7 +44,8 @@ async fn following_the_advice_makes_a_user_visible() {
     assert_eq!(printed.lines().count(), 3, "{printed}");
 
     assert_eq!(service.put_bare("/v1/groups/a+b/members/cy").await.status, 204);
-    explain(&server, "bob cy", "cy has never been online");
+    assert_eq!(service.put("/v1/users/cy/last-seen", json!({"at": 1_732_400_000_000_u64})).await.status, 204);
+    explain(&server, "bob cy", "cy has no session on record");
     explain(&server, "bob cy --groups a+b", "both are members of a+b");
     explain(&server, "bob cy --groups other", "the token names no shared group (a+b)");
 }
