@@ -6,7 +6,20 @@ use super::options::{InputOptions, Kind};
 use crate::table::{Row, Separator, quote, words};
 
 /// Words that may reverse a relation, as in `user,blocked_by`.
-const DIRECTED: [&str; 8] = ["by", "of", "follower", "followee", "followed", "following", "follows", "sees"];
+const DIRECTED: [&str; 12] = [
+    "by",
+    "of",
+    "follower",
+    "followee",
+    "followed",
+    "following",
+    "follows",
+    "see",
+    "sees",
+    "watched",
+    "watches",
+    "watching",
+];
 /// Maximum columns that a message lists.
 const LISTED_MAX: usize = 30;
 
@@ -37,7 +50,7 @@ impl Columns {
         let required = required.ok_or_else(|| {
             format!(
                 "cannot tell which columns are `{one}` and `{other}` among {}: pass their names or numbers in that \
-                 order, as in --columns 1,2 (or --separator, if the line was split wrongly)",
+                 order with --columns (or --separator, if the line was split wrongly)",
                 list(first.texts())
             )
         })?;
@@ -146,8 +159,8 @@ fn by_name(options: &InputOptions, header: &Row, filled: &[usize]) -> Option<[us
         ([one], [other], _) => Some([*one, *other]),
         (_, _, [one, other]) => {
             let is_directed = header.texts().flat_map(words).any(|word| DIRECTED.contains(&&*word));
-            // The keys of an object have no reliable order.
-            let is_unordered = header.separator == Separator::Json && first.is_empty() && second.is_empty();
+            // Join tables have no usual order of columns.
+            let is_unordered = options.kind.is_list() && first.is_empty() && second.is_empty();
             let lacks_name = options.kind == Kind::Profiles && !stem(header.text(*other)).contains("name");
             // Under `user_id,blocker_id`, the second user owns the list.
             let is_owner_last = options.kind.is_list() && find(synonyms(options.kind)[0]).contains(other);

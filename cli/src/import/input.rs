@@ -50,6 +50,7 @@ pub(super) struct Input {
     pub(super) invalid: usize,
     /// The rows whose profile or time is null.
     pub(super) null: usize,
+    has_header: bool,
 }
 
 /// Reads `source` to its end. `report` receives the messages for the user.
@@ -79,7 +80,7 @@ pub(super) fn read(
     if is_header {
         report(columns.describe(options.kind, &first));
     }
-    let mut input = Input { plan: Plan::new(options.kind), rows: 0, invalid: 0, null: 0 };
+    let mut input = Input { plan: Plan::new(options.kind), rows: 0, invalid: 0, null: 0, has_header: is_header };
     let (mut next, mut known_keys) = (Some(first.clone()), table.keys.len());
     while let Some(row) = next {
         if !(is_header && row.repeats(&first)) {
@@ -140,12 +141,7 @@ impl Input {
 
     fn add_valid(&mut self, row: &Row, columns: &Columns, options: &InputOptions, now_ms: u64) -> Result<(), String> {
         check_shape(row, columns)?;
-        // Only a row with a new id is examined, which keeps the others fast.
-        let is_declared_data = options.verbatim_ids || options.no_header;
-        if !is_declared_data
-            && !self.plan.ids.contains(row.text(columns.required[0]))
-            && is_like_header(columns.required.map(|at| row.text(at)))
-        {
+        if self.is_stray_header(columns.required.map(|at| row.text(at)), options) {
             return Err(
                 "this looks like a header: pass --skip-lines for a title above it, or --verbatim-ids if it is data"
                     .into(),
@@ -172,11 +168,24 @@ impl Input {
                 None => self.null += 1,
             },
             Kind::LastSeen => match row.cells.get(columns.required[1]).filter(|cell| !cell.is_null()) {
-                Some(cell) => plan.add_time(number, values::time(&cell.text, options, now_ms)?),
-                None => self.null += 1,
+                // MySQL writes a zero date for "never".
+                Some(cell) if !cell.text.starts_with("0000-00-00") => {
+                    plan.add_time(number, values::time(&cell.text, options, now_ms)?)
+                }
+                _ => self.null += 1,
             },
         }
         Ok(())
+    }
+
+    /// Below a header, ids such as `user_a` or `owner` are data. Only rows with a new id are examined, which keeps the others fast.
+    fn is_stray_header(&self, cells: [&str; 2], options: &InputOptions) -> bool {
+        if options.verbatim_ids || options.no_header || self.plan.ids.contains(cells[0]) {
+            return false;
+        }
+        let is_obvious =
+            cells == options.kind.columns() || cells.iter().all(|text| text.to_ascii_lowercase().ends_with("id"));
+        (is_obvious || !self.has_header) && is_like_header(cells)
     }
 
     fn finish(mut self, options: &InputOptions) -> Result<Self, InputError> {

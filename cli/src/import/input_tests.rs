@@ -46,7 +46,7 @@ fn exports_of_contacts_load_without_options() {
         "007\tauth0|5\nann\t007\n",
         // mysql: --batch, --table, and without column names.
         "user_id\tfriend_id\n007\tauth0|5\nann\t007\n",
-        "+-----+---------+\n| x   | y       |\n+-----+---------+\n| 007 | auth0|5 |\n| ann | 007     |\n+-----+---------+\n2 rows in set (0.00 sec)\n",
+        "+-----+---------+\n| a   | b       |\n+-----+---------+\n| 007 | auth0|5 |\n| ann | 007     |\n+-----+---------+\n2 rows in set (0.00 sec)\n",
         "+-----+---------+\n| 007 | auth0|5 |\n| ann | 007     |\n+-----+---------+\n",
         // Spreadsheets.
         "\u{feff}User ID,Friend ID\r\n007,auth0|5\r\nann,007\r\n",
@@ -77,7 +77,7 @@ fn headers_and_columns_are_detected_or_selected() {
     assert_all_load(
         r#"1 {"add":["123456789012345678901"]}"#,
         &[
-            ("contacts", "Benutzer;Freund\n1;123456789012345678901\n"),
+            ("contacts --columns 1,2", "Benutzer;Freund\n1;123456789012345678901\n"),
             ("contacts", "user_id|friend_id\n1|123456789012345678901\n(1 row)\n"),
             ("contacts", "{\"user\":1,\"other\":123456789012345678901}"),
             ("contacts", "user1 user2\n1 123456789012345678901\n"),
@@ -97,6 +97,7 @@ fn headers_and_columns_are_detected_or_selected() {
             ("contacts --verbatim-ids --mutual --header", "wer,wen\nann,nan\n"),
         ],
     );
+    assert_all_load(r#"team-a {"add":["owner"]}"#, &[("groups", "group,user\nteam-a,owner\n")]);
     let late = format!("ann,bob\n{}bob,ann\n", "cy,dee\n".repeat(300));
     assert!(import("contacts", late.as_bytes()).is_ok(), "the ids of the first row recur after the sample");
 }
@@ -126,7 +127,7 @@ fn every_form_of_a_time_gives_the_same_time() {
     assert_all_load(
         r#"ann {"at":1732400040000}"#,
         &[
-            ("last-seen", "ann,1732400040.000000\nann,1732400000\nbob,NULL\ncy,\n"),
+            ("last-seen", "ann,1732400040.000000\nann,1732400000\nbob,NULL\ncy,\ndee,0000-00-00 00:00:00\n"),
             ("last-seen", "user,time\nann,1732400040000\n"),
             ("last-seen", "last_seen_at,id\n1732400040000000,ann\n"),
             ("last-seen", "ann,2024-11-23T22:14:00.000Z\n"),
@@ -156,6 +157,8 @@ fn a_rejection_names_the_line_and_the_cause_or_the_option() {
         ("contacts", "follower_id,followee_id\n1,2\n", "line 1: ", "--columns"),
         ("blocks", "user_id,blocker_id\n1,2\n", "line 1: ", "--columns"),
         ("blocks", "user_id,blocked_by\n1,2\n", "line 1: ", "--columns"),
+        ("groups", "employee_id,department_id\n1,2\n", "line 1: ", "--columns"),
+        ("contacts", "user,can_see\n1,2\n", "line 1: ", "--columns"),
         ("groups", "user_id,guild\n1,2\n", "line 1: ", "--columns"),
         ("contacts --columns user,pal", "user,other\n1,2\n", "line 1: ", "no column \"pal\""),
         ("contacts", "1,2\n\n3,NULL\n", "line 3: ", "null marker"),

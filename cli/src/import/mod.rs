@@ -92,7 +92,7 @@ async fn send(client: Client, plan: &Plan, concurrency: usize) -> Result<(), Fai
 }
 
 /// Such as `4 contacts of 3 users from 2 rows`.
-fn summary(Input { plan, rows, invalid, null }: &Input) -> String {
+fn summary(Input { plan, rows, invalid, null, .. }: &Input) -> String {
     let mut text = counted(plan.entries(), plan.kind.entry());
     if plan.kind.is_list() {
         text += &format!(" of {}", counted(plan.owners.len(), plan.kind.columns()[0]));
