@@ -22,6 +22,8 @@ pub(crate) struct LocalHealth {
     pub sync_p99: Option<Duration>,
     pub catching_up: Vec<NodeName>,
     pub has_wrong_clock: bool,
+    /// Whether it leads any partition.
+    pub leads: bool,
 }
 
 #[derive(Debug, Default)]
@@ -72,6 +74,9 @@ impl Detector {
         let suspects = self.suspects(now);
         let disk = self.slow_syncs(local.longest_sync, now).map(|latency| (SlowCause::Disk, latency));
         let responses = self.slow_responses(local.members, now).map(|latency| (SlowCause::Responses, latency));
+        // A leader is exempt: client load can make it lag, and must not cause transfers.
+        let is_behind = !local.leads && !self.floor.is_zero() && self.is_catching_up(&self.me, now);
+        self.hold.set_behind(is_behind, now);
         self.own = HealthReport {
             health: NodeHealth {
                 // A process that is paused also measures long syncs.

@@ -1,4 +1,4 @@
-//! The hysteresis: how long a node that was slow gets no leadership.
+//! The hysteresis: how long a node that was slow, or far behind, gets no leadership.
 
 use super::report::{SlowCause, Slowness};
 use crate::limits::{HEALTH_WINDOW, HOLD_MAX, HOLD_MIN, RELAPSE_WITHIN};
@@ -11,14 +11,26 @@ pub(super) struct Hold {
     state: Option<Slowness>,
     last_slow: Option<Instant>,
     duration: Duration,
+    behind_since: Option<Instant>,
+    last_far_behind: Option<Instant>,
 }
 
 impl Hold {
+    /// Takes whether this node is catching up. If that lasts, its link or disk has little to spare, and it waits like a slow node.
+    pub(super) fn set_behind(&mut self, is_behind: bool, now: Instant) {
+        self.behind_since = is_behind.then(|| self.behind_since.unwrap_or(now));
+        if self.behind_since.is_some_and(|since| now - since > HEALTH_WINDOW) {
+            self.last_far_behind = Some(now);
+        }
+    }
+
     /// Takes what is slow now, if anything is.
     pub(super) fn update(&mut self, finding: Option<(SlowCause, Duration)>, now: Instant) -> Option<Slowness> {
         let well_for = self.last_slow.map_or(Duration::MAX, |at| now - at);
         let Some((cause, latency)) = finding else {
-            self.state = (well_for < self.duration).then_some(Slowness::Recovering(self.duration));
+            let after_catch_up = self.last_far_behind.filter(|at| now - *at < HOLD_MIN).map(|_| HOLD_MIN);
+            self.state =
+                (well_for < self.duration).then_some(self.duration).or(after_catch_up).map(Slowness::Recovering);
             return self.state;
         };
         if well_for > RELAPSE_WITHIN {

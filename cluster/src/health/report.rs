@@ -18,7 +18,7 @@ pub enum SlowCause {
 pub enum Slowness {
     /// It is slow, with this p90 latency when that was detected.
     Slow(SlowCause, Duration),
-    /// It was slow, and must be well for this long in all.
+    /// It was slow or far behind, and must be well for this long in all.
     Recovering(Duration),
 }
 

@@ -2,7 +2,7 @@
 
 use super::{
     detector::{Detector, LocalHealth},
-    report::{SlowCause, Slowness},
+    report::{HealthReport, SlowCause, Slowness},
 };
 use crate::limits::HEALTH_PROBE_INTERVAL;
 use rollcall_presence::NodeName;
@@ -128,4 +128,22 @@ fn a_node_is_catching_up_while_a_live_leader_says_so() {
     let other = &mut detectors[1].1;
     other.record_report(name(2), 1, report, now);
     assert!(other.is_catching_up(&name(0), now) && !other.is_catching_up(&name(0), now + ms(6_000)));
+}
+
+#[test]
+fn after_a_long_catch_up_a_node_that_leads_nothing_waits_for_a_minute() {
+    let is_held = |leads: bool, behind_s: u64, until_s: u64| {
+        let (mut detector, began) = (Detector::new(name(0), 1, ms(100)), Instant::now());
+        for second in 0..until_s {
+            let now = began + Duration::from_secs(second);
+            let catching_up = if second < behind_s { vec![name(0)] } else { Vec::new() };
+            detector.record_report(name(1), 1, HealthReport { catching_up, ..HealthReport::default() }, now);
+            detector.update(LocalHealth { members: 3, leads, ..LocalHealth::default() }, now);
+        }
+        detector.last_report(&name(0)).unwrap().health.slowness.is_some()
+    };
+    assert!(is_held(false, 10, 65));
+    assert!(!is_held(false, 10, 75));
+    assert!(!is_held(false, 4, 20), "a short catch-up");
+    assert!(!is_held(true, 10, 20), "a leader under load");
 }

@@ -2,6 +2,7 @@
 
 use super::{Controller, message::MembershipRequest};
 use crate::{
+    group_ids::PLACEMENT,
     health::{
         detector::LocalHealth,
         report::{HealthReport, HealthStats},
@@ -54,6 +55,7 @@ impl Controller {
             longest_sync: syncs.take_longest(),
             sync_p99: syncs.p99(),
             catching_up: replicas.nodes_behind(CATCHING_UP_MS).into_iter().collect(),
+            leads: replicas.replicas().iter().any(|(id, replica)| *id != PLACEMENT && replica.is_leader()),
             has_wrong_clock: self.unix_ms().abs_diff((self.context.wall_clock)()) > CLOCK_SKEW_MAX_MS,
         };
         let mut health = self.health.lock();

@@ -44,7 +44,7 @@ fn describe(name: &NodeName, slowness: Slowness) -> (WarningCode, String) {
         }
         Slowness::Recovering(hold) => (
             WarningCode::NodeRecovering,
-            format!("{name} was slow, and leads again once it has been well for {} s", hold.as_secs()),
+            format!("{name} was slow or far behind, and leads again once it has been well for {} s", hold.as_secs()),
         ),
     }
 }
