@@ -158,7 +158,9 @@ impl Controller {
         );
         self.record_removal();
         self.mark_isolated();
-        self.context.replica_set.stop().await;
+        // In a task of its own: a stopping node aborts this one, and openraft panics later if a shutdown is cancelled.
+        let replica_set = Arc::clone(&self.context.replica_set);
+        let _ = tokio::spawn(async move { replica_set.stop().await }).await;
         // The replicas are of no use anymore. The data stays on disk.
         for partition in self.context.replica_set.partitions() {
             partition.detach();
