@@ -8,6 +8,7 @@ use crate::{
     },
     edge::sync::driver::{HomeLost, HomeSync},
     wire::{
+        announcement::HeldSession,
         leader_term::LeaderTerm,
         peer::{PeerReply, PeerRequest},
         request::{HomeReply, HomeRequest},
@@ -62,9 +63,17 @@ impl HomeSync {
             let RoomReply::Missing(flags) = self.request_rooms(partition, request).await? else { break };
             is_missing.extend(flags);
         }
-        let missing = members.iter().enumerate().filter(|(at, it)| *is_missing.get(*at).unwrap_or(&it.may_have_left));
-        let missing = missing.map(|(at, it)| (at, &it.user, &it.session)).collect();
-        for at in fence::superseded(&self.homes, missing).await {
+        let mut doubtful = Vec::new();
+        for (at, member) in members.iter().enumerate() {
+            if *is_missing.get(at).unwrap_or(&member.is_removed) {
+                doubtful.push((at, &member.user, member.session.clone()));
+            } else if at >= is_missing.len() && member.is_outdated {
+                // A resumed session may be about to join again, so only an ended one counts. No connection is newer than this.
+                doubtful.push((at, &member.user, HeldSession { attachment: u32::MAX, ..member.session.clone() }));
+            }
+        }
+        let sessions = doubtful.iter().map(|(at, user, session)| (*at, *user, session)).collect();
+        for at in fence::superseded(&self.homes, sessions).await {
             let member = &members[at];
             rooms.leave(member.number, &member.room.id);
             member.room.remove(member.number);

@@ -186,8 +186,10 @@ pub(crate) struct ReportedMember {
     pub(crate) number: u64,
     pub(crate) user: UserId,
     pub(crate) session: HeldSession,
-    /// Whether the last home has removed it, or the cluster has run without this node.
-    pub(crate) may_have_left: bool,
+    /// Whether the last home has removed it.
+    pub(crate) is_removed: bool,
+    /// Whether the cluster has run without this node, which may have missed a removal.
+    pub(crate) is_outdated: bool,
 }
 
 /// What is to be done for a room.
@@ -253,9 +255,8 @@ impl LocalRoom {
         let state = self.state.lock();
         let reported = state.locals.iter().filter(|(_, local)| local.is_reported()).filter_map(|(number, local)| {
             let is_removed = local.membership.as_ref().is_some_and(|own| !state.mirror.contains(&own.member));
-            let (user, session, may_have_left) =
-                (local.user.clone(), local.session.clone()?, is_removed || state.is_outdated);
-            Some(ReportedMember { room: self.clone(), number: *number, user, session, may_have_left })
+            let (user, session, is_outdated) = (local.user.clone(), local.session.clone()?, state.is_outdated);
+            Some(ReportedMember { room: self.clone(), number: *number, user, session, is_removed, is_outdated })
         });
         reported.collect()
     }
