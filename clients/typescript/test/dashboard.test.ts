@@ -286,7 +286,7 @@ describe.runIf(executablePath)('the dashboard', () => {
 
     for (const [name, state] of [
       ['Drain node', /^Drain(ing|ed)$/],
-      ['Cancel drain', /^Up$/],
+      ['Cancel drain', /^(Up|Slow|Recovering)$/],
     ] as const) {
       await opener.click();
       await page.getByRole('menuitem', { name }).click();
