@@ -65,7 +65,7 @@ fn counted() -> (Arc<MemoryDisk>, Replica) {
 fn a_change_of_a_cold_user_reads_and_writes_only_the_record() {
     let (disk, mut replica) = counted();
     replica.run(5, &id("alice"), put_status("first"));
-    assert_eq!(cost(&disk, &mut replica, open("a")), (1, 0, 2), "with the live index");
+    assert_eq!(cost(&disk, &mut replica, open("a")), (2, 0, 2), "with the ban and the live index");
     let costs: Vec<_> = (0..200).map(|n| cost(&disk, &mut replica, put_status(&format!("text {n}")))).collect();
     assert!(costs.iter().filter(|cost| **cost == (1, 0, 1)).count() >= 175, "{costs:?}");
     assert!(costs.iter().all(|(gets, scans, _)| *gets <= 2 && *scans == 0), "{costs:?}");
