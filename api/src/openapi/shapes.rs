@@ -165,12 +165,9 @@ fn cluster() -> Vec<(&'static str, Shape)> {
         ),
         (
             "ReplicationRequest",
-            request(
-                "The new replication factor.",
-                &["replication"],
-                [("replication", integer_enum("Replicas per partition.", &[3, 5]))],
-            ),
+            request("The new replication factor.", &["replication"], [("replication", named("ReplicationFactor"))]),
         ),
+        ("ReplicationFactor", integer_enum("Replicas per partition.", &[3, 5])),
         ("AppliedIndexes", map(applied, "The applied index of each replica, keyed by node name.")),
     ]
 }
