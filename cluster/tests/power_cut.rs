@@ -224,14 +224,18 @@ async fn everything_acknowledged_survives_a_power_cut() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_the_last_sync_a_power_cut_loses_writes_and_the_next_start_says_so() {
-    let Some(volume) = volume_or_skip() else { return };
-    let mut acknowledged = Acknowledged::new();
-    write_and_cut(&volume, false, 400, &mut acknowledged);
-    match missing(&volume, &acknowledged).await {
-        Err(StartError::Corrupt { .. }) => {}
-        Err(other) => panic!("{other}"),
-        Ok(missing) => panic!("{missing} of {} writes were lost without a word", acknowledged.len()),
+    // Unsynced data may reach the disk anyway, so not every cut loses some.
+    for _ in 0..10 {
+        let Some(volume) = volume_or_skip() else { return };
+        let mut acknowledged = Acknowledged::new();
+        write_and_cut(&volume, false, 400, &mut acknowledged);
+        match missing(&volume, &acknowledged).await {
+            Err(StartError::Corrupt { .. }) => return,
+            Err(other) => panic!("{other}"),
+            Ok(missing) => assert_eq!(missing, 0, "of {} writes were lost without an error", acknowledged.len()),
+        }
     }
+    panic!("no power cut lost a write");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
