@@ -141,7 +141,7 @@ const NODE_BUGS: [Expectation; injected_bugs::ALL.len()] = [
     ("dead-stay-in-rooms", &["room-lists"], 50),
     ("resume-ignores-lists", &["no-revived-view"], 50),
     ("group-kept-after-leaving", &["subject-revocation"], WHOLE_NODE_SEEDS),
-    ("group-lease-ignored", &["viewer-revocation"], WHOLE_NODE_SEEDS),
+    ("group-lease-ignored", &["viewer-revocation"], 200),
     ("group-list-only-adds", &["rosters-converge"], WHOLE_NODE_SEEDS),
     ("exits-not-held", &["no-false-exit"], WHOLE_NODE_SEEDS),
     ("stored-occupants-ignored", &["no-lost-exit"], WHOLE_NODE_SEEDS),
@@ -152,6 +152,10 @@ const NODE_BUGS: [Expectation; injected_bugs::ALL.len()] = [
     ("replaced-gateway-ends-sessions", &["no-false-offline"], 50),
     ("gateways-not-awaited", &["no-false-exit"], 400),
 ];
+
+/// Seeds that are tried first, for bugs that few seeds expose. They only save time.
+const LIKELY_SEEDS: [(&str, u64); 4] =
+    [("promise-assumed", 25), ("group-lease-ignored", 60), ("exits-not-held", 21), ("stored-occupants-ignored", 19)];
 
 const CONSENSUS_BUGS: [Expectation; rollcall_cluster::injected::ALL.len()] = [
     ("no-sync-data", &["starts-again", "acknowledged-is-kept"], 100),
@@ -260,7 +264,8 @@ fn is_caught((bug, checks, seeds_max): &Expectation, scope: Scope) -> Result<boo
     let needs_webhook = checks.iter().all(|check| check.ends_with("-exit"));
     let seeds = seeds.filter(|seed| !needs_webhook || has_room_webhook(*seed));
     let seeds = seeds.filter(|seed| !bug.contains("gateway") || has_gateways(*seed));
-    let seeds: Vec<u64> = seeds.filter(|seed| !bug.starts_with("group-") || has_groups(*seed)).collect();
+    let mut seeds: Vec<u64> = seeds.filter(|seed| !bug.starts_with("group-") || has_groups(*seed)).collect();
+    seeds.sort_by_key(|seed| !LIKELY_SEEDS.contains(&(*bug, *seed)));
     let check_in =
         |output: &str| checks.iter().find(|check| output.lines().any(|line| line.starts_with(&format!("{check}: "))));
     let mut seeds = &seeds[..];
