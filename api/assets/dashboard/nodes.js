@@ -139,7 +139,8 @@ function removalRisks(node, status) {
   const missing = others.filter(isMissing).map(({ name }) => name);
   const risks = [];
   if (left < 3) risks.push(`Only ${format.plural(left, 'node')} will be up: another failure would cause an outage.`);
-  else if (left < status.ring.replication) risks.push(`Only ${String(left)} nodes will be up: too few for five replicas.`);
+  else if (left < status.ring.replication)
+    risks.push(`Only ${String(left)} nodes will be up: too few for five replicas.`);
   if (missing.length) {
     risks.push(`Unreachable: ${missing.join(', ')}. Some partitions may be left with one replica, or none.`);
   }
