@@ -371,5 +371,8 @@ pub const EPOCH_CLAIMS_MAX: u32 = 4;
 pub const EPOCH_CLAIM_JITTER_MS: u64 = 200;
 /// Profiles that one query reads concurrently, at about 4 KiB each.
 pub const PROFILE_READ_CONCURRENCY: usize = 64;
+/// How long a thread for blocking work may be idle, ms. Idle threads take turns as workers, and each then keeps megabytes of partly used heap
+/// pages until it ends. With tokio's 10 s, periodic reads from the disk keep every thread of a past burst alive.
+pub const IDLE_THREAD_MS: u64 = 100;
 /// Threads for blocking work under `RLIMIT_DATA`, which counts about 4 MB for the stack and the heap pages of each.
 pub const BLOCKING_THREADS_WITH_DATA_LIMIT: usize = 6;

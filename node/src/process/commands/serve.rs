@@ -3,7 +3,7 @@
 //! Owns the options that are settings. Their values override the environment and the settings file.
 
 use crate::{
-    base::limits::BLOCKING_THREADS_WITH_DATA_LIMIT,
+    base::limits::{BLOCKING_THREADS_WITH_DATA_LIMIT, IDLE_THREAD_MS},
     process::{
         data_dir, logging,
         reload::SettingsSource,
@@ -16,6 +16,7 @@ use rustix::process::{Resource, getrlimit};
 use std::{
     io::{self, Write as _},
     path::PathBuf,
+    time::Duration,
 };
 use tracing_subscriber::filter::ParseError;
 
@@ -126,6 +127,7 @@ fn serve(options: &ServeOptions, loaded: Loaded) -> Result<(), ServeCommandError
     let again = options.clone();
     let source = SettingsSource::new(options.config.clone(), move || load(&again).map(|loaded| loaded.settings));
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    runtime.thread_keep_alive(Duration::from_millis(IDLE_THREAD_MS));
     if getrlimit(Resource::Data).current.is_some() {
         runtime.max_blocking_threads(BLOCKING_THREADS_WITH_DATA_LIMIT);
     }
