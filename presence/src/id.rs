@@ -4,7 +4,7 @@ use crate::limits::{DEVICE_MAX_BYTES, NODE_NAME_MAX_BYTES, SESSION_ID_MAX_BYTES,
 use alloc::{string::String, sync::Arc};
 use bincode::{
     BorrowDecode, Decode, Encode,
-    de::{BorrowDecoder, Decoder},
+    de::{BorrowDecoder, Decoder, read::Reader as _},
     enc::Encoder,
     error::{DecodeError, EncodeError},
 };
@@ -18,6 +18,17 @@ pub struct InvalidId {
     pub what: &'static str,
     /// The complete rule that the text breaks.
     pub rule: &'static str,
+}
+
+/// Decodes a string without allocating. No identifier is longer than a user id can be.
+fn decode_text<'a>(
+    decoder: &mut impl Decoder,
+    buffer: &'a mut [u8; USER_ID_MAX_BYTES],
+) -> Result<&'a str, DecodeError> {
+    let bytes = buffer.get_mut(..usize::decode(decoder)?).ok_or(DecodeError::LimitExceeded)?;
+    decoder.claim_bytes_read(bytes.len())?;
+    decoder.reader().read(bytes)?;
+    str::from_utf8(bytes).map_err(|inner| DecodeError::Utf8 { inner })
 }
 
 macro_rules! identifier {
@@ -83,11 +94,12 @@ macro_rules! identifier {
 
         impl<C> Decode<C> for $name {
             fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
-                let text = String::decode(decoder)?;
-                $(if $internal(&text).is_some() {
+                let mut buffer = [0; USER_ID_MAX_BYTES];
+                let text = decode_text(decoder, &mut buffer)?;
+                $(if $internal(text).is_some() {
                     return Ok(Self(text.into()));
                 })?
-                Self::new(&text).map_err(|_| DecodeError::Other($what))
+                Self::new(text).map_err(|_| DecodeError::Other($what))
             }
         }
 
@@ -319,5 +331,13 @@ mod tests {
     fn a_decoded_id_is_checked_too() {
         let raw = crate::codec::encode(&"not a user id".to_string());
         assert!(crate::codec::decode::<UserId>(&raw).is_err());
+    }
+
+    #[test]
+    fn the_longest_id_is_decoded_and_a_longer_or_truncated_one_is_not() {
+        let [longest, longer] = [128, 129].map(|length| crate::codec::encode(&"x".repeat(length)));
+        assert_eq!(crate::codec::decode::<RoomId>(&longest).unwrap().len(), 128);
+        assert!(crate::codec::decode::<RoomId>(&longer).is_err());
+        assert!(crate::codec::decode::<RoomId>(&longest[..100]).is_err());
     }
 }
