@@ -3,6 +3,7 @@
 //! Every change of a row is made here too, while readers wait. So memory never has an outdated row, and no result depends on what it has.
 
 pub(crate) mod budget;
+mod byte_strings;
 mod ids;
 mod indexes;
 pub(super) mod table;

@@ -81,7 +81,7 @@ impl Resident {
     }
 
     pub(in crate::state) fn user(&self, id: &[u8]) -> Option<&ResidentUser> {
-        self.users.find(self.hasher.hash_one(id), |user| *user.id == *id)
+        self.users.find(self.hasher.hash_one(id), |user| user.id() == id)
     }
 
     /// What `read` finds in the user's rows; the default if there are known to be none.
@@ -92,7 +92,7 @@ impl Resident {
     /// The row at `key`, if there is one.
     pub(in crate::state) fn get(&self, key: &[u8]) -> Option<Option<Bytes>> {
         if key >= key::INDEXES {
-            return Some(self.indexes.as_ref()?.rows()?.get(key).map(|value| Bytes::from(&**value)));
+            return Some(self.indexes.as_ref()?.rows()?.get(key).map(|row| Bytes::from(row.value())));
         }
         let (id, suffix) = key::split_user(key).filter(|(_, suffix)| is_resident(suffix))?;
         self.read_user(id, |user| Some(user.get(suffix, &self.budget.ids)))
@@ -107,7 +107,7 @@ impl Resident {
             let mut rows =
                 self.indexes.as_ref()?.rows()?.range::<[u8], _>((Bound::Included(from), Bound::Excluded(to)));
             let row = if is_last { rows.next_back() } else { rows.next() };
-            return Some(row.map(|(key, value)| (key.to_vec(), value.to_vec())));
+            return Some(row.map(|row| (row.key().to_vec(), row.value().to_vec())));
         }
         let (id, first) = key::split_user(from).filter(|(_, suffix)| is_resident(suffix))?;
         let prefix = &from[..from.len() - first.len()];
@@ -142,7 +142,7 @@ impl Resident {
         }
         let Some((id, suffix)) = key::split_user(key).filter(|(_, suffix)| is_resident(suffix)) else { return };
         let ids = &self.budget.ids;
-        if let Ok(mut entry) = self.users.find_entry(self.hasher.hash_one(id), |user| *user.id == *id) {
+        if let Ok(mut entry) = self.users.find_entry(self.hasher.hash_one(id), |user| user.id() == id) {
             self.user_bytes -= entry.get().bytes();
             entry.get_mut().set(suffix, value, ids);
             if entry.get().is_empty() {
@@ -164,8 +164,8 @@ impl Resident {
     /// Adds or replaces a user.
     pub(in crate::state) fn insert(&mut self, user: ResidentUser) {
         self.user_bytes += user.bytes();
-        let hash = |user: &ResidentUser| self.hasher.hash_one(&*user.id);
-        match self.users.entry(hash(&user), |known| known.id == user.id, hash) {
+        let hash = |user: &ResidentUser| self.hasher.hash_one(user.id());
+        match self.users.entry(hash(&user), |known| known.id() == user.id(), hash) {
             Entry::Occupied(known) => {
                 let old = std::mem::replace(known.into_mut(), user);
                 self.release(old);

@@ -1,6 +1,9 @@
 //! The rows of one user in memory. A chunk of a list holds [interned ids](super::ids); other rows keep their stored form.
 
-use super::ids::{IdHandle, IdTable};
+use super::{
+    byte_strings::ByteStrings,
+    ids::{IdHandle, IdTable},
+};
 use crate::{
     state::format::{
         self,
@@ -10,14 +13,14 @@ use crate::{
 };
 use rollcall_presence::{ListKind, Status, UserId, UserRecord, codec};
 use std::{
-    ops::ControlFlow,
+    ops::{ControlFlow, Range},
     sync::atomic::{AtomicU8, AtomicU64, Ordering::Relaxed},
 };
 
-/// The memory of a user without its id and rows: a bucket in a table that is two thirds full, and the rounding of two allocations.
-const USER_BYTES: usize = 84;
-/// The memory of a row without its content: its pointer, and the rounding of its allocation.
-const ROW_BYTES: usize = 32;
+/// The memory of a user without its id and rows: a bucket in a table that is two thirds full.
+const USER_BYTES: usize = 50;
+/// The position of the first row, after the id.
+const FIRST_ROW: usize = 1;
 
 // The reasons to keep a user in memory. The one with the lowest sum is evicted first.
 /// The user was read since the last eviction passed it.
@@ -46,22 +49,22 @@ fn kind_of(list: ListKind) -> u8 {
 
 /// The length of the key's suffix, the number of handles, the suffix, the handles, and then the differences between their times. A row
 /// without handles has its stored value there. Trailing differences of zero are left out, as in a list that was imported at once.
-struct ResidentRow(Box<[u8]>);
+struct ResidentRow<'a>(&'a [u8]);
 
-impl ResidentRow {
-    fn new(suffix: &[u8], value: &[u8], ids: &IdTable) -> Self {
+impl<'a> ResidentRow<'a> {
+    fn encode(suffix: &[u8], value: &[u8], ids: &IdTable) -> Vec<u8> {
         let is_list = [ListKind::Contacts, ListKind::Blocks].map(kind_of).contains(&suffix[0]);
         let interned = is_list.then(|| intern(value, ids)).flatten();
         let (handles, rest) = interned.as_ref().map_or((&[][..], value), |(handles, times)| (handles, times));
         // A suffix is a kind and at most an id.
-        Self([&[suffix.len() as u8, handles.len() as u8], suffix, handles.as_flattened(), rest].concat().into())
+        [&[suffix.len() as u8, handles.len() as u8], suffix, handles.as_flattened(), rest].concat()
     }
 
-    fn suffix(&self) -> &[u8] {
+    fn suffix(&self) -> &'a [u8] {
         &self.0[2..][..usize::from(self.0[0])]
     }
 
-    fn content(&self) -> (&[IdHandle], &[u8]) {
+    fn content(&self) -> (&'a [IdHandle], &'a [u8]) {
         let (handles, rest) =
             self.0[2 + self.suffix().len()..].split_at(usize::from(self.0[1]) * size_of::<IdHandle>());
         (handles.as_chunks().0, rest)
@@ -108,19 +111,21 @@ fn intern(sealed: &[u8], ids: &IdTable) -> Option<(Vec<IdHandle>, Vec<u8>)> {
 
 /// All resident rows of a user. The holder must [release](Self::release) it.
 pub(in crate::state) struct ResidentUser {
-    pub(super) id: Box<[u8]>,
-    /// In the order of their keys.
-    rows: Box<[ResidentRow]>,
+    /// The id, and then the rows in the order of their keys.
+    strings: ByteStrings,
     reasons: AtomicU8,
     /// 0 stands for `None`.
     unblocked_version: AtomicU64,
 }
 
+const _: () = assert!(size_of::<ResidentUser>() <= 32);
+
 impl ResidentUser {
     /// `rows` are the suffixes of keys and their values, in order.
     pub(super) fn new<'a>(id: &[u8], rows: impl Iterator<Item = (&'a [u8], &'a [u8])>, ids: &IdTable) -> Self {
-        let rows: Box<[_]> = rows.map(|(suffix, value)| ResidentRow::new(suffix, value, ids)).collect();
-        let user = Self { id: id.into(), rows, reasons: AtomicU8::new(0), unblocked_version: AtomicU64::new(0) };
+        let rows: Vec<_> = rows.map(|(suffix, value)| ResidentRow::encode(suffix, value, ids)).collect();
+        let strings = ByteStrings::new([id].into_iter().chain(rows.iter().map(Vec::as_slice)));
+        let user = Self { strings, reasons: AtomicU8::new(0), unblocked_version: AtomicU64::new(0) };
         let pieces: Vec<_> = user.rows_of(UserRowKind::Record as u8).map(|row| row.content().1).collect();
         if let Ok((record, _)) = format::record::open(&pieces.concat()) {
             user.note_record(&record);
@@ -128,25 +133,41 @@ impl ResidentUser {
         user
     }
 
-    fn position(&self, suffix: &[u8]) -> Result<usize, usize> {
-        self.rows.binary_search_by(|row| row.suffix().cmp(suffix))
+    pub(super) fn id(&self) -> &[u8] {
+        self.strings.get(0)
     }
 
-    fn rows_of(&self, kind: u8) -> impl Iterator<Item = &ResidentRow> {
-        self.rows[self.position(&[kind]).unwrap_or_else(|at| at)..]
-            .iter()
-            .take_while(move |row| row.suffix()[0] == kind)
+    fn rows(&self, positions: Range<usize>) -> impl DoubleEndedIterator<Item = ResidentRow<'_>> {
+        self.strings.range(positions).map(ResidentRow)
+    }
+
+    fn rows_from(&self, position: usize) -> impl Iterator<Item = ResidentRow<'_>> {
+        self.rows(position..self.strings.len())
+    }
+
+    /// The position of the first row whose suffix fails `is_before`.
+    fn first_not(&self, is_before: impl Fn(&[u8]) -> bool) -> usize {
+        self.strings.partition_point(FIRST_ROW, |row| is_before(ResidentRow(row).suffix()))
+    }
+
+    /// Where the row with `suffix` belongs, and that row if it exists.
+    fn find(&self, suffix: &[u8]) -> (usize, Option<ResidentRow<'_>>) {
+        let at = self.first_not(|other| other < suffix);
+        (at, self.rows_from(at).next().filter(|row| row.suffix() == suffix))
+    }
+
+    fn rows_of(&self, kind: u8) -> impl Iterator<Item = ResidentRow<'_>> {
+        self.rows_from(self.first_not(|suffix| suffix[0] < kind)).take_while(move |row| row.suffix()[0] == kind)
     }
 
     pub(super) fn get(&self, suffix: &[u8], ids: &IdTable) -> Option<Bytes> {
-        self.rows[self.position(suffix).ok()?].value(ids)
+        self.find(suffix).1?.value(ids)
     }
 
     /// The first or the last row with a suffix in `from..to`.
     pub(super) fn end_of(&self, from: &[u8], to: &[u8], is_last: bool, ids: &IdTable) -> Option<(&[u8], Bytes)> {
-        let [from, to] = [from, to].map(|suffix| self.position(suffix).unwrap_or_else(|at| at));
-        let rows = self.rows.get(from..to)?;
-        let row = if is_last { rows.last() } else { rows.first() }?;
+        let mut rows = self.rows(self.find(from).0..self.find(to).0);
+        let row = if is_last { rows.next_back() } else { rows.next() }?;
         Some((row.suffix(), row.value(ids)?))
     }
 
@@ -154,17 +175,17 @@ impl ResidentUser {
         if suffix[0] == UserRowKind::Record as u8 {
             *self.unblocked_version.get_mut() = 0;
         }
-        let (position, new) = (self.position(suffix), value.map(|value| ResidentRow::new(suffix, value, ids)));
-        let mut rows = std::mem::take(&mut self.rows).into_vec();
-        rows.reserve_exact(usize::from(position.is_err()));
-        rows.splice(position.map_or_else(|at| at..at, |at| at..at + 1), new).for_each(|old| old.release(ids));
-        self.rows = rows.into();
+        // First, so that the ids that both rows have stay interned.
+        let new = value.map(|value| ResidentRow::encode(suffix, value, ids));
+        let (at, old) = self.find(suffix);
+        let replaced = usize::from(old.inspect(|old| old.release(ids)).is_some());
+        self.strings.splice(at..at + replaced, new.as_deref());
     }
 
     /// Whether `other`, which has this `handle` or none, is on a list. `None` if the row that could hold it is not interned.
     pub(super) fn is_listed(&self, list: ListKind, other: &UserId, handle: Option<IdHandle>) -> Option<bool> {
         let wanted = (&[kind_of(list)][..], other.as_bytes());
-        let chunk = self.rows.get(self.rows.partition_point(|row| row.suffix().split_at(1) < wanted));
+        let chunk = self.rows_from(self.first_not(|suffix| suffix.split_at(1) < wanted)).next();
         match chunk.filter(|row| row.suffix()[0] == kind_of(list)).map(|row| row.content().0) {
             None => Some(false),
             Some([]) => None,
@@ -181,15 +202,15 @@ impl ResidentUser {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.rows.is_empty()
+        self.strings.len() == FIRST_ROW
     }
 
     pub(super) fn bytes(&self) -> usize {
-        USER_BYTES + self.id.len() + self.rows.iter().map(|row| ROW_BYTES + row.0.len()).sum::<usize>()
+        USER_BYTES + self.strings.bytes()
     }
 
     pub(super) fn release(self, ids: &IdTable) {
-        self.rows.iter().for_each(|row| row.release(ids));
+        self.rows_from(FIRST_ROW).for_each(|row| row.release(ids));
     }
 
     /// The version of the presence, if the user is known to have been seen and to block no one.
