@@ -9,6 +9,9 @@ pub(super) const FRAME_MAX_BYTES: usize = 1 << 20;
 pub(super) const READ_BUFFER_BYTES: usize = 32 << 10;
 /// Unanswered `open` frames. This paces a gateway to the speed at which sessions are committed.
 pub(super) const OPEN_FRAMES_MAX: usize = 4;
+/// The largest snapshot that waits for `opened` as a frame, bytes: 64 MB for all unanswered `open` frames. Its single presences would
+/// fragment the heap meanwhile. Those of larger snapshots are often shared between streams.
+pub(super) const EAGER_SNAPSHOT_MAX_BYTES: usize = 32 << 10;
 /// Streams that are opened at once, and likewise closed: enough to fill log entries, and few enough to be admitted without waiting long.
 pub(super) const BULK_CONCURRENCY: usize = 128;
 /// Requests of streams that run at once: a second of requests for an unavailable partition does not block the others.

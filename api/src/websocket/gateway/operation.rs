@@ -2,7 +2,7 @@
 
 use super::{
     inbound::StreamOptions,
-    limits::{RETRY_AFTER, UNNAMED_MAX},
+    limits::{EAGER_SNAPSHOT_MAX_BYTES, RETRY_AFTER, UNNAMED_MAX},
 };
 use crate::{
     api::Api,
@@ -74,6 +74,17 @@ impl StreamState {
 }
 
 pub(super) type Snapshot = Result<Option<Vec<Arc<EncodedPresence>>>, ServiceError>;
+
+/// Returns the first snapshot of a stream, unless it is small enough to wait as a frame in the stream's sink.
+async fn first_snapshot(client: &mut StreamClient) -> Snapshot {
+    let mut snapshot = client.first_snapshot().await?;
+    if let Some(small) = snapshot
+        .take_if(|all| all.iter().map(|presence| presence.json.len()).sum::<usize>() <= EAGER_SNAPSHOT_MAX_BYTES)
+    {
+        let _never_fails = client.send_snapshot(None, &small).await;
+    }
+    Ok(snapshot)
+}
 
 pub(super) enum Operation {
     Open(StreamOptions),
@@ -183,7 +194,7 @@ impl Executor {
             let is_new = client.connection.as_mut().ok_or(ServiceError::Internal)?.reopen(request).await?;
             (client.identity, client.watches_contacts) = (identity, watches_contacts);
             let _ = client.leave_forbidden_rooms().await;
-            return Ok((is_new, client.first_snapshot().await));
+            return Ok((is_new, first_snapshot(client).await));
         }
         let (connection, is_new) = self.service.clone().open(number, request).await.inspect_err(|error| {
             match (matches!(error, ServiceError::Unavailable { .. }), &mut *state) {
@@ -196,7 +207,7 @@ impl Executor {
         })?;
         let mut client =
             Box::new(Client::new(self.api.clone(), Vec::new(), connection, identity, true, watches_contacts));
-        let snapshot = client.first_snapshot().await;
+        let snapshot = first_snapshot(&mut client).await;
         *state = StreamState::Open(client);
         Ok((is_new || was_new, snapshot))
     }

@@ -48,17 +48,35 @@ struct Queued {
     bytes: usize,
 }
 
+/// The operations that wait on one stream.
+#[derive(Default)]
+struct Backlog {
+    queue: VecDeque<Queued>,
+    bytes: usize,
+}
+
 struct Stream {
     /// Whose rate limits its frames count against.
     user: UserId,
     /// `None` while an operation runs.
     state: Option<StreamState>,
-    queue: VecDeque<Queued>,
-    queued_bytes: usize,
+    /// `None` while the stream is idle.
+    backlog: Option<Box<Backlog>>,
     /// Whether it runs an operation, waits for its turn to do so, or waits for its `opened`.
     is_busy: bool,
     is_inherited: bool,
     waker: Waker,
+}
+
+impl Stream {
+    fn backlog(&self) -> &Backlog {
+        static EMPTY: Backlog = Backlog { queue: VecDeque::new(), bytes: 0 };
+        self.backlog.as_deref().unwrap_or(&EMPTY)
+    }
+
+    fn backlog_mut(&mut self) -> &mut Backlog {
+        self.backlog.get_or_insert_default()
+    }
 }
 
 enum Finished {
@@ -112,18 +130,8 @@ impl Streams {
     fn insert(&mut self, number: i64, user: UserId, state: StreamState) {
         let (waker, is_inherited) = (self.wakeups.waker(number), matches!(state, StreamState::Detached(_)));
         self.inherited += usize::from(is_inherited);
-        self.table.insert(
-            number,
-            Stream {
-                user,
-                state: Some(state),
-                queue: VecDeque::new(),
-                queued_bytes: 0,
-                is_busy: false,
-                is_inherited,
-                waker,
-            },
-        );
+        self.table
+            .insert(number, Stream { user, state: Some(state), backlog: None, is_busy: false, is_inherited, waker });
     }
 
     /// Adds an operation for a frame of `bytes`, unless there is no such stream.
@@ -133,9 +141,10 @@ impl Streams {
             self.waiting[class(&operation)].push_back(number);
         }
         let bytes = bytes + OPERATION_BYTES;
-        stream.queue.reserve_exact(usize::from(stream.queue.is_empty()));
-        stream.queue.push_back(Queued { operation, ticket, bytes });
-        stream.queued_bytes += bytes;
+        let backlog = stream.backlog_mut();
+        backlog.queue.reserve_exact(usize::from(backlog.queue.is_empty()));
+        backlog.queue.push_back(Queued { operation, ticket, bytes });
+        backlog.bytes += bytes;
         self.queued_bytes += bytes;
         self.requests.add_operation(ticket);
     }
@@ -177,11 +186,12 @@ impl Streams {
 
     fn start(&mut self, number: i64, class: usize) {
         let Some(stream) = self.table.get_mut(&number) else { return };
-        let Some((mut state, Queued { operation, ticket, bytes })) = stream.state.take().zip(stream.queue.pop_front())
+        let Some((mut state, Queued { operation, ticket, bytes })) =
+            stream.state.take().zip(stream.backlog_mut().queue.pop_front())
         else {
             return;
         };
-        stream.queued_bytes -= bytes;
+        stream.backlog_mut().bytes -= bytes;
         self.queued_bytes -= bytes;
         self.running[class] += 1;
         self.inherited -= usize::from(std::mem::take(&mut stream.is_inherited));
@@ -213,7 +223,7 @@ impl Streams {
         let state = stream.state.insert(state);
         match completion {
             Completion::Retry(operation) => {
-                stream.queue.push_front(Queued { operation: *operation, ticket, bytes: 0 });
+                stream.backlog_mut().queue.push_front(Queued { operation: *operation, ticket, bytes: 0 });
                 return self.schedule(number);
             }
             Completion::Opened(result) => {
@@ -225,7 +235,7 @@ impl Streams {
                 match result {
                     Ok((is_new, snapshot)) => {
                         request.new.extend(is_new.then_some(number));
-                        stream.queue.push_front(Queued {
+                        stream.backlog_mut().queue.push_front(Queued {
                             operation: Operation::Begin(snapshot),
                             ticket: NO_TICKET,
                             bytes: 0,
@@ -263,11 +273,11 @@ impl Streams {
     /// Lets a stream wait for the turn of its next operation. Without one it becomes idle, or is forgotten if it is closed.
     fn schedule(&mut self, number: i64) {
         let Some(stream) = self.table.get_mut(&number) else { return };
-        stream.is_busy = !stream.queue.is_empty();
-        match (stream.queue.front(), &stream.state) {
+        stream.is_busy = !stream.backlog().queue.is_empty();
+        match (stream.backlog().queue.front(), &stream.state) {
             (Some(next), _) => self.waiting[class(&next.operation)].push_back(number),
             (None, Some(StreamState::Closed)) => drop(self.table.remove(&number)),
-            (None, _) => stream.queue = VecDeque::new(),
+            (None, _) => stream.backlog = None,
         }
     }
 

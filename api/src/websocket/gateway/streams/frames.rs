@@ -94,8 +94,8 @@ impl Streams {
                 continue;
             };
             // Flooding streams leave half of the backlog to the others.
-            let share = if stream.queue.is_empty() { BACKLOG_MAX_BYTES } else { BACKLOG_MAX_BYTES / 2 };
-            if stream.queued_bytes >= STREAM_BACKLOG_MAX_BYTES || self.check_backlog(share).is_err() {
+            let share = if stream.backlog().queue.is_empty() { BACKLOG_MAX_BYTES } else { BACKLOG_MAX_BYTES / 2 };
+            if stream.backlog().bytes >= STREAM_BACKLOG_MAX_BYTES || self.check_backlog(share).is_err() {
                 self.executor.api.metrics().count_rejection(Code::RateLimited);
                 self.output.deliver(&[number], outbound::payload(&outbound::error(id, &backlog_error())));
                 continue;

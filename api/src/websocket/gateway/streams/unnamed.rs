@@ -102,7 +102,8 @@ impl Streams {
         for (number, stream) in &self.table {
             if let Some(StreamState::Detached(detached)) = &stream.state {
                 self.has_detached = true;
-                let is_ending = stream.queue.back().is_some_and(|last| matches!(last.operation, Operation::Expire));
+                let is_ending =
+                    stream.backlog().queue.back().is_some_and(|last| matches!(last.operation, Operation::Expire));
                 let is_due = match detached.pending {
                     Some(_) => !stream.is_busy && self.executor.service.check_partition(&detached.user).is_ok(),
                     None => is_due(detached),
