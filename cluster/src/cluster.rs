@@ -24,7 +24,7 @@ use crate::{
 };
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use rollcall_presence::{ClusterEvent, EventReport, EventSummary, NodeName, PartitionId, Placement, UnixMs};
+use rollcall_presence::{ClusterEvent, EventReport, EventSummary, NodeName, PartitionId, Placement, UnixMs, UserId};
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{sync::watch, task::JoinHandle};
 
@@ -301,6 +301,12 @@ impl Cluster {
     #[must_use]
     pub fn healthy(&self) -> watch::Receiver<bool> {
         self.healthy.clone()
+    }
+
+    /// The copy of an id that this node's replicas share, if any of their lists has it.
+    #[must_use]
+    pub fn interned_id(&self, user: &UserId) -> Option<UserId> {
+        self.replica_set.context().resident.interned_id(user)
     }
 
     /// The memory of this process.

@@ -12,7 +12,7 @@ use rollcall_cluster::{
     AdminError, Cluster, HealthStats, LinkError, MemoryUsage, Pressure, ReplicationStats,
     repair::{PlannedPartition, RepairError, RepairPlan, RepairStage},
 };
-use rollcall_presence::{ClusterEvent, EventReport, EventSummary, NodeName, Placement};
+use rollcall_presence::{ClusterEvent, EventReport, EventSummary, NodeName, Placement, UserId};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::watch;
 
@@ -86,6 +86,10 @@ impl PeerLinks for ClusterLinks {
 
     fn socket_pressure(&self) -> Pressure {
         self.cluster.socket_pressure()
+    }
+
+    fn interned_id(&self, user: &UserId) -> Option<UserId> {
+        self.cluster.interned_id(user)
     }
 
     fn memory(&self) -> MemoryUsage {

@@ -1,6 +1,7 @@
 //! The memory that the replicas of a node share: `limits.resident_bytes`.
 
 use super::ids::IdTable;
+use rollcall_presence::UserId;
 use std::sync::{
     Arc,
     atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed},
@@ -76,5 +77,9 @@ impl ResidentBudget {
 
     pub(crate) fn set_limit(&self, bytes: u64) {
         self.0.limit_bytes.store(usize::try_from(bytes).unwrap_or(usize::MAX), Relaxed);
+    }
+
+    pub(crate) fn interned_id(&self, user: &UserId) -> Option<UserId> {
+        self.0.ids.get(user.as_bytes())
     }
 }

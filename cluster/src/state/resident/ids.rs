@@ -122,6 +122,13 @@ impl IdTable {
         self.shards.read()[shard].find(hash, id).map(|at| handle_of(shard, at))
     }
 
+    /// The interned copy of `id`, if there is one.
+    pub(super) fn get(&self, id: &[u8]) -> Option<UserId> {
+        let (shard, hash) = self.locate(id);
+        let shard = &self.shards.read()[shard];
+        shard.slots[shard.find(hash, id)? as usize].id.clone()
+    }
+
     /// Adds a reference to each of `ids`. Adds none if one is not a valid id, or all handles are in use.
     pub(super) fn acquire(&self, ids: &[&[u8]]) -> Option<Vec<IdHandle>> {
         let places: Vec<_> = ids.iter().map(|id| self.locate(id)).collect();

@@ -266,6 +266,17 @@ impl Outbox {
     /// Watches `user` for one more reason. The client is sent nothing about the user before the snapshot. Returns `true` if the user was
     /// not watched for this reason before.
     pub fn add(self: &Arc<Self>, subjects: &Subjects, user: &UserId, explicit: bool) -> bool {
+        self.add_interned(subjects, user, || None, explicit)
+    }
+
+    /// The same. If no connection watches the user yet, `interned` can return a copy of the id that is in memory anyway.
+    pub(crate) fn add_interned(
+        self: &Arc<Self>,
+        subjects: &Subjects,
+        user: &UserId,
+        interned: impl FnOnce() -> Option<UserId>,
+        explicit: bool,
+    ) -> bool {
         let flag = if explicit { EXPLICIT } else { CONTACT };
         {
             let mut inner = self.inner.lock();
@@ -278,7 +289,7 @@ impl Outbox {
             }
         }
         let always = if self.viewer.service || self.viewer.user == *user { ALWAYS } else { 0 };
-        subjects.add(user, self, |subject| self.inner.lock().insert(subject, flag | always));
+        subjects.add(user, interned, self, |subject| self.inner.lock().insert(subject, flag | always));
         true
     }
 

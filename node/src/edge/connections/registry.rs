@@ -20,7 +20,8 @@ use rollcall_presence::{
     ConnectionRef, NodeInstance, PartitionId, UnixMs, UserId, partition_of, restrictions::UserToken,
 };
 use std::{
-    collections::{HashMap, HashSet},
+    collections::{BTreeSet, HashMap, HashSet},
+    hash::BuildHasher as _,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -69,12 +70,28 @@ pub struct PartitionConnections {
 #[derive(Debug, Default)]
 struct ConnectionTable {
     by_number: HashMap<u64, RegisteredConnection>,
-    by_user: HashMap<UserId, Vec<u64>>,
+    /// The hash of each connection's user, and its number.
+    by_user: BTreeSet<(u64, u64)>,
     by_partition: HashMap<PartitionId, HashSet<u64>>,
     digests: HashMap<PartitionId, BucketDigest>,
     /// The sockets of gateways, which belong to no partition.
     gateways: HashMap<u64, Arc<Outbox>>,
     sockets: usize,
+}
+
+impl ConnectionTable {
+    fn hash(&self, user: &UserId) -> u64 {
+        self.by_number.hasher().hash_one(user)
+    }
+
+    /// The connections of a user, oldest first.
+    fn of_user(&self, user: &UserId) -> impl Iterator<Item = &RegisteredConnection> {
+        let hash = self.hash(user);
+        let candidates = self.by_user.range((hash, 0)..=(hash, u64::MAX));
+        candidates
+            .filter_map(|(_, number)| self.by_number.get(number))
+            .filter(move |of| of.outbox.viewer().user == *user)
+    }
 }
 
 /// All connections of this node and all users that they watch.
@@ -171,11 +188,12 @@ impl ConnectionRegistry {
         }
         let user = &outbox.viewer().user;
         let max = self.limits.user;
-        if table.by_user.get(user).is_some_and(|of| of.len() >= max as usize) {
+        if table.of_user(user).count() >= max as usize {
             return Err(ServiceError::LimitExceeded { what: "connections", max: u64::from(max) });
         }
         let number = self.next.fetch_add(1, Ordering::Relaxed); // while the table is locked, see `of_partition`
-        table.by_user.entry(user.clone()).or_insert_with(|| Vec::with_capacity(1)).push(number);
+        let hash = table.hash(user);
+        table.by_user.insert((hash, number));
         table.by_partition.entry(partition_of(user, self.partitions)).or_default().insert(number);
         let admitted = RegisteredConnection {
             number,
@@ -279,11 +297,7 @@ impl ConnectionRegistry {
 
     /// The connections of a user that are not about to close, oldest first.
     pub(crate) fn open_connections(&self, user: &UserId) -> Vec<RegisteredConnection> {
-        let all: Vec<RegisteredConnection> = {
-            let table = self.table.lock();
-            let numbers = table.by_user.get(user).into_iter().flatten();
-            numbers.filter_map(|number| table.by_number.get(number).cloned()).collect()
-        };
+        let all: Vec<RegisteredConnection> = self.table.lock().of_user(user).cloned().collect();
         all.into_iter().filter(|of| !of.outbox.is_leaving()).collect()
     }
 
@@ -347,15 +361,10 @@ impl ConnectionRegistry {
         if let Some(of) = table.by_partition.get_mut(&partition_of(user, self.partitions)) {
             of.remove(&number);
         }
-        if let Some(of) = table.by_user.get_mut(user) {
-            of.retain(|n| *n != number);
-            if of.is_empty() {
-                table.by_user.remove(user);
-            }
-        }
+        let hash = table.hash(user);
+        table.by_user.remove(&(hash, number));
         if is_oversized(table.by_number.len(), table.by_number.capacity()) {
             table.by_number.shrink_to_fit();
-            table.by_user.shrink_to_fit();
             table.by_partition.values_mut().for_each(HashSet::shrink_to_fit);
         }
     }

@@ -340,8 +340,14 @@ impl Subjects {
         }
     }
 
-    /// Adds a watcher. `slot` creates its slot for the subject.
-    pub fn add(&self, user: &UserId, outbox: &Arc<Outbox>, slot: impl FnOnce(Arc<Subject>) -> u32) {
+    /// Adds a watcher. `slot` creates its slot for the subject. A new subject shares the `interned` id, if there is one.
+    pub fn add(
+        &self,
+        user: &UserId,
+        interned: impl FnOnce() -> Option<UserId>,
+        outbox: &Arc<Outbox>,
+        slot: impl FnOnce(Arc<Subject>) -> u32,
+    ) {
         let (mut shard, hash) = self.shard(user);
         let Shard { subjects, digest } = &mut *shard;
         let entry =
@@ -349,7 +355,7 @@ impl Subjects {
         let entry = entry.or_insert_with(|| {
             digest.subject(user);
             Arc::new(Subject {
-                user: user.clone(),
+                user: interned().unwrap_or_else(|| user.clone()),
                 watchers: Mutex::default(),
                 latest: Mutex::default(),
                 stale_flag: self.stale_flags[usize::from(partition_of(user, self.partitions).0)].clone(),

@@ -118,7 +118,8 @@ impl Watches {
         outbox.reserve(checked.len());
         let mut new = Vec::with_capacity(checked.len());
         for CheckedUser { user, .. } in checked {
-            if outbox.add(self.registry.subjects(), user, explicit) {
+            let interned = || self.homes.peers().links().interned_id(user);
+            if outbox.add_interned(self.registry.subjects(), user, interned, explicit) {
                 new.push(user);
             }
         }

@@ -47,11 +47,17 @@ impl UserConnections {
     pub(crate) fn upsert(&mut self, user: &UserId, at: &ConnectionRef, change: impl FnOnce(&mut UserConnection)) {
         // Most users have one connection, and an empty list would grow to four places.
         let all = self.by_user.entry(user.clone()).or_insert_with(|| Vec::with_capacity(1));
-        let (count, digest) = self.by_node.entry(at.instance.clone()).or_default();
+        let node = self.by_node.entry(at.instance.clone());
+        let instance = node.key().clone(); // all connections of a node share its name
+        let (count, digest) = node.or_default();
         let known = all.iter().position(|c| c.at == *at).inspect(|index| all[*index].toggle_in(digest));
         let index = known.unwrap_or_else(|| {
             *count += 1;
-            all.push(UserConnection { at: at.clone(), session: None, follows: false });
+            all.push(UserConnection {
+                at: ConnectionRef { instance, number: at.number },
+                session: None,
+                follows: false,
+            });
             all.len() - 1
         });
         change(&mut all[index]);

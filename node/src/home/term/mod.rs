@@ -288,7 +288,11 @@ impl TermState {
         record: &UserRecord,
         cx: Context<'_>,
     ) {
-        self.connections.upsert(user, at, |c| c.session = Some(held.clone()));
+        // The connection shares the session's copies of both ids.
+        let table = self.sessions.table();
+        let known = table.find(user, &held.id).and_then(|slot| table.get(slot));
+        let (shared_user, id) = known.map_or((user, &held.id), |live| (&live.user, &live.id));
+        self.connections.upsert(shared_user, at, |c| c.session = Some(HeldSession { id: id.clone(), ..*held }));
         let live = record.session(&held.id);
         if live.is_some_and(|live| live.kind == SessionKind::Gateway) {
             self.sessions.set_named(user, &held.id, held.attachment);

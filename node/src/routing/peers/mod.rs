@@ -19,7 +19,7 @@ use futures::{
 use load::PeerLoad;
 use parking_lot::Mutex;
 use rollcall_cluster::{HealthStats, LinkError, MemoryUsage, Pressure, ReplicationStats};
-use rollcall_presence::{EventReport, EventSummary, NodeInstance, NodeName, PROTOCOL_VERSION, Placement};
+use rollcall_presence::{EventReport, EventSummary, NodeInstance, NodeName, PROTOCOL_VERSION, Placement, UserId};
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::sync::watch;
 
@@ -76,6 +76,11 @@ pub trait PeerLinks: Send + Sync + 'static {
     /// The latencies of the nodes, and which of them are slow.
     fn health(&self) -> HealthStats {
         HealthStats::default()
+    }
+
+    /// The copy of an id that this node's replicas share, if there is one.
+    fn interned_id(&self, _user: &UserId) -> Option<UserId> {
+        None
     }
 
     /// The memory of this process.
