@@ -84,12 +84,16 @@ impl ConnectionTable {
         self.by_number.hasher().hash_one(user)
     }
 
-    /// The connections of a user, oldest first.
-    fn of_user(&self, user: &UserId) -> impl Iterator<Item = &RegisteredConnection> {
+    /// The numbers of a user's connections, oldest first. The hash is keyed, and two users share it once in 2^64.
+    fn numbers_of(&self, user: &UserId) -> impl Iterator<Item = &u64> {
         let hash = self.hash(user);
-        let candidates = self.by_user.range((hash, 0)..=(hash, u64::MAX));
-        candidates
-            .filter_map(|(_, number)| self.by_number.get(number))
+        self.by_user.range((hash, 0)..=(hash, u64::MAX)).map(|(_, number)| number)
+    }
+
+    /// Those connections, and certainly no other user's.
+    fn of_user(&self, user: &UserId) -> impl Iterator<Item = &RegisteredConnection> {
+        self.numbers_of(user)
+            .filter_map(|number| self.by_number.get(number))
             .filter(move |of| of.outbox.viewer().user == *user)
     }
 }
@@ -188,7 +192,7 @@ impl ConnectionRegistry {
         }
         let user = &outbox.viewer().user;
         let max = self.limits.user;
-        if table.of_user(user).count() >= max as usize {
+        if table.numbers_of(user).count() >= max as usize {
             return Err(ServiceError::LimitExceeded { what: "connections", max: u64::from(max) });
         }
         let number = self.next.fetch_add(1, Ordering::Relaxed); // while the table is locked, see `of_partition`
