@@ -20,7 +20,13 @@ pub struct InvalidId {
     pub rule: &'static str,
 }
 
-/// Decodes a string without allocating. No identifier is longer than a user id can be.
+const _: () = assert!(
+    DEVICE_MAX_BYTES <= USER_ID_MAX_BYTES
+        && NODE_NAME_MAX_BYTES <= USER_ID_MAX_BYTES
+        && SESSION_ID_MAX_BYTES <= USER_ID_MAX_BYTES
+);
+
+/// Decodes the text of any identifier without allocating.
 fn decode_text<'a>(
     decoder: &mut impl Decoder,
     buffer: &'a mut [u8; USER_ID_MAX_BYTES],

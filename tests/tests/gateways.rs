@@ -195,6 +195,33 @@ async fn a_gateway_that_stops_reading_gets_only_the_latest_changes() {
 }
 
 #[tokio::test]
+async fn small_and_large_first_snapshots_follow_opened() {
+    let server = Server::launch().set("presence.visibility", "everyone").start();
+    let (service, counts) = (server.service(), [2, 400]);
+    for count in counts {
+        let contacts = Vec::from_iter((0..count).map(|n| format!("contact{n}")));
+        service.post(&format!("/v1/users/has{count}/contacts"), json!({"add": contacts})).await;
+    }
+    let mut gateway = service.gateway("").await;
+    let streams = counts.map(|count| json!({"stream": count, "user": format!("has{count}")}));
+    // The second time, the streams are open already.
+    for id in 1..=2 {
+        gateway.send(&json!({"type": "open", "id": id, "streams": streams})).await;
+        assert_eq!(gateway.frame().await["type"], "opened");
+        let mut received = Vec::new();
+        while received.len() < counts.len() {
+            for entry in entries(&gateway.frame().await) {
+                let count = entry["frame"]["presences"].as_array().unwrap().len();
+                assert_eq!((&entry["frame"]["type"], &entry["to"]), (&json!("snapshot"), &json!([count])));
+                received.push(count);
+            }
+        }
+        received.sort_unstable();
+        assert_eq!(received, counts);
+    }
+}
+
+#[tokio::test]
 async fn the_client_leaves_a_frozen_node() {
     let cluster = ProcessCluster::of(3).await;
     let gateway =

@@ -9,8 +9,8 @@ pub(super) const FRAME_MAX_BYTES: usize = 1 << 20;
 pub(super) const READ_BUFFER_BYTES: usize = 32 << 10;
 /// Unanswered `open` frames. This paces a gateway to the speed at which sessions are committed.
 pub(super) const OPEN_FRAMES_MAX: usize = 4;
-/// The largest snapshot that waits for `opened` as a frame, bytes: 64 MB for all unanswered `open` frames. Its single presences would
-/// fragment the heap meanwhile. Those of larger snapshots are often shared between streams.
+/// The largest snapshot that waits for `opened` as a frame, bytes: at most 64 MiB per connection, in addition to the backlog.
+/// Individual presences would fragment the heap while they wait. A larger snapshot keeps them, because streams often share them.
 pub(super) const EAGER_SNAPSHOT_MAX_BYTES: usize = 32 << 10;
 /// Streams that are opened at once, and likewise closed: enough to fill log entries, and few enough to be admitted without waiting long.
 pub(super) const BULK_CONCURRENCY: usize = 128;

@@ -88,7 +88,7 @@ async fn first_snapshot(client: &mut StreamClient) -> Snapshot {
 
 pub(super) enum Operation {
     Open(StreamOptions),
-    /// Sends the first snapshot, which had to wait for `opened`.
+    /// Sends the first snapshot, which had to wait for `opened`. One that is already in the sink is flushed when this completes.
     Begin(Snapshot),
     Request(Option<i64>, ClientRequest),
     /// Sends an error. `is_part` says that the frame was part of a list of known contacts.

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-/// The largest packed list, bytes. Every change copies all of it.
+/// The total length of the strings up to which a list is packed. Every change copies all of them.
 const PACKED_MAX_BYTES: usize = 2_048;
 const OFFSET_BYTES: usize = size_of::<u16>();
 /// The average rounding of an allocation.

@@ -88,6 +88,15 @@ fn offline_and_unwatched_users_are_evicted_first() {
     assert!(ids(0..20, 8).iter().all(|user| is_resident(&replica, user)));
 }
 
+#[test]
+fn the_id_of_a_listed_user_is_shared() {
+    let (mut replica, friend) = (Replica::new(1 << 20), id("friend"));
+    assert_eq!(replica.budget.interned_id(&friend), None);
+    seen_and_offline(&mut replica, &id("alice"));
+    let [one, other] = [(); 2].map(|()| replica.budget.interned_id(&id("friend")).unwrap());
+    assert!(one == friend && std::ptr::eq(one.as_str(), other.as_str()));
+}
+
 fn seen_and_offline(replica: &mut Replica, user: &UserId) {
     replica.run(5, user, change_list(ListKind::Contacts, vec![id("friend")], Vec::new()));
     replica.run(5, user, open("a"));

@@ -384,3 +384,10 @@ fn revisions_after_a_restore_keep_their_order() {
     watch.decide("alice", true, high + 2);
     assert_eq!(watch.versions(), [sent("alice", high + 1)]);
 }
+
+#[test]
+fn a_new_subject_shares_the_interned_id() {
+    let (Watch { subjects, outbox }, interned) = (Watch::of(&[]), user("alice"));
+    outbox.add_interned(&subjects, &user("alice"), || Some(interned.clone()), true);
+    assert!(std::ptr::eq(subjects.get(&interned).unwrap().user().as_str(), interned.as_str()));
+}
