@@ -5,7 +5,9 @@ import { displayName, isolate } from './names.js';
 
 /** Always one line high, so that the page does not move. */
 const LINE: CSSProperties = {
-  display: 'block',
+  display: 'grid',
+  // With a block, a long name would widen an ancestor that is a flex or grid item.
+  gridTemplateColumns: 'minmax(0, 1fr)',
   minHeight: '1.5em',
   lineHeight: 1.5,
   overflow: 'hidden',
@@ -13,6 +15,7 @@ const LINE: CSSProperties = {
   whiteSpace: 'nowrap',
   color: 'var(--rollcall-muted)',
 };
+const TEXT: CSSProperties = { overflow: 'inherit', textOverflow: 'inherit' };
 
 export interface TypingIndicatorProps extends ElementProps {
   /** A room from `useRoom`. */
@@ -29,7 +32,7 @@ export function TypingIndicator({ room, max = 3, style, ...element }: TypingIndi
   const unnamed = users.length > 1 ? labels.severalTyping : labels.someoneTyping;
   return (
     <span role="status" style={{ ...LINE, ...style }} {...element}>
-      {users.length > 0 && (names ? labels.typing(names, users.length) : unnamed)}
+      {users.length > 0 && <span style={TEXT}>{names ? labels.typing(names, users.length) : unnamed}</span>}
     </span>
   );
 }
