@@ -189,3 +189,17 @@ test('the picker keeps a lasting text, shows a pending choice, and reports a fai
     'Your status was not saved.',
   ]);
 });
+
+test('a missing translation keeps the outer label', async () => {
+  server.addMember('chat', 'ben').setTyping(true);
+  // Apps without `exactOptionalPropertyTypes` can pass this as it is.
+  const missing: object = { online: undefined, typing: undefined };
+  await show(
+    <RollcallUiProvider labels={missing}>
+      <StatusDot presence={{ status: 'online' }} />
+      <Chat />
+    </RollcallUiProvider>,
+  );
+  expect(labels()).toContain('Online');
+  expect(typists()).toBe('Ben is typing…');
+});

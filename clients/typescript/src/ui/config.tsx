@@ -53,13 +53,16 @@ export function RollcallUiProvider({ locale, labels, pictureUrl, children }: Rol
   const config = useMemo(
     () => ({
       locale: locale ?? outer.locale,
-      labels: { ...outer.labels, ...labels },
+      labels: { ...outer.labels, ...withoutUndefined(labels) },
       pictureUrl: pictureUrl ?? outer.pictureUrl,
     }),
     [outer, locale, labels, pictureUrl],
   );
   return <Context.Provider value={config}>{children}</Context.Provider>;
 }
+
+const withoutUndefined = (labels: Partial<Labels> | undefined): Partial<Labels> =>
+  Object.fromEntries(Object.entries<unknown>(labels ?? {}).filter(([, label]) => label !== undefined));
 
 /** The props that every component passes to its element. */
 export interface ElementProps {
