@@ -28,6 +28,10 @@ class Sender {
 
   constructor(room: SharedRoom) {
     this.#room = room;
+    room.listeners.add(() => {
+      // A closed client must leave no timer running.
+      if (room.snapshot.status !== 'joined' && room.snapshot.status !== 'reconnecting') this.stop();
+    });
   }
 
   keystroke(source: object): void {

@@ -123,3 +123,10 @@ test('typing stops before the client is suspended', async () => {
   expect(mock.session.rooms.get('chat')).toEqual({});
   rollcall.close();
 });
+
+test('a client that is closed while typing leaves no timer', async () => {
+  trackTyping(room).keystroke();
+  rollcall.close();
+  await soon();
+  expect(vi.getTimerCount()).toBe(0);
+});
