@@ -187,8 +187,12 @@ impl Controller {
                 }
                 return;
             }
-            let newcomers = newcomers(&step, &desired, &observed, &now);
-            let may_execute = self.all_vote(group_task.id, &group_task.group, &newcomers).await;
+            let may_execute = match &step {
+                Step::Voters(voters) => {
+                    self.are_voters_ready(group_task.id, &group_task.group, voters, &desired, &observed).await
+                }
+                _ => true,
+            };
             if !may_execute || !self.execute_step(&mut group_task, step, &observed, &now).await {
                 let changed = async {
                     tokio::select! {
@@ -391,21 +395,7 @@ fn is_removal_delivered(
     false
 }
 
-/// The nodes that get a vote by this step. A silent node that was a replica before is left out, so that the group does not wait for
-/// it.
-fn newcomers(
-    step: &Step,
-    desired: &DesiredGroup,
-    observed: &ObservedGroup,
-    placement: &Placement,
-) -> Vec<(NodeName, u64)> {
-    let Step::Voters(voters) = step else { return Vec::new() };
-    let votes = |id: &u64| observed.configs.iter().any(|config| config.contains(id));
-    let is_new = |id: &&u64| !votes(id) && (observed.responsive.contains(*id) || !desired.existing.contains(*id));
-    voters.iter().filter(is_new).filter_map(|id| Some((name_by_id(placement, *id)?, *id))).collect()
-}
-
-fn name_by_id(placement: &Placement, id: u64) -> Option<NodeName> {
+pub(super) fn name_by_id(placement: &Placement, id: u64) -> Option<NodeName> {
     placement.members.iter().find(|(_, member)| member.raft_id == id).map(|(name, _)| name.clone())
 }
 

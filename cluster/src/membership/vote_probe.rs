@@ -1,28 +1,60 @@
-//! Finds out whether the new replicas of a group vote yet.
+//! Checks that the next voters of a group can form a quorum.
 //!
 //! A replica that starts empty is on [probation](crate::replicas::probation), and does not vote. If a group counted on its vote and lost
 //! its leader at that moment, it could be left without a leader permanently. The leader cannot tell from its log whether a probation is
 //! over, so it sends a probe: a replica on probation does not respond to vote requests.
+//!
+//! The planner counts a dead node as live until its lease expires, so the voters that it keeps are probed too. Raft uses a membership as soon
+//! as it is appended: without a live majority, the group could neither commit nor undo it.
 
-use super::Controller;
+use super::{
+    Controller,
+    next_step::{DesiredGroup, ObservedGroup},
+    reconciler::name_by_id,
+};
 use crate::{limits::VOTE_PROBE_TIMEOUT_MS, raft::messages::RaftRequest, replicas::proposer::Group};
-use futures::future::join_all;
+use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use openraft::{async_runtime::watch::WatchReceiver, raft::VoteRequest};
-use rollcall_presence::{NodeName, PartitionId};
-use std::time::Duration;
+use rollcall_presence::PartitionId;
+use std::{collections::BTreeSet, future::ready, time::Duration};
 use tokio::time::timeout;
 
 impl Controller {
-    /// Whether all of `newcomers`, given by name and Raft id, vote in the group that this node leads. Does not change their state.
-    pub(crate) async fn all_vote(&self, id: PartitionId, group: &Group, newcomers: &[(NodeName, u64)]) -> bool {
-        let probes = newcomers.iter().map(|(name, raft_id)| async move {
-            // The request repeats the vote that this node has already. It changes nothing; only whether a response comes matters.
-            let vote = group.metrics().borrow_watched().vote;
-            let request = VoteRequest::new(vote, None);
-            let probes = self.context.link.request(name, id, RaftRequest::PreVote(request));
-            let result = timeout(Duration::from_millis(VOTE_PROBE_TIMEOUT_MS), probes).await;
-            self.context.link.reaches(name, *raft_id) && matches!(result, Ok(Ok(_)))
-        });
-        join_all(probes).await.into_iter().all(|votes| votes)
+    /// Whether the group that this node leads may change to `voters`: all that gain a vote, and a majority, must respond now.
+    pub(super) async fn are_voters_ready(
+        &self,
+        id: PartitionId,
+        group: &Group,
+        voters: &BTreeSet<u64>,
+        desired: &DesiredGroup,
+        observed: &ObservedGroup,
+    ) -> bool {
+        // A half-done change depends on these voters already.
+        if observed.configs.contains(voters) {
+            return true;
+        }
+        // The group does not wait for a silent node that was a replica before.
+        let is_new = |node: &u64| {
+            !observed.configs.iter().any(|config| config.contains(node))
+                && (observed.responsive.contains(node) || !desired.existing.contains(node))
+        };
+        let (new, kept): (Vec<u64>, Vec<u64>) =
+            voters.iter().copied().filter(|node| *node != desired.me).partition(is_new);
+        if join_all(new.iter().map(|node| self.votes(id, group, *node))).await.contains(&false) {
+            return false;
+        }
+        let missing = (voters.len() / 2 + 1).saturating_sub(voters.len() - kept.len());
+        let probes: FuturesUnordered<_> = kept.iter().map(|node| self.votes(id, group, *node)).collect();
+        probes.filter(|votes| ready(*votes)).take(missing).count().await == missing
+    }
+
+    /// Whether the node `raft_id` votes in the group. Does not change its state.
+    async fn votes(&self, id: PartitionId, group: &Group, raft_id: u64) -> bool {
+        let Some(name) = name_by_id(&self.current_placement(), raft_id) else { return false };
+        // The request repeats the vote that this node has already. It changes nothing; only whether a response comes matters.
+        let vote = group.metrics().borrow_watched().vote;
+        let probe = self.context.link.request(&name, id, RaftRequest::PreVote(VoteRequest::new(vote, None)));
+        let result = timeout(Duration::from_millis(VOTE_PROBE_TIMEOUT_MS), probe).await;
+        self.context.link.reaches(&name, raft_id) && matches!(result, Ok(Ok(_)))
     }
 }

@@ -88,6 +88,24 @@ async fn the_setting_creates_five_replicas_and_a_removal_leaves_three() {
 }
 
 #[tokio::test]
+async fn lowering_the_factor_keeps_every_quorum_when_two_nodes_have_just_failed() {
+    let mut cluster = ProcessCluster::plan(5).set("cluster.partitions", 32).set("cluster.replication", 5).start().await;
+    await_factor(&cluster, 5).await;
+    (3..5).for_each(|at| cluster.kill9(at));
+    eventually("the change is accepted", async || {
+        (cluster.admin(0).put(PATH, json!({"replication": 3})).await.status == 202).then_some(())
+    })
+    .await;
+    cluster
+        .until_status(0, "every partition has three voters and a quorum", |status| {
+            let has_three =
+                |partition: &serde_json::Value| partition["replicas"].as_array().expect("replicas").len() == 3;
+            status.healthy() && status.0["nodes_up"] == 3 && status.partitions().iter().all(has_three)
+        })
+        .await;
+}
+
+#[tokio::test]
 async fn invalid_changes_are_rejected() {
     let server = Server::launch().start();
     for factor in [json!(null), json!(1), json!(4), json!(261), json!("5")] {
