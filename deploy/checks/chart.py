@@ -33,6 +33,8 @@ INVALID = {
     "backup.upload.remote=bucket/path": "remote",
     "backup.upload.existingSecret=rclone": "set backup.upload.remote",
     "backup.enabled=true,backup.upload.remote=s3:": "set backup.upload.existingSecret",
+    "backup.upload.remote=s3:,backup.upload.existingSecret=rclone": "set backup.enabled",
+    "service.nodePort=30001": "set service.type",
     f"fullnameOverride={'a' * 46}": "at most 45 characters",
 }
 

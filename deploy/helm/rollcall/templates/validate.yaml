@@ -19,6 +19,12 @@
 {{- if and (.Values.backup.upload).existingSecret (not .Values.backup.upload.remote) }}
   {{- fail "no backup would be uploaded: set backup.upload.remote" }}
 {{- end }}
+{{- if and .Values.service.nodePort (eq .Values.service.type "ClusterIP") }}
+  {{- fail "a ClusterIP Service has no node port: set service.type to NodePort or LoadBalancer" }}
+{{- end }}
+{{- if and (.Values.backup.upload).remote (not .Values.backup.enabled) }}
+  {{- fail "no backup would be uploaded: set backup.enabled, or clear backup.upload" }}
+{{- end }}
 {{- $managed := dict
   "node" (list "name" "zone" "data_dir")
   "http" (list "listen" "advertise" "ops_listen" "certificate" "private_key")
