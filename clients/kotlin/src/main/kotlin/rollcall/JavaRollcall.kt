@@ -145,7 +145,7 @@ public class JavaRollcall private constructor(private val client: Rollcall, exec
         public fun build(tokens: TokenProvider): JavaRollcall {
             val http = httpClient ?: defaultHttpClient
             val client = Rollcall(*urls, device = device, pingInterval = pingInterval, httpClient = http) {
-                runInterruptible { tokens.getToken(it) }
+                runInterruptible { tokens.getToken(it).orEmpty() } // Java code can return null.
             }
             return JavaRollcall(client, executor)
         }

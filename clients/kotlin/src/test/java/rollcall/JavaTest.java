@@ -142,6 +142,16 @@ class JavaTest {
     }
 
     @Test
+    void aNullTokenIsReportedAsNotAJwt() throws Exception {
+        var error = new CompletableFuture<RollcallException>();
+        try (var client = JavaRollcall.builder(node.getUrl()).build(request -> null)) {
+            client.onError(error::complete);
+            client.connect();
+            assertEquals("getToken did not return a JWT. Check your backend.", error.get().getMessage());
+        }
+    }
+
+    @Test
     void listenersRunOnTheExecutorUntilClosedAndMayThrow() throws Exception {
         var tasks = new LinkedBlockingQueue<Runnable>();
         var client = JavaRollcall.builder(node.getUrl()).listenerExecutor(tasks::add).build(request -> "");
