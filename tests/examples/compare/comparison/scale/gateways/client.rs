@@ -20,7 +20,7 @@ use std::{
 };
 use tokio::{
     sync::watch,
-    time::{Interval, interval, sleep},
+    time::{Instant, Interval, interval, interval_at, sleep},
 };
 
 const STREAMS_PER_FRAME: usize = 500;
@@ -75,11 +75,13 @@ struct Delivery<'a> {
 
 pub(super) struct Gateway {
     pub(super) index: usize,
+    /// The number of all gateways.
+    pub(super) count: usize,
     /// A stream has the number of its user.
     pub(super) users: Range<usize>,
     pub(super) nodes: Roll,
     pub(super) seen: Arc<Seen>,
-    /// The time between two status changes, while there are any.
+    /// The time between two status changes of the whole cluster, while there are any.
     pub(super) pace: watch::Receiver<Option<Duration>>,
 }
 
@@ -131,7 +133,7 @@ impl Gateway {
                 socket.send(json!({"type": "synced"}).to_string()).await.ok()?;
             }
             tokio::select! {
-                Ok(()) = self.pace.changed() => ticks = self.pace.borrow().map(interval),
+                Ok(()) = self.pace.changed() => ticks = self.pace.borrow().map(|gap| self.turns(gap)),
                 _ = pings.tick() => socket.send(json!({"type": "ping", "id": 2}).to_string()).await.ok()?,
                 Some(due) = async { Some(ticks.as_mut()?.tick().await) } => {
                     random = mix(random);
@@ -148,6 +150,11 @@ impl Gateway {
                 },
             }
         }
+    }
+
+    /// The gateways take turns. Sending at the same times would batch their changes, and give all of them the same wait for a flush.
+    fn turns(&self, gap: Duration) -> Interval {
+        interval_at(Instant::now() + gap * self.index as u32, gap * self.count as u32)
     }
 
     /// Returns whether it is the response to an `open`.

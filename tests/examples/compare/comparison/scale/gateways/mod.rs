@@ -96,7 +96,8 @@ impl Run<'_> {
 
     fn start_gateway(&mut self, index: usize) -> AbortHandle {
         let (users, nodes) = (self.users_of(index), self.cluster.running.clone());
-        self.tasks.spawn(Gateway { index, users, nodes, seen: self.seen.clone(), pace: self.pace.subscribe() }.run())
+        let (count, seen, pace) = (self.gateways, self.seen.clone(), self.pace.subscribe());
+        self.tasks.spawn(Gateway { index, count, users, nodes, seen, pace }.run())
     }
 
     async fn until_ready(&self, since: Instant) -> Option<Duration> {
@@ -146,7 +147,7 @@ impl Run<'_> {
         let (name, seconds) = (format!("{per_s} changes/s"), self.cluster.plan.scale.sockets.steady_seconds);
         let (phase, usage) = (self.cluster.start_phase().await, self.cluster.usage());
         *lock(&self.seen.latency) = Histogram::new(3).ok();
-        self.pace.send_replace(Some(Duration::from_secs(self.gateways as u64) / per_s));
+        self.pace.send_replace(Some(Duration::from_secs(1) / per_s));
         let p99 = || lock(&self.seen.latency).as_ref().map_or(0, |latency| latency.value_at_percentile(99.0));
         with_progress(sleep(Duration::from_secs(seconds)), || format!("{name}, p99 latency {} ms", p99())).await;
         self.pace.send_replace(None);
