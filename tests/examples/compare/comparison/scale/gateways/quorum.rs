@@ -6,6 +6,7 @@ use super::{
     },
     Run,
 };
+use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::Instant;
 
 impl Run<'_> {
@@ -25,9 +26,18 @@ impl Run<'_> {
         assert!(all > 0, "the first node has no gateway");
         time_until(Instant::now(), deadline, async || stale() == 0).await.expect("watches are stale with a quorum");
         let killed = self.cluster.kill(&self.cluster.nodes.running()[1..]);
+        // An isolated node closes its connections, which ends the sweep of a large one early.
+        let is_closed = || seen.ready.load(Relaxed) == 0;
         for (what, count) in [("the first watch is", 1), ("half of the watches are", all / 2), ("all watches are", all)]
         {
-            let took = with_progress(time_until(killed, deadline, async || stale() >= count), progress).await;
+            let waiting = time_until(killed, deadline, async || stale() >= count || is_closed());
+            let took = with_progress(waiting, progress).await;
+            if took.is_some() && stale() < count {
+                self.results.add_time(format!("{name}: the node closes its connections after"), took, Target::None);
+                let percent = 100.0 * stale() as f64 / all as f64;
+                self.results.add(format!("{name}: watches that are stale by then"), Some(percent), "%", Target::None);
+                break;
+            }
             self.results.add_time(format!("{name}: {what} stale after"), took, Target::None);
         }
         if !self.has(GatewayPhase::QuorumReturn) {
