@@ -336,8 +336,8 @@ pub const CHANGED_USERS_IDLE_MS: u64 = 7_200_000;
 pub const CHANGED_USERS_STEP: usize = 32_768;
 /// The time over which a node counts its batches to other nodes, ms.
 pub const COALESCE_WINDOW_MS: u64 = 500;
-/// Batches in that time above which they are coalesced. With fewer, most would wait alone.
-pub const COALESCE_ABOVE_BATCHES: usize = 64;
+/// Batches in that time above which they are coalesced: ten in a default period. With fewer, the saved frames are not worth the latency.
+pub const COALESCE_ABOVE_BATCHES: usize = 256;
 /// The longest time that a batch waits, ms, whatever `presence.flush_ms` says. A comparison must not take it for lost.
 pub const COALESCE_MAX_MS: u64 = 50;
 /// Presences that may wait for one node. More would not make a frame any cheaper.
