@@ -212,6 +212,8 @@ pub const DRAIN_WAIT_MS: u64 = 10_000;
 pub const HOME_ATTEMPT_MS: u64 = 1_500;
 /// How long a home may take to confirm its lease, ms. A valid lease is confirmed at once, and a read index takes one round trip.
 pub const CONFIRM_MS: u64 = 500;
+/// How long a home goes without its read lease before it notifies the nodes, ms: longer than one late heartbeat or a leadership transfer.
+pub const LEASE_LAPSE_MS: u64 = 300;
 /// How long the client of a backup may accept no data before a new backup can replace it, ms. Buffers hide about 0.5 MiB of progress, so
 /// this spares a reader of 1 KiB/s.
 pub const BACKUP_STALLED_MS: u64 = 600_000;
@@ -286,7 +288,7 @@ pub const ROOM_UNTHROTTLED_MAX: usize = 200;
 /// How long a new home of a room waits for the members of a node that counts as alive but does not announce them, ms, before their
 /// grace begins. A dead node is declared so within half of this.
 pub const ROOM_NODE_SILENT_MS: u64 = 10_000;
-/// How often a new home repeats that its term has started while its rooms wait for a node, ms: less than a join waits for the home.
+/// How often a home repeats its term while its rooms wait for a node or it has no lease, ms: less than a join waits for the home.
 pub const TERM_REMINDER_MS: u64 = 2_000;
 /// How much longer than its session a member stays, ms, so that a client that comes back at the last moment can join again.
 pub const ROOM_REJOIN_MS: u64 = 1_000;

@@ -309,7 +309,7 @@ pub enum PeerMessage {
     },
     /// From a home to a node that holds sockets.
     UpdateBatch(UpdateBatch),
-    /// The sender is now the home of a partition.
+    /// The sender is now the home of a partition. A node that knows the term already compares with its home.
     TermStarted {
         /// The partition.
         partition: PartitionId,

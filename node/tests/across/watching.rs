@@ -5,8 +5,9 @@ use super::{
     stage::{PARTITIONS, Stage, batches, node_name},
 };
 use rollcall_api::service::GoodbyeReason;
+use rollcall_node::base::limits::COMPARE_INTERVAL_MS;
 use rollcall_presence::{EndCause, Intent, ListKind, MemberPhase, MemberState, UserId, partition_of};
-use std::sync::atomic::Ordering;
+use std::{sync::atomic::Ordering, time::Duration};
 
 /// A user whose home is node 0, and a friend whose home is node 1 and who will connect to node 2. Each is the other's contact.
 async fn friends(stage: &Stage) -> (UserId, UserId) {
@@ -215,6 +216,35 @@ async fn a_watcher_on_a_node_that_the_home_takes_for_down_is_told_all_the_same()
     stage.put(0, &alice, "meanwhile").await;
     friend.until("the text", |c| c.sees(&alice, "text", "meanwhile")).await;
     drop((online, friend));
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_home_that_loses_its_quorum_turns_stale_without_the_periodic_comparison() {
+    let stage = Stage::new().await;
+    let (alice, bob) = friends(&stage).await;
+    let (partition, group) = (partition_of(&alice, PARTITIONS), stage.group(0, &alice));
+    let set_quorum = |is| [&group.has_lease, &group.confirms].map(|flag| flag.store(is, Ordering::Relaxed));
+    set_quorum(true);
+    stage.make_home(partition, 0);
+    stage.put(0, &alice, "here").await;
+    let mut watchers = Vec::new();
+    for node in [0, 2] {
+        let (mut friend, sync) = (Client::connect(&stage, node, &bob).await, &stage.nodes[node].assembled.home_sync);
+        friend.watch(&[&alice]).await;
+        friend.until("fresh", |c| c.sees(&alice, "stale", false)).await;
+        stage.until("a finished comparison", || sync.is_settled() && sync.can_resume(partition)).await;
+        watchers.push(friend);
+    }
+    for stale in [true, false] {
+        set_quorum(!stale);
+        for friend in &mut watchers {
+            let flagged = friend.until("a changed flag", |c| c.sees(&alice, "stale", stale));
+            let deadline = Duration::from_millis(COMPARE_INTERVAL_MS / 2);
+            tokio::time::timeout(deadline, flagged).await.expect("the flag waits for the periodic comparison");
+        }
+    }
+    drop(watchers);
     stage.end().await;
 }
 

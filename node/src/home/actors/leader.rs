@@ -7,7 +7,7 @@ use super::{
     user_actors::UserActors,
 };
 use crate::{
-    base::limits::{DUE_PER_TICK, TIMER_RETRY_MS},
+    base::limits::{DUE_PER_TICK, LEASE_LAPSE_MS, TERM_REMINDER_MS, TIMER_RETRY_MS},
     home::{
         background::drop_in_background,
         nodes::Nodes,
@@ -45,6 +45,8 @@ pub(super) struct Leader {
     recovered_up_to: Option<UserId>,
     /// Limits the sessions whose expiry is not committed yet. Each has an actor, so a mass expiry must not outrun the disk.
     ending: Arc<Semaphore>,
+    /// When to notify the nodes unless the read lease is renewed. `None` until this term has held it.
+    report_lapse_at: Option<u64>,
 }
 
 /// The next users with live sessions, and the last one that was looked at unless there are no others.
@@ -84,6 +86,7 @@ impl Leader {
             users: UserActors::new(home.clone(), leader_term.clone(), actor.get_cell(), now.monotonic_ms),
             recovered_up_to: None,
             ending: Arc::new(Semaphore::new(DUE_PER_TICK)),
+            report_lapse_at: home.group.is_confirmed().then_some(now.monotonic_ms + LEASE_LAPSE_MS),
         };
         // Before any user, because a stream without a lease ends at once.
         for lease in leases {
@@ -219,9 +222,22 @@ impl Leader {
         let tick = TermEvent::Tick { is_clock_trusted, may_end: self.ending.available_permits() };
         let effects = self.state.on(tick, Context { now, nodes: &*self.nodes });
         self.execute(effects);
-        if self.state.rooms.take_reminder(now) {
+        if self.state.rooms.take_reminder(now) || self.take_lease_lapse(now.monotonic_ms) {
             self.nodes.term_started(self.home.id(), self.state.leader_term());
         }
+    }
+
+    /// Whether to prompt the nodes to compare with this home. A leader without a quorum keeps its role and its links, so they would
+    /// otherwise notice only at their next periodic comparison.
+    fn take_lease_lapse(&mut self, now_ms: u64) -> bool {
+        if self.home.group.is_confirmed() {
+            self.report_lapse_at = Some(now_ms + LEASE_LAPSE_MS);
+        }
+        let is_due = self.report_lapse_at.is_some_and(|at| at <= now_ms);
+        if is_due {
+            self.report_lapse_at = Some(now_ms + TERM_REMINDER_MS);
+        }
+        is_due
     }
 
     /// Passes a request on to the user's actor, unless its mailbox is full.
