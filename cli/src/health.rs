@@ -266,18 +266,17 @@ impl ClusterHealth {
         format!("rollcall repair --lost {}", missing.join(","))
     }
 
-    /// The zones whose loss would make partitions unavailable, each with the number of partitions.
-    pub(crate) fn critical_zones(&self) -> Vec<(&str, usize)> {
+    /// The zones that hold a majority of a partition's replicas, or of the nodes. A minority of the nodes closes its connections.
+    pub(crate) fn critical_zones(&self) -> Vec<&str> {
         let zone_of = |name: &str| self.node(name).and_then(|node| node.zone.as_deref());
         let zones: BTreeSet<&str> = self.nodes.iter().filter_map(|node| node.zone.as_deref()).collect();
-        let stopped = |zone: &str| {
-            let has_majority_there = |partition: &&PartitionHealth| {
-                let there = partition.replicas.iter().filter(|name| zone_of(name) == Some(zone)).count();
-                there * 2 > partition.replicas.len()
-            };
-            self.partitions.iter().filter(has_majority_there).count()
+        let members: Vec<String> =
+            self.nodes.iter().filter(|node| node.state != "removed").map(|node| node.name.clone()).collect();
+        let is_critical = |zone: &&str| {
+            let mut sets = self.partitions.iter().map(|partition| &partition.replicas).chain([&members]);
+            sets.any(|names| names.iter().filter(|name| zone_of(name) == Some(*zone)).count() * 2 > names.len())
         };
-        zones.into_iter().map(|zone| (zone, stopped(zone))).filter(|(_, stopped)| *stopped > 0).collect()
+        zones.into_iter().filter(is_critical).collect()
     }
 
     /// How many partitions that `node` leads have no replica on another node that is up.
@@ -476,16 +475,29 @@ pub(crate) mod tests {
     fn a_zone_that_must_not_be_lost_is_named() {
         let in_zones =
             |zones: [&str; 3]| cluster(|status| (0..3).for_each(|at| status["nodes"][at]["zone"] = zones[at].into()));
-        assert_eq!(in_zones(["a", "b", "c"]).critical_zones(), []);
-        assert_eq!(in_zones(["a", "b", "a"]).critical_zones(), [("a", 1)]);
-        assert_eq!(cluster(|_| {}).critical_zones(), []);
+        assert!(in_zones(["a", "b", "c"]).critical_zones().is_empty());
+        assert_eq!(in_zones(["a", "b", "a"]).critical_zones(), ["a"]);
+        assert!(cluster(|_| {}).critical_zones().is_empty());
         let leaning = cluster(|status| {
             let node = |name: &str, zone: &str| json!({"name": name, "zone": zone, "state": "up"});
             let partition = |id: u32, replicas: [&str; 3]| json!({"id": id, "replicas": replicas, "healthy": true});
             status["nodes"] = json!([node("n1", "a"), node("n2", "a"), node("n3", "b"), node("n4", "b")]);
             status["partitions"] = json!([partition(0, ["n1", "n2", "n3"]), partition(1, ["n1", "n3", "n4"])]);
         });
-        assert_eq!(leaning.critical_zones(), [("a", 1), ("b", 1)], "each of them must not be lost");
+        assert_eq!(leaning.critical_zones(), ["a", "b"], "each of them must not be lost");
+    }
+
+    #[test]
+    fn a_zone_with_a_majority_of_the_nodes_is_named_although_replicas_are_spread() {
+        let with_last = |state: &str| {
+            cluster(|status| {
+                let node = |(n, zone)| json!({"name": format!("n{n}"), "zone": zone, "state": "up"});
+                status["nodes"] = (1..).zip(["a", "b", "c", "c", "c"]).map(node).collect();
+                status["nodes"][4]["state"] = state.into();
+            })
+        };
+        assert_eq!(with_last("up").critical_zones(), ["c"]);
+        assert!(with_last("removed").critical_zones().is_empty());
     }
 
     #[test]

@@ -238,11 +238,8 @@ fn table(cluster: &ClusterHealth) -> String {
     for problem in cluster.problems() {
         let _ = writeln!(text, "{style}-{style:#} {problem}"); // writing to a string cannot fail
     }
-    for (zone, stopped) in cluster.critical_zones() {
-        let _ = writeln!(
-            text,
-            "- losing zone {zone} would make {stopped} of the partitions unavailable. Spread the nodes over three zones"
-        );
+    for zone in cluster.critical_zones() {
+        let _ = writeln!(text, "- losing zone {zone} would cause an outage. Spread the nodes evenly over three zones");
     }
     let drained = cluster.drained();
     if !drained.is_empty() && health != Health::Down {

@@ -74,7 +74,7 @@ section! {
             "It appears in every session record and in the cluster status";
         /// The node's failure domain, such as an availability zone. The replicas of each partition are spread across zones.
         zone: Option<String> = None, Constraint::OptionalName { example: "eu-west-1a" },
-            "With nodes in three zones, the cluster survives the loss of any one zone";
+            "With three zones of equal size, the cluster survives the loss of any one zone";
         /// Directory for all persistent state.
         data_dir: PathBuf = "rollcall-data".into(), Constraint::Path,
             "Only one process can use it at a time";

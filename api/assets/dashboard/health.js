@@ -63,7 +63,7 @@ export function assessHealth(status, isFailover = false) {
         ? 'degraded'
         : 'healthy';
   if (weak.length) {
-    problems.push(`Losing zone ${weak.join(' or ')} would make some partitions unavailable. Use three zones.`);
+    problems.push(`Losing zone ${weak.join(' or ')} would cause an outage. Use three zones of equal size.`);
   }
   const spare = status.ring.replication >= 3 && status.nodes.filter(({ state }) => state === 'up').length >= 2;
   return { health, spare, problems };
@@ -110,16 +110,18 @@ const isBehind = ({ committed, applied }) =>
   committed !== null && Object.values(applied).some((at) => at !== null && at + BEHIND_MAX < committed);
 
 /**
- * The zones that hold a majority of the replicas of some partition.
+ * The zones that hold a majority of the replicas of some partition, or of the nodes.
  * @param {ClusterStatus} status
  */
 function weakZones(status) {
   const zoneOf = new Map(status.nodes.map(({ name, zone }) => [name, zone]));
   const zones = new Set(status.nodes.map(({ zone }) => zone).filter((zone) => zone !== null));
+  const members = status.nodes.filter(({ state }) => state !== 'removed').map(({ name }) => name);
+  const sets = [members, ...status.partitions.map(({ replicas }) => replicas)];
   return [...zones].filter((zone) =>
-    status.partitions.some(({ replicas }) => {
-      const there = replicas.filter((name) => zoneOf.get(name) === zone).length;
-      return there * 2 > replicas.length;
+    sets.some((names) => {
+      const there = names.filter((name) => zoneOf.get(name) === zone).length;
+      return there * 2 > names.length;
     }),
   );
 }
