@@ -95,6 +95,18 @@ test.each([
   expect(await runCommonJs(join(folder, 'app.js'))).toBe('chat useRoom StatusDot');
 });
 
+test('a session fixture written for 0.2.0 still compiles', async () => {
+  const folder = join(project, 'fixture');
+  await mkdir(folder);
+  const fixture = `
+    import type { Session } from 'rollcall-client/server';
+    export const session: Session = { session: 's', device: 'web', activity: 'active', status: 'online', text: null,
+      meta: {}, kind: 'http', opened: 1, last_heartbeat: 1 };`;
+  await writeFile(join(folder, 'fixture.ts'), fixture);
+  const compilerOptions = { module: 'nodenext', strict: true, skipLibCheck: true, noEmit: true };
+  expect(await compile(folder, { compilerOptions })).toBe('');
+});
+
 /** Saves the examples in the project. One that starts with a file name gets that name. */
 async function saveExamples(): Promise<void> {
   let examples = 0;

@@ -658,7 +658,7 @@ class Session(TypedDict):
     """
 
     activity: Activity
-    connected: bool
+    connected: NotRequired[bool]
     """
     False during the grace period, and for a stream that is not open on its gateway's current connection.
     """

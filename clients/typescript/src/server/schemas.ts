@@ -327,7 +327,7 @@ export interface components {
         Session: {
             activity: components["schemas"]["Activity"];
             /** @description False during the grace period, and for a stream that is not open on its gateway's current connection. */
-            connected: boolean;
+            connected?: boolean;
             device: components["schemas"]["Device"];
             kind: components["schemas"]["SessionKind"];
             /**
