@@ -112,7 +112,7 @@ async function saveExamples(): Promise<void> {
   let examples = 0;
   for (const page of PAGES) {
     for (const [, kind, code] of (await readFile(page, 'utf8')).matchAll(/^```(tsx?)\n(.*?)^```$/gms)) {
-      const name = /^\/\/ src\/(\S+)/.exec(code ?? '')?.[1] ?? `example${String(++examples)}.${kind ?? ''}`;
+      const name = /^\/\/ (?:src|test)\/(\S+)/.exec(code ?? '')?.[1] ?? `example${String(++examples)}.${kind ?? ''}`;
       await writeFile(join(project, name), code ?? '');
     }
   }

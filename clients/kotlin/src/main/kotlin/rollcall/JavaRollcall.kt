@@ -30,7 +30,7 @@ public fun interface TokenProvider {
  * A [Rollcall] client with futures and listeners. That class documents the methods. On Android, this one needs API level 26.
  *
  * All methods are thread-safe, and none blocks. Futures fail with [RollcallException]. A listener receives the current value once
- * it is known, and then the changes. A slow one skips to the latest value.
+ * it is known, and then the changes. A slow one skips to the latest value. Lists are empty until they are loaded.
  */
 @RequiresJava8
 public class JavaRollcall private constructor(private val client: Rollcall, executor: Executor) : AutoCloseable {
