@@ -1,5 +1,6 @@
 //! The watchers of one subject: for each, an outbox and the number of its slot there.
 
+use crate::base::limits::is_oversized;
 use hashbrown::HashTable;
 use std::{
     hash::{BuildHasher, RandomState},
@@ -49,6 +50,10 @@ impl<T> Indexed<T> {
             && let Some(at) = positions.find_mut(hasher.hash_one(Arc::as_ptr(moved)), |at| *at as usize == list.len())
         {
             *at = position;
+        }
+        if is_oversized(list.len(), list.capacity()) {
+            list.shrink_to_fit();
+            positions.shrink_to_fit(|at| hasher.hash_one(Arc::as_ptr(&list[*at as usize].0)));
         }
         true
     }
@@ -122,6 +127,17 @@ impl<T> Watchers<T> {
 mod tests {
     use super::*;
     use std::collections::BTreeSet;
+
+    #[test]
+    fn a_large_list_returns_its_memory_while_one_watcher_remains() {
+        let outboxes: Vec<_> = (0..10_000).map(Arc::new).collect();
+        let mut watchers = Watchers::default();
+        outboxes.iter().for_each(|outbox| watchers.push(outbox.clone(), 0));
+        assert!(outboxes[1..].iter().all(|outbox| watchers.remove(&**outbox, 0)));
+        let Watchers::Many(many) = &watchers else { panic!("the list has no index") };
+        assert!(many.list.capacity().max(many.positions.capacity()) < 1_000);
+        assert!(watchers.remove(&*outboxes[0], 0));
+    }
 
     #[test]
     fn watchers_come_and_go_with_and_without_an_index() {
