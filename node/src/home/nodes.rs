@@ -56,4 +56,7 @@ pub trait Nodes: Send + Sync + 'static {
 
     /// Notifies all live nodes that this node is now the home of `partition`.
     fn term_started(&self, partition: PartitionId, leader_term: &LeaderTerm);
+
+    /// Notifies all live nodes that this node leads `partition` without a read lease.
+    fn lease_lapsed(&self, _partition: PartitionId) {}
 }

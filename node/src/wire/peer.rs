@@ -309,7 +309,7 @@ pub enum PeerMessage {
     },
     /// From a home to a node that holds sockets.
     UpdateBatch(UpdateBatch),
-    /// The sender is now the home of a partition. A node that knows the term already compares with its home.
+    /// The sender is now the home of a partition.
     TermStarted {
         /// The partition.
         partition: PartitionId,
@@ -341,7 +341,12 @@ pub enum PeerMessage {
     },
     /// For the homes of several partitions, in order.
     Requests(Vec<PartitionRequest>),
+    /// The sender leads a partition without a read lease. It may have been deposed, so this must not affect routing.
+    LeaseLapsed(PartitionId),
 }
+
+/// The first protocol version with [`PeerMessage::LeaseLapsed`].
+pub(crate) const PROTOCOL_WITH_LEASE_LAPSES: u16 = 7;
 
 /// All updates that one log entry, or one user's actor, has for one node.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]

@@ -230,6 +230,11 @@ fn lagging_replicas_have_the_bytes_that_they_had() {
 }
 
 #[test]
+fn a_lease_lapse_has_pinned_bytes() {
+    assert_eq!(hex(&encode_message(&PeerMessage::LeaseLapsed(PartitionId(5)))), "07050301");
+}
+
+#[test]
 fn statistics_have_pinned_bytes() {
     use crate::wire::stats::{HistoryPoint, NodeLag};
     let request = PeerRequest::History(HistoryRequest { after: 6, all_nodes: true });

@@ -246,6 +246,12 @@ impl Stage {
         }
     }
 
+    /// Makes node `index` the home of `partition`. The previous home keeps its role.
+    pub fn elect(&self, partition: PartitionId, index: usize) {
+        let term = self.term.fetch_add(1, Ordering::Relaxed);
+        self.nodes[index].groups[usize::from(partition.0)].role.send_replace(Role::Leader { term });
+    }
+
     /// Leaves `partition` without a home.
     pub fn no_home(&self, partition: PartitionId) {
         for at in 0..3 {

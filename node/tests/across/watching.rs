@@ -2,10 +2,12 @@
 
 use super::{
     client::{Client, Services},
+    links::Sent,
     stage::{PARTITIONS, Stage, batches, node_name},
 };
 use rollcall_api::service::GoodbyeReason;
-use rollcall_node::base::limits::COMPARE_INTERVAL_MS;
+use rollcall_cluster::Role;
+use rollcall_node::{base::limits::COMPARE_INTERVAL_MS, home::raft_group::RaftGroup, wire::peer::PeerMessage};
 use rollcall_presence::{EndCause, Intent, ListKind, MemberPhase, MemberState, UserId, partition_of};
 use std::{sync::atomic::Ordering, time::Duration};
 
@@ -245,6 +247,35 @@ async fn a_home_that_loses_its_quorum_turns_stale_without_the_periodic_compariso
         }
     }
     drop(watchers);
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_deposed_home_does_not_redirect_a_node_without_a_replica() {
+    let stage = Stage::new().await;
+    let alice = Stage::user_at(0, 0);
+    let (partition, deposed) = (partition_of(&alice, PARTITIONS), stage.group(0, &alice));
+    deposed.has_lease.store(true, Ordering::Relaxed);
+    stage.make_home(partition, 0);
+    stage.put(2, &alice, "here").await;
+
+    stage.group(2, &alice).held.store(false, Ordering::Relaxed);
+    stage.elect(partition, 1);
+    let (role, expected) = (stage.group(2, &alice).role(), Role::Follower { leader: Some(node_name(1)) });
+    stage.until("the new home is known", || *role.borrow() == expected).await;
+
+    let sent = &stage.nodes[0].links.sent;
+    sent.lock().unwrap().clear();
+    deposed.confirms.store(false, Ordering::Relaxed);
+    deposed.has_lease.store(false, Ordering::Relaxed);
+    let is_lapse =
+        |sent: &Sent| matches!(sent, Sent::Message(message) if **message == PeerMessage::LeaseLapsed(partition));
+    let has_reported_twice = || {
+        assert_eq!(*role.borrow(), expected);
+        sent.lock().unwrap().iter().filter(|(to, sent)| *to == node_name(2) && is_lapse(sent)).count() >= 2
+    };
+    stage.until("two reports of the lapse", has_reported_twice).await;
+    stage.put(2, &alice, "still served").await;
     stage.end().await;
 }
 

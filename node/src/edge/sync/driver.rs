@@ -153,6 +153,11 @@ impl HomeSync {
         self.on(partition, SyncEvent::TermStarted(leader_term));
     }
 
+    /// `sender` reports that it leads a partition without a read lease.
+    pub(crate) fn lease_lapsed(self: &Arc<Self>, partition: PartitionId, sender: &NodeName) {
+        self.on(partition, SyncEvent::LeaseLapsed(sender.clone()));
+    }
+
     /// Has this node's own home of `partition` check all watches here again.
     pub fn visibility_changed(self: &Arc<Self>, partition: PartitionId) {
         self.on(partition, SyncEvent::VisibilityChanged);

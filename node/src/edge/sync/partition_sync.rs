@@ -36,6 +36,8 @@ pub(crate) enum SyncEvent {
     Leader(Option<NodeName>),
     /// A node reports that it is now the home.
     TermStarted(LeaderTerm),
+    /// A node reports that it leads the partition without a read lease.
+    LeaseLapsed(NodeName),
     /// A batch arrived, with its number; 0 if it came from this node itself.
     UpdateBatch(LeaderTerm, u64),
     /// The link to a node was established.
@@ -193,7 +195,15 @@ impl PartitionSync {
     pub(crate) fn on(&mut self, event: SyncEvent, now: u64) -> Vec<SyncEffect> {
         match event {
             SyncEvent::Leader(leader) => self.set_leader(leader, now),
-            SyncEvent::TermStarted(leader_term) => self.term_started(leader_term, now),
+            SyncEvent::TermStarted(leader_term) => {
+                let is_handled = self.busy && self.notified_term.as_ref() == Some(&leader_term);
+                self.notified_term = Some(leader_term.clone());
+                if !is_handled && self.leader_term.as_ref() != Some(&leader_term) {
+                    self.leader = Some(leader_term.instance.node);
+                    self.announce_at = Some(now);
+                }
+            }
+            SyncEvent::LeaseLapsed(sender) => self.lease_lapsed(&sender, now),
             SyncEvent::UpdateBatch(leader_term, number) => self.received(leader_term, number, now),
             SyncEvent::Linked(peer) if self.leader.as_ref() == Some(&peer) => self.announce_at = Some(now),
             SyncEvent::Unlinked(peer) if self.leader.as_ref() == Some(&peer) => self.mark_lost(now),
@@ -251,15 +261,10 @@ impl PartitionSync {
         }
     }
 
-    fn term_started(&mut self, leader_term: LeaderTerm, now: u64) {
-        if self.leader_term.as_ref().is_some_and(|known| *known == leader_term || known.is_after(&leader_term)) {
-            // The sender may have lost its lease. A comparison in progress keeps its pace, which its verdict depends on.
-            if self.comparison.is_none() {
-                self.compare_at = now;
-            }
-        } else if !(self.busy && self.notified_term.as_ref() == Some(&leader_term)) {
-            self.leader = Some(leader_term.instance.node.clone());
-            (self.notified_term, self.announce_at) = (Some(leader_term), Some(now));
+    /// A comparison in progress keeps its pace, which its verdict depends on.
+    fn lease_lapsed(&mut self, sender: &NodeName, now: u64) {
+        if self.leader.as_ref() == Some(sender) && self.comparison.is_none() {
+            self.compare_at = now;
         }
     }
 

@@ -49,21 +49,23 @@ fn everything_is_announced_to_a_new_home_once() {
     assert!(sync.on(TICK, 2).is_empty(), "one at a time");
     sync.on(SyncEvent::Announced { leader_term: leader_term("n2", 2), number: 0, stale: false }, 3);
     sync.on(SyncEvent::TermStarted(leader_term("n2", 2)), 4);
-    assert_eq!(sync.on(TICK, 5), [SyncEffect::Compare], "it is known already, but may have lost its lease");
+    assert!(sync.on(TICK, 5).is_empty(), "it is known already");
 }
 
 #[test]
-fn a_reminder_from_a_deposed_home_causes_no_announcement() {
+fn only_a_lease_lapse_of_the_current_home_starts_a_comparison() {
     let mut sync = settled();
-    sync.on(SyncEvent::TermStarted(leader_term("n2", 0)), 1);
-    assert!(sync.is_settled());
+    sync.on(SyncEvent::LeaseLapsed(NodeName::new("n2").unwrap()), 1);
+    assert!(sync.on(TICK, 2).is_empty());
+    sync.on(SyncEvent::LeaseLapsed(NodeName::new("n1").unwrap()), 3);
+    assert_eq!(sync.on(TICK, 4), [SyncEffect::Compare]);
 }
 
 #[test]
-fn a_reminder_does_not_speed_up_a_comparison_in_progress() {
+fn a_lease_lapse_does_not_speed_up_a_comparison_in_progress() {
     let mut sync = settled();
     sync.on(compared(0, 5, 1), 1);
-    sync.on(SyncEvent::TermStarted(leader_term("n1", 1)), 2);
+    sync.on(SyncEvent::LeaseLapsed(NodeName::new("n1").unwrap()), 2);
     assert!(sync.on(TICK, 3).is_empty());
 }
 

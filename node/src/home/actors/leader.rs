@@ -222,7 +222,10 @@ impl Leader {
         let tick = TermEvent::Tick { is_clock_trusted, may_end: self.ending.available_permits() };
         let effects = self.state.on(tick, Context { now, nodes: &*self.nodes });
         self.execute(effects);
-        if self.state.rooms.take_reminder(now) || self.take_lease_lapse(now.monotonic_ms) {
+        if self.take_lease_lapse(now.monotonic_ms) {
+            self.nodes.lease_lapsed(self.home.id());
+        }
+        if self.state.rooms.take_reminder(now) {
             self.nodes.term_started(self.home.id(), self.state.leader_term());
         }
     }
