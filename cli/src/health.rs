@@ -270,8 +270,11 @@ impl ClusterHealth {
     pub(crate) fn critical_zones(&self) -> Vec<&str> {
         let zone_of = |name: &str| self.node(name).and_then(|node| node.zone.as_deref());
         let zones: BTreeSet<&str> = self.nodes.iter().filter_map(|node| node.zone.as_deref()).collect();
-        let members: Vec<String> =
-            self.nodes.iter().filter(|node| node.state != "removed").map(|node| node.name.clone()).collect();
+        let is_replaced = |node: &NodeHealth| {
+            is_missing(node) && !self.partitions.iter().any(|partition| partition.replicas.contains(&node.name))
+        };
+        let members = self.nodes.iter().filter(|node| node.state != "removed" && !is_replaced(node));
+        let members: Vec<String> = members.map(|node| node.name.clone()).collect();
         let is_critical = |zone: &&str| {
             let mut sets = self.partitions.iter().map(|partition| &partition.replicas).chain([&members]);
             sets.any(|names| names.iter().filter(|name| zone_of(name) == Some(*zone)).count() * 2 > names.len())
@@ -492,12 +495,13 @@ pub(crate) mod tests {
         let with_last = |state: &str| {
             cluster(|status| {
                 let node = |(n, zone)| json!({"name": format!("n{n}"), "zone": zone, "state": "up"});
-                status["nodes"] = (1..).zip(["a", "b", "c", "c", "c"]).map(node).collect();
-                status["nodes"][4]["state"] = state.into();
+                status["nodes"] = (1..).zip(["a", "b", "c", "c", "c", "a"]).map(node).collect();
+                status["nodes"][5]["state"] = state.into();
             })
         };
-        assert_eq!(with_last("up").critical_zones(), ["c"]);
-        assert!(with_last("removed").critical_zones().is_empty());
+        assert!(with_last("up").critical_zones().is_empty());
+        assert_eq!(with_last("removed").critical_zones(), ["c"]);
+        assert_eq!(with_last("unreachable").critical_zones(), ["c"], "a replaced node does not count");
     }
 
     #[test]

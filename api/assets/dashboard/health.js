@@ -116,7 +116,9 @@ const isBehind = ({ committed, applied }) =>
 function weakZones(status) {
   const zoneOf = new Map(status.nodes.map(({ name, zone }) => [name, zone]));
   const zones = new Set(status.nodes.map(({ zone }) => zone).filter((zone) => zone !== null));
-  const members = status.nodes.filter(({ state }) => state !== 'removed').map(({ name }) => name);
+  const isReplaced = (/** @type {NodeStatus} */ node) =>
+    isMissing(node) && !status.partitions.some(({ replicas }) => replicas.includes(node.name));
+  const members = status.nodes.filter((node) => node.state !== 'removed' && !isReplaced(node)).map(({ name }) => name);
   const sets = [members, ...status.partitions.map(({ replicas }) => replicas)];
   return [...zones].filter((zone) =>
     sets.some((names) => {

@@ -125,6 +125,20 @@ describe.runIf(executablePath)('the dashboard', () => {
     expect(await page.locator('#viewer').inputValue()).toBe('');
   });
 
+  test('warns of a zone with a majority of the nodes, although the replicas are spread', async () => {
+    const page = await signIn();
+    let zones = ['a', 'b', 'c', 'c', 'c'];
+    await page.route(STATUS, async (route) => {
+      const status = (await (await route.fetch()).json()) as { nodes: object[] };
+      const nodes = zones.map((zone, index) => ({ ...status.nodes[0], name: `n${String(index + 1)}`, zone }));
+      const replaced = { ...nodes[0], name: 'n6', state: 'unreachable' };
+      await route.fulfill({ json: { ...status, nodes: [...nodes, replaced] } });
+    });
+    await page.getByText('Losing zone c would cause an outage').waitFor();
+    zones = ['a', 'b', 'c', 'b', 'c'];
+    await page.getByText('Losing zone').waitFor({ state: 'hidden' });
+  });
+
   test('does not call a single copy replicated', async () => {
     const page = await signIn();
     await page.getByText('32 partitions fully replicated').waitFor();
