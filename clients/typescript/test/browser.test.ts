@@ -1,6 +1,7 @@
 // Tests the chat example in a real browser. CHROMIUM is its path. Without it, these tests are skipped.
 import { chromium, type Browser, type Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { accessibilityViolations } from './support/accessibility.js';
 import { startChat, type Example } from './support/example.js';
 import { Server, someone } from './support/server.js';
 
@@ -35,7 +36,7 @@ describe.runIf(executablePath)('in a browser', () => {
 
   /** The user's name is shown once the page runs. Before that, the notice about the connection is hidden, too. */
   async function connected(page: Page): Promise<void> {
-    await until(() => page.locator('#me strong').textContent()).not.toBe('');
+    await until(() => page.locator('#me h1').textContent()).not.toBe('');
     await until(() => page.locator('#connection').isHidden()).toBe(true);
   }
 
@@ -67,6 +68,7 @@ describe.runIf(executablePath)('in a browser', () => {
     const one = await enter(alice);
     const two = await enter(bob);
     await until(() => dot(one, bob)).toBe('dot online');
+    expect(await accessibilityViolations(one)).toEqual([]);
     await two.selectOption('select', 'dnd');
     await until(() => dot(one, bob)).toBe('dot dnd');
     await two.close();

@@ -1,6 +1,7 @@
 // Tests the lobby example in a real browser. CHROMIUM is the browser's path. Without it, the test is skipped.
 import { chromium, type Page } from 'playwright-core';
 import { expect, onTestFinished, test } from 'vitest';
+import { accessibilityViolations } from './support/accessibility.js';
 import { startExample } from './support/example.js';
 import { until } from './support/scripted.js';
 import { Server } from './support/server.js';
@@ -59,6 +60,10 @@ test.runIf(executablePath)('players on two lobby servers see only what they may'
   await server.call('PUT', '/v1/users/alice/status', { status: 'dnd' });
   await shown(bob, 'alice').toBe('do not disturb');
   expect(await dot()).not.toBe(online);
+  for (const colorScheme of ['light', 'dark'] as const) {
+    await alice.emulateMedia({ colorScheme });
+    expect(await accessibilityViolations(alice)).toEqual([]);
+  }
 
   await server.kill();
   await alice.getByText('Reconnecting…').waitFor();

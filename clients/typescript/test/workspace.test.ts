@@ -1,10 +1,10 @@
 // Tests the workspace example in a real browser, with its identity provider. CHROMIUM is the browser's path. Without it, these
 // tests are skipped.
-import axe from 'axe-core';
 import { chromium, type Browser, type BrowserContext, type Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import WebSocket from 'ws';
 import { connect } from '../src/index.js';
+import { accessibilityViolations } from './support/accessibility.js';
 import { startWorkspace, type Workspace } from './support/workspace.js';
 
 const executablePath = process.env.CHROMIUM;
@@ -25,12 +25,6 @@ const whileTyping = (typist: Page, text: string, reader: Page) =>
     await type(typist, text);
     return typing(reader);
   });
-
-async function accessibilityViolations(page: Page): Promise<string[]> {
-  await page.evaluate(axe.source);
-  const { violations } = await page.evaluate<axe.AxeResults>('axe.run()');
-  return violations.flatMap(({ id, nodes }) => nodes.map(({ html }) => `${id}: ${html}`));
-}
 
 async function accessToken(page: Page): Promise<string> {
   const stored = await page.evaluate(() => Object.entries<string>(sessionStorage));

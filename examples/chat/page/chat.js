@@ -60,7 +60,7 @@ rollcall.on('error', ({ message }) => {
 
 // The manual status is the same in every tab and on every device.
 const [status, text] = [$('#me select'), $('#me input')];
-$('#me strong').textContent = me;
+$('#me h1').textContent = me;
 rollcall.on('status', (mine) => {
   status.value = mine.status;
   // The user may be typing in this field.
