@@ -70,7 +70,7 @@ pub type UnixMs = u64;
 /// 1: the initial version. 2: history has a maximum age, and [`Intent::DropExpired`] drops older entries. 3: [`Intent::Restore`] restores
 /// a user from a backup. 4: user ids may contain `|` and `=`, time corrections, session status, zones and rooms. 5: quorum repair,
 /// stored webhook state, packed rows and groups, among others. 6: group memberships that expire, gateways, session metadata
-/// and profiles from claims. 7: gateway epochs that a majority of partitions grants, displaced sessions, and fenced rooms.
+/// and profiles from claims. 7: gateway epochs that a majority of partitions grants, displaced sessions and fenced rooms, among others.
 /// Each addition has a constant with the version that introduced it.
 pub const PROTOCOL_VERSION: u16 = 7;
 
