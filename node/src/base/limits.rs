@@ -288,7 +288,8 @@ pub const ROOM_UNTHROTTLED_MAX: usize = 200;
 /// How long a new home of a room waits for the members of a node that counts as alive but does not announce them, ms, before their
 /// grace begins. A dead node is declared so within half of this.
 pub const ROOM_NODE_SILENT_MS: u64 = 10_000;
-/// How often a home repeats its term while its rooms wait for a node, or that it has no lease, ms: less than a join waits for the home.
+/// How often a home repeats its term while its rooms wait for a node, ms: less than a join waits for the home. A lapsed lease is reported
+/// at the same interval.
 pub const TERM_REMINDER_MS: u64 = 2_000;
 /// How much longer than its session a member stays, ms, so that a client that comes back at the last moment can join again.
 pub const ROOM_REJOIN_MS: u64 = 1_000;

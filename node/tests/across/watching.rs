@@ -9,7 +9,10 @@ use rollcall_api::service::GoodbyeReason;
 use rollcall_cluster::Role;
 use rollcall_node::{base::limits::COMPARE_INTERVAL_MS, home::raft_group::RaftGroup, wire::peer::PeerMessage};
 use rollcall_presence::{EndCause, Intent, ListKind, MemberPhase, MemberState, UserId, partition_of};
-use std::{sync::atomic::Ordering, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 /// A user whose home is node 0, and a friend whose home is node 1 and who will connect to node 2. Each is the other's contact.
 async fn friends(stage: &Stage) -> (UserId, UserId) {
@@ -251,6 +254,30 @@ async fn a_home_that_loses_its_quorum_turns_stale_without_the_periodic_compariso
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lease_lapse_is_not_sent_at_protocol_6() {
+    let stage = Stage::new().await;
+    let (alice, bob) = friends(&stage).await;
+    let (partition, group, links) = (partition_of(&alice, PARTITIONS), stage.group(0, &alice), &stage.nodes[0].links);
+    links.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = 6);
+    group.has_lease.store(true, Ordering::Relaxed);
+    stage.make_home(partition, 0);
+    stage.put(0, &alice, "here").await;
+    let (mut friend, sync) = (Client::connect(&stage, 0, &bob).await, &stage.nodes[0].assembled.home_sync);
+    friend.watch(&[&alice]).await;
+    friend.until("fresh", |c| c.sees(&alice, "stale", false)).await;
+    stage.until("a finished comparison", || sync.is_settled() && sync.can_resume(partition)).await;
+
+    group.confirms.store(false, Ordering::Relaxed);
+    group.has_lease.store(false, Ordering::Relaxed);
+    friend.until("stale on the home's own node", |c| c.sees(&alice, "stale", true)).await;
+    let is_lapse =
+        |sent: &Sent| matches!(sent, Sent::Message(message) if matches!(**message, PeerMessage::LeaseLapsed(_)));
+    assert!(!links.sent.lock().unwrap().iter().any(|(_, sent)| is_lapse(sent)));
+    drop(friend);
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deposed_home_does_not_redirect_a_node_without_a_replica() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
@@ -276,6 +303,35 @@ async fn a_deposed_home_does_not_redirect_a_node_without_a_replica() {
     };
     stage.until("two reports of the lapse", has_reported_twice).await;
     stage.put(2, &alice, "still served").await;
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_home_stops_repeating_its_term_once_its_lease_lapses() {
+    let stage = Stage::with(|settings| settings.presence.grace_ms = 60_000).await;
+    let alice = Stage::user_at(0, 0);
+    let (partition, home) = (partition_of(&alice, PARTITIONS), stage.group(1, &alice));
+    let sent = &stage.nodes[1].links.sent;
+    let count = |is_wanted: &dyn Fn(&PeerMessage) -> bool| {
+        let is_wanted = |sent: &Sent| matches!(sent, Sent::Message(message) if is_wanted(message));
+        sent.lock().unwrap().iter().filter(|(to, sent)| *to == node_name(2) && is_wanted(sent)).count()
+    };
+    let terms =
+        || count(&|message| matches!(message, PeerMessage::TermStarted { partition: p, .. } if *p == partition));
+    let lapses = || count(&|message| *message == PeerMessage::LeaseLapsed(partition));
+
+    // The other replicas know no leader, so the rooms keep waiting for their announcements.
+    stage.no_home(partition);
+    home.has_lease.store(true, Ordering::Relaxed);
+    stage.elect(partition, 1);
+    stage.until("the term is repeated", || terms() >= 2).await;
+
+    home.has_lease.store(false, Ordering::Relaxed);
+    stage.until("the lapse is reported", || lapses() >= 1).await;
+    let before = terms();
+    stage.until("two more reports", || lapses() >= 3).await;
+    assert_eq!(terms(), before);
+    stage.make_home(partition, 1);
     stage.end().await;
 }
 

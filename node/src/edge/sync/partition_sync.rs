@@ -195,14 +195,7 @@ impl PartitionSync {
     pub(crate) fn on(&mut self, event: SyncEvent, now: u64) -> Vec<SyncEffect> {
         match event {
             SyncEvent::Leader(leader) => self.set_leader(leader, now),
-            SyncEvent::TermStarted(leader_term) => {
-                let is_handled = self.busy && self.notified_term.as_ref() == Some(&leader_term);
-                self.notified_term = Some(leader_term.clone());
-                if !is_handled && self.leader_term.as_ref() != Some(&leader_term) {
-                    self.leader = Some(leader_term.instance.node);
-                    self.announce_at = Some(now);
-                }
-            }
+            SyncEvent::TermStarted(leader_term) => self.term_started(leader_term, now),
             SyncEvent::LeaseLapsed(sender) => self.lease_lapsed(&sender, now),
             SyncEvent::UpdateBatch(leader_term, number) => self.received(leader_term, number, now),
             SyncEvent::Linked(peer) if self.leader.as_ref() == Some(&peer) => self.announce_at = Some(now),
@@ -258,6 +251,15 @@ impl PartitionSync {
         self.lost_at = self.lost_at.or(Some(now));
         if self.stale {
             self.mark_at = self.mark_at.or(Some(now + HOME_LOST_MS));
+        }
+    }
+
+    fn term_started(&mut self, leader_term: LeaderTerm, now: u64) {
+        let is_old = |known: &LeaderTerm| *known == leader_term || known.is_after(&leader_term);
+        let is_handled = self.busy && self.notified_term.as_ref() == Some(&leader_term);
+        if !is_handled && !self.leader_term.as_ref().is_some_and(is_old) {
+            self.leader = Some(leader_term.instance.node.clone());
+            (self.notified_term, self.announce_at) = (Some(leader_term), Some(now));
         }
     }
 

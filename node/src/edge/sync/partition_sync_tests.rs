@@ -53,6 +53,13 @@ fn everything_is_announced_to_a_new_home_once() {
 }
 
 #[test]
+fn a_reminder_from_a_deposed_home_causes_no_announcement() {
+    let mut sync = settled();
+    sync.on(SyncEvent::TermStarted(leader_term("n2", 0)), 1);
+    assert!(sync.is_settled());
+}
+
+#[test]
 fn only_a_lease_lapse_of_the_current_home_starts_a_comparison() {
     let mut sync = settled();
     sync.on(SyncEvent::LeaseLapsed(NodeName::new("n2").unwrap()), 1);

@@ -225,7 +225,9 @@ impl Leader {
         if self.take_lease_lapse(now.monotonic_ms) {
             self.nodes.lease_lapsed(self.home.id());
         }
-        if self.state.rooms.take_reminder(now) {
+        // Nodes route to the sender of a term, and a home that has lost its lease may have been deposed.
+        let has_lost_lease = self.report_lapse_at.is_some() && !self.home.group.is_confirmed();
+        if !has_lost_lease && self.state.rooms.take_reminder(now) {
             self.nodes.term_started(self.home.id(), self.state.leader_term());
         }
     }
