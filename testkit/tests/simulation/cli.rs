@@ -154,8 +154,16 @@ const NODE_BUGS: [Expectation; injected_bugs::ALL.len()] = [
 ];
 
 /// Seeds that are tried first, for bugs that few seeds expose. They only save time.
-const LIKELY_SEEDS: [(&str, u64); 4] =
-    [("promise-assumed", 25), ("group-lease-ignored", 60), ("exits-not-held", 21), ("stored-occupants-ignored", 19)];
+const LIKELY_SEEDS: [(&str, u64); 8] = [
+    ("promise-assumed", 25),
+    ("resume-ignores-lists", 32),
+    ("group-kept-after-leaving", 8),
+    ("group-lease-ignored", 30),
+    ("group-list-only-adds", 9),
+    ("exits-not-held", 20),
+    ("stored-occupants-ignored", 16),
+    ("gateways-not-awaited", 16),
+];
 
 const CONSENSUS_BUGS: [Expectation; rollcall_cluster::injected::ALL.len()] = [
     ("no-sync-data", &["starts-again", "acknowledged-is-kept"], 100),
