@@ -49,7 +49,7 @@ schema:
 
 # Lint and test all clients and SDKs against a server
 clients:
-    .ci/run clients
+    .ci/run clients conformance
 
 # Run the conformance suite for one directory of clients/; takes `--only PATTERN` and `--inject-bug`
 [positional-arguments]
