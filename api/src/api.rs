@@ -11,6 +11,7 @@ use crate::{
         rates::{Cost, RateLimits},
         shutdown::Shutdown,
         slow_requests::SlowRequestLog,
+        waiting_room::WaitingRoom,
     },
     metrics::{Metrics, client_requests::ClientRequests},
     problem::Problem,
@@ -105,6 +106,7 @@ struct Shared {
     streams: Streams,
     socket_writers: SocketWriters,
     pacer: Pacer,
+    waiting_room: WaitingRoom,
     rates: RateLimits,
     trusted_proxies: Vec<IpNet>,
     metrics: Metrics,
@@ -128,6 +130,7 @@ impl Api {
         let trusted_proxies = options.http.trusted_proxies.iter().filter_map(|text| network(text)).collect();
         Self(Arc::new(Shared {
             slow_requests: SlowRequestLog::new(options.slow_request_ms),
+            waiting_room: WaitingRoom::default(),
             options,
             cors,
             streams: Streams::default(),
@@ -202,6 +205,10 @@ impl Api {
     /// Paces handshakes and disconnects.
     pub(crate) fn pacer(&self) -> &Pacer {
         &self.0.pacer
+    }
+
+    pub(crate) fn waiting_room(&self) -> &WaitingRoom {
+        &self.0.waiting_room
     }
 
     /// Enforces bans and revocations.

@@ -420,6 +420,16 @@ pub trait PresenceService: Send + Sync + 'static {
         SocketMemory::Ample
     }
 
+    /// Whether so many resumes wait in [`Self::connect_after`] that further handshakes should wait for one of those calls to end.
+    fn has_resume_backlog(&self) -> bool {
+        false
+    }
+
+    /// The error, with its retry delay, for a handshake that can wait no longer behind that backlog.
+    fn reject_handshake(&self) -> ServiceError {
+        ServiceError::Unavailable { why: "too many connections are being opened", after_ms: 1_000 }
+    }
+
     /// Whether the node has no memory left for idle HTTP connections.
     fn is_out_of_memory(&self) -> bool {
         false

@@ -40,7 +40,7 @@ pub(crate) const WEBSOCKET_PATHS: [&str; 2] = ["/v1/connect", "/v1/gateway"];
 #[derive(Debug, Clone)]
 pub(crate) struct Caller {
     pub(crate) address: IpAddr,
-    /// The rejection, if the address sends too many requests.
+    /// The rejection, if the address sends too many requests or the waiting room has rejected the handshake.
     pub(crate) limited: Option<Problem>,
 }
 
@@ -153,7 +153,8 @@ fn charge(api: &Api, address: IpAddr, request: &mut Request<Body>) -> Result<(),
     let charged = api.rates().request(address);
     let path = request.uri().path();
     if WEBSOCKET_PATHS.contains(&path) && matches!(*request.method(), Method::GET | Method::HEAD) {
-        request.extensions_mut().insert(Caller { address, limited: charged.err() });
+        let limited = charged.err().or_else(|| request.extensions_mut().remove::<Problem>());
+        request.extensions_mut().insert(Caller { address, limited });
         return Ok(());
     }
     if path.starts_with("/v1/") { charged } else { Ok(()) }

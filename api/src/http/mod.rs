@@ -29,4 +29,5 @@ pub(crate) mod silent_connections;
 pub(crate) mod slow_requests;
 pub(crate) mod stall;
 pub(crate) mod truncated_char;
+pub(crate) mod waiting_room;
 pub(crate) mod waits;

@@ -81,6 +81,16 @@ pub(super) fn is_closed(tcp: &TcpStream) -> bool {
     matches!(tcp.ready(Interest::READABLE).now_or_never(), Some(Ok(ready)) if ready.is_read_closed())
 }
 
+/// Waits until the client has closed its side, even if data is unread. Only Linux reports that.
+pub(super) async fn closed(tcp: &TcpStream) {
+    // The socket is not registered for priority data, so this interest matches nothing but the close.
+    #[cfg(target_os = "linux")]
+    let _ = tcp.ready(Interest::PRIORITY).await;
+    if !is_closed(tcp) {
+        std::future::pending::<()>().await;
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -128,7 +138,11 @@ mod tests {
             client.write_all(request.as_bytes()).await.unwrap();
             let (tcp, _) = listener.accept().await.unwrap();
             assert_eq!((starts_with_handshake(&tcp).await, is_closed(&tcp)), (expected, false), "{request}");
+            let mut closing = pin!(closed(&tcp));
+            assert!(poll!(&mut closing).is_pending());
             drop(client);
+            #[cfg(target_os = "linux")]
+            timeout(Duration::from_secs(30), closing).await.unwrap();
             let closed = async {
                 while !is_closed(&tcp) {
                     yield_now().await;

@@ -12,6 +12,7 @@ use super::{
     request_head::HeadVerdict,
     silent_connections::{SilenceGuard, SilentConnections},
     stall::{CurrentStallLimit, WriteTimeoutStream},
+    waiting_room::Outcome,
 };
 use crate::{
     api::Api,
@@ -176,20 +177,32 @@ struct ConnectionContext {
 }
 
 impl ConnectionContext {
-    /// Waits for the first request and, if it is a WebSocket handshake, for its turn. Returns `false` to close the connection.
-    async fn wait_for_turn(&self, tcp: &TcpStream, silence_max: Duration) -> bool {
-        let Ok(is_handshake) = timeout(silence_max, pacing::starts_with_handshake(tcp)).await else { return false };
+    /// Waits for the first request and, if it is a WebSocket handshake, for its turn.
+    async fn wait_for_turn(&self, tcp: &TcpStream, silence_max: Duration) -> Outcome {
+        let Ok(is_handshake) = timeout(silence_max, pacing::starts_with_handshake(tcp)).await else {
+            return Outcome::Close;
+        };
         if !is_handshake {
-            return true;
+            return Outcome::Serve;
         }
         if self.slots.is_nearly_full() && self.api.pacer().is_backlogged() {
-            return false; // the last slots are for health checks and other requests
+            return Outcome::Close; // the last slots are for health checks and other requests
         }
         self.connected.0.end();
-        let began = Instant::now();
-        let is_waiting = self.api.pacer().handshake(|| pacing::is_closed(tcp)).await;
+        let (began, pacer, room) = (Instant::now(), self.api.pacer(), self.api.waiting_room());
+        let has_backlog = || self.api.service().has_resume_backlog();
+        let outcome = if !pacer.handshake(|| pacing::is_closed(tcp)).await {
+            Outcome::Close
+        } else if !has_backlog() {
+            Outcome::Serve
+        } else if self.slots.is_nearly_full() || self.api.service().is_out_of_memory() {
+            Outcome::Reject
+        } else {
+            let queued = *self.queued.lock() + began.elapsed();
+            room.wait(pacer, queued, has_backlog, pacing::closed(tcp)).await
+        };
         *self.queued.lock() += began.elapsed();
-        is_waiting
+        outcome
     }
 
     async fn connection(self, stream: TcpStream, mut stopped: watch::Receiver<()>) {
@@ -204,9 +217,14 @@ impl ConnectionContext {
             _ = stopped.changed() => return,
         };
         let (began, silence_max) = (Instant::now(), header_timeout + IDLE_SLACK);
+        let mut is_rejected = false;
         if let Ok(ClientStream::Plain(tcp)) = &stream {
             tokio::select! {
-                has_turn = self.wait_for_turn(tcp, silence_max) => if !has_turn { return },
+                outcome = self.wait_for_turn(tcp, silence_max) => match outcome {
+                    Outcome::Serve => {}
+                    Outcome::Reject => is_rejected = true,
+                    Outcome::Close => return,
+                },
                 _ = stopped.changed() => stopped.mark_changed(),
             }
         }
@@ -219,7 +237,8 @@ impl ConnectionContext {
         };
         let verdicts = VerdictSlot::default();
         // The note is taken when hyper calls the service, not when the response future is first polled.
-        let service = service_fn(|request: hyper::Request<Incoming>| self.respond(request, verdicts.take()));
+        let service =
+            service_fn(|request: hyper::Request<Incoming>| self.respond(request, verdicts.take(), is_rejected));
         let served = http1::Builder::new()
             .timer(TokioTimer::new())
             // hyper measures from the last response. The gate measures from the first byte of a head.
@@ -259,13 +278,14 @@ impl ConnectionContext {
         }
     }
 
-    /// Responds to a request. `verdict` is the gate's note on it.
+    /// Responds to a request. `verdict` is the gate's note on it, and `is_rejected` the waiting room's.
     ///
     /// The request is recorded before the future is returned: if the client has already disconnected, hyper never polls it.
     fn respond(
         &self,
         request: hyper::Request<Incoming>,
         verdict: HeadVerdict,
+        is_rejected: bool,
     ) -> impl Future<Output = Result<Response<Body>, Infallible>> {
         self.connected.0.end();
         let mut request = request.map(Body::new);
@@ -274,12 +294,16 @@ impl ConnectionContext {
             request.extensions_mut().insert(Queued(queued));
             request.extensions_mut().insert(self.slot.clone());
         }
+        if is_rejected {
+            request.extensions_mut().insert(Problem::from(self.api.service().reject_handshake()));
+        }
         let arrival = Arrival::of(&self.api, router::audited_routes(), &mut request, self.peer);
         async move {
             let rejected = rejection(verdict, self.api.options().http.header_timeout_ms);
             let mut response = envelope::respond(&self.api, self.router.clone(), request, arrival, rejected).await;
             self.stall_limit.set(response.extensions().get());
             let last = verdict != HeadVerdict::Valid
+                || is_rejected
                 || self.slots.is_nearly_full()
                 || self.api.shutdown().is_announced()
                 || self.api.service().is_out_of_memory();

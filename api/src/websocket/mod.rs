@@ -203,6 +203,7 @@ async fn admit(
         .max(presence.ping_interval_ms);
     api.rates().user(&identity, Cost { contacts: request.watch_contacts, ..Cost::write(0) })?;
     api.sync_claims(&identity).await?;
+    let _connecting = api.waiting_room().connecting();
     let (welcome, connection) = api.service().connect_after(request.clone(), queued).await?;
     token_check::settle();
     Ok(Admitted { identity, request, ping_ms, welcome, connection })

@@ -1,8 +1,15 @@
 //! What the API does for a node when many clients connect at once.
 
 use crate::stage::{DEADLINE, Stage, token, until};
-use std::{io::Write as _, net::TcpStream, sync::Arc};
-use tokio::{io::AsyncReadExt as _, time::timeout};
+use std::{io::Write as _, net::TcpStream, sync::Arc, time::Duration};
+use tokio::{
+    io::AsyncReadExt as _,
+    time::{self, timeout},
+};
+
+/// The two ways to send a token.
+const HEADER: &str = "Authorization: Bearer ";
+const BROWSER: &str = "Sec-WebSocket-Protocol: rollcall.v1, bearer.";
 
 /// Sends a request without yielding. The server shares the test's thread, so the connection stays in its backlog.
 fn send(stage: &Stage, path: &str, headers: &str) -> TcpStream {
@@ -13,9 +20,13 @@ fn send(stage: &Stage, path: &str, headers: &str) -> TcpStream {
 }
 
 fn handshake(stage: &Stage, number: usize) -> TcpStream {
+    handshake_with(stage, number, HEADER)
+}
+
+fn handshake_with(stage: &Stage, number: usize, credentials: &str) -> TcpStream {
     let headers = format!(
         "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
-         Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nAuthorization: Bearer {}\r\n",
+         Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n{credentials}{}\r\n",
         token(&format!("held{number}"))
     );
     send(stage, "/v1/connect", &headers)
@@ -42,4 +53,54 @@ async fn a_client_that_gives_up_leaves_the_admission_queue() {
     until("the handshake reaches the service", || held(&stage) == 1).await;
     drop(client);
     until("its wait is canceled", || held(&stage) == 0).await;
+}
+
+/// Returns a handshake that fills the service's backlog, and one that waits behind it.
+async fn behind_a_backlog(stage: &Stage, credentials: &str) -> (TcpStream, tokio::net::TcpStream) {
+    *stage.fake.backlog_from.lock() = 1;
+    let first = handshake(stage, 0);
+    until("the first handshake reaches the service", || held(stage) == 1).await;
+    let second = handshake_with(stage, 1, credentials);
+    // Other requests are served, and give the second handshake more turns than it needs.
+    for _ in 0..5 {
+        let mut check = tokio::net::TcpStream::from_std(send(stage, "/healthz", "")).unwrap();
+        timeout(DEADLINE, check.read_u8()).await.unwrap().unwrap();
+    }
+    assert_eq!(held(stage), 1);
+    (first, tokio::net::TcpStream::from_std(second).unwrap())
+}
+
+#[tokio::test]
+async fn a_handshake_behind_a_backlog_proceeds_when_another_ends() {
+    let stage = Stage::new().await;
+    let (first, _second) = behind_a_backlog(&stage, HEADER).await;
+    let calls = || stage.fake.calls.load(std::sync::atomic::Ordering::Relaxed);
+    let before = calls();
+    drop(first);
+    until("the second handshake reaches the service", || calls() > before && held(&stage) == 1).await;
+}
+
+#[tokio::test]
+async fn a_handshake_behind_a_lasting_backlog_gets_a_retry_delay() {
+    for (credentials, expected) in [(HEADER, ["HTTP/1.1 503", "retry-after"]), (BROWSER, ["HTTP/1.1 101", "after_ms"])]
+    {
+        let stage = Stage::new().await;
+        let (_first, mut second) = behind_a_backlog(&stage, credentials).await;
+        time::pause();
+        time::advance(Duration::from_secs(55)).await;
+        time::resume();
+        let mut response = Vec::new();
+        timeout(DEADLINE, second.read_to_end(&mut response)).await.unwrap().unwrap();
+        let response = String::from_utf8_lossy(&response);
+        assert!(expected.iter().chain(&["unavailable"]).all(|part| response.contains(part)), "{response}");
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_client_that_gives_up_behind_a_backlog_is_closed() {
+    let stage = Stage::new().await;
+    let (_first, mut second) = behind_a_backlog(&stage, HEADER).await;
+    tokio::io::AsyncWriteExt::shutdown(&mut second).await.unwrap();
+    assert!(timeout(DEADLINE, second.read_u8()).await.unwrap().is_err());
 }

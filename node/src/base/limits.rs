@@ -78,6 +78,8 @@ pub const SESSION_TURN_WAIT_MS: u64 = 5_000;
 /// Connections that are rejected without delay while the gate's queues last. Later ones are held: thousands of clients that ignore
 /// `Retry-After` would otherwise take all CPU time.
 pub const PROMPT_REJECTIONS_MAX: u32 = 1_024;
+/// Resumes that may wait beyond `limits.connects_in_flight` before handshakes stay unparsed. The excess keeps the node reporting overload.
+pub const EXCESS_RESUMES_MAX: usize = 1_024;
 /// How long a held connection waits at most, ms: less than the 60 s after which common proxies give up.
 pub const HOLD_MAX_MS: u64 = 55_000;
 /// How much sooner it may be rejected, ms, so that clients that arrived together do not return together.

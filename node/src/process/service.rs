@@ -10,7 +10,7 @@ use crate::{
     },
     base::limits::RETRY_AFTER_MS,
     edge::{
-        connections::opening,
+        connections::{gate::Priority, opening},
         gateways,
         node::Node,
         reads::{activity, change_feed::ChangeFeed, presences::Reads, visibility},
@@ -439,6 +439,14 @@ impl PresenceService for NodeService {
             Pressure::High => SocketMemory::Low,
             Pressure::Full | Pressure::Exhausted => SocketMemory::Full,
         }
+    }
+
+    fn has_resume_backlog(&self) -> bool {
+        self.node.gate.has_resume_backlog()
+    }
+
+    fn reject_handshake(&self) -> ServiceError {
+        self.node.gate.reject(Priority::Resume)
     }
 
     fn is_out_of_memory(&self) -> bool {

@@ -66,6 +66,8 @@ pub(crate) struct Fake {
     pub(crate) room_log: Mutex<Vec<String>>,
     /// Cloned by each connect of a user whose id starts with `held`. Those wait forever.
     pub(crate) held: Arc<()>,
+    /// With how many of those the service reports a backlog of resumes.
+    pub(crate) backlog_from: Mutex<usize>,
     /// Locked while writes must wait.
     gate: Arc<tokio::sync::Mutex<()>>,
 }
@@ -85,6 +87,7 @@ impl Fake {
             calls: AtomicU64::new(0),
             room_log: Mutex::default(),
             held: Arc::default(),
+            backlog_from: Mutex::new(usize::MAX),
             gate: Arc::default(),
         })
     }
@@ -329,6 +332,10 @@ impl PresenceService for Fake {
         let connection = FakeConnection { fake: self.me.upgrade().unwrap(), number, ending: None };
         let resume = session.as_ref().map(ToString::to_string);
         Ok((Welcome { session, resumed: false, node: name(), resume }, Box::new(connection)))
+    }
+
+    fn has_resume_backlog(&self) -> bool {
+        Arc::strong_count(&self.held) > *self.backlog_from.lock()
     }
 
     async fn room_members(

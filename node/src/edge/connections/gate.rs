@@ -7,8 +7,9 @@
 
 use super::retry_schedule::RetrySchedule;
 use crate::base::limits::{
-    HOLD_MAX_MS, HOLD_SPREAD_MS, HOME_LOST_MS, OVERLOAD_OPENINGS_MIN, OVERLOAD_WAIT_MS, PROMPT_REJECTIONS_MAX,
-    SESSION_TURN_WAIT_MS, SNAPSHOT_BACKLOG_MAX, SUBSCRIBE_TURN_WAIT_MS, SUBSCRIBE_TURNS, TURN_STALL_MS,
+    EXCESS_RESUMES_MAX, HOLD_MAX_MS, HOLD_SPREAD_MS, HOME_LOST_MS, OVERLOAD_OPENINGS_MIN, OVERLOAD_WAIT_MS,
+    PROMPT_REJECTIONS_MAX, SESSION_TURN_WAIT_MS, SNAPSHOT_BACKLOG_MAX, SUBSCRIBE_TURN_WAIT_MS, SUBSCRIBE_TURNS,
+    TURN_STALL_MS,
 };
 use parking_lot::Mutex;
 use rollcall_api::{record_admission_wait, service::ServiceError};
@@ -131,6 +132,8 @@ pub struct Gate {
     state: Mutex<State>,
     turns: usize,
     openings_max: u32,
+    /// Each resume holds a clone until its first turn. Its queue cannot count them, because it keeps those that have given up.
+    waiting_resumes: Arc<()>,
     /// How often a request of this node has found no home.
     missed_homes: Arc<AtomicU64>,
 }
@@ -165,7 +168,7 @@ impl Gate {
             prompt_rejections: 0,
             hold_offset_ms: 0,
         };
-        Arc::new(Self { state: Mutex::new(state), turns, openings_max, missed_homes })
+        Arc::new(Self { state: Mutex::new(state), turns, openings_max, waiting_resumes: Arc::default(), missed_homes })
     }
 
     /// Begins an opening that has been `queued` elsewhere, and waits for its first turn. It can be held while there are fewer openings
@@ -180,6 +183,7 @@ impl Gate {
             self.state.lock().overloaded_at = Some(Instant::now());
         }
         let opening = self.open(priority, room)?;
+        let _waiting = (priority == Priority::Resume).then(|| self.waiting_resumes.clone());
         let hold = || self.state.lock().hold(priority, room).map(|total| total.saturating_sub(queued));
         Ok((opening, self.wait(priority, hold).await?))
     }
@@ -283,6 +287,11 @@ impl Gate {
             |first: &Waiter| first.has_waited(SESSION_TURN_WAIT_MS) || self.is_delayed(first.since, first.missed_homes);
         state.overloaded_at.is_some_and(|at| at.elapsed() < limit)
             || state.waiting[Priority::Resume as usize].front().is_some_and(is_delayed)
+    }
+
+    /// Whether further handshakes should stay unparsed. New sessions do not count, so a flood of them cannot hide a resume.
+    pub(crate) fn has_resume_backlog(&self) -> bool {
+        Arc::strong_count(&self.waiting_resumes) > self.openings_max as usize + EXCESS_RESUMES_MAX
     }
 
     /// How many connections wait, and how many were rejected.
@@ -507,6 +516,19 @@ mod tests {
         assert!(futures::poll!(&mut next).is_pending());
         gate.adapt(false);
         assert!(next.await.is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_waiting_resumes_are_a_backlog_and_it_is_overload() {
+        for (priority, fewer, expected) in [(NewSession, 0, false), (Resume, 1, false), (Resume, 0, true)] {
+            let gate = Gate::new(0, 1, Arc::default());
+            let clients = 0..=PROMPT_REJECTIONS_MAX as usize + EXCESS_RESUMES_MAX - fewer;
+            let mut all = Box::pin(join_all(clients.map(|_| gate.admit(priority, Duration::ZERO, usize::MAX))));
+            assert!(timeout(Duration::from_millis(10), &mut all).await.is_err());
+            assert_eq!((gate.has_resume_backlog(), gate.is_overloaded()), (expected, priority == Resume));
+            drop(all);
+            assert!(!gate.has_resume_backlog());
+        }
     }
 
     #[test]
