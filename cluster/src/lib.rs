@@ -7,71 +7,53 @@
 //! sled with it.
 #![cfg_attr(not(test), deny(clippy::expect_used))]
 
-pub mod atomic_file;
-pub mod backup;
-mod capacity;
-mod cluster;
-mod cluster_time;
-pub mod compact;
-mod flow;
-#[cfg(any(test, fuzzing))]
-pub mod fuzzing;
-mod group_ids;
-#[cfg(test)]
-mod groups_tests;
+mod base;
 mod health;
-pub mod injected;
-mod limits;
-mod links;
-mod maintenance;
+mod lifecycle;
 mod membership;
-mod observer;
-mod off_worker;
-mod options;
-mod panics;
-mod peer_handler;
-mod pressure;
+mod protocol;
 mod raft;
-mod random;
-pub mod recover;
-pub mod repair;
+mod recovery;
 mod replicas;
-mod scrub;
-mod startup;
 mod state;
-mod stats;
-mod store;
-mod tasks;
-mod ticks;
+mod storage;
+mod transport;
 
-pub use capacity::MemoryUsage;
-pub use cluster::Cluster;
-pub use health::report::{HealthStats, NodeHealth, SlowCause, Slowness};
-pub use limits::DISK_AVAILABLE_MIN_PERCENT;
-pub use links::{
-    Dial, KeepAlive, Peers, PeersError, PeersOptions, TlsPem,
-    interface::{
-        GroupSnapshot, GroupSnapshotResponse, JoinFailure, LeaderVote, LinkError, NoPeers, NoPresence, Peer,
-        PeerAddress, PeerHandler, PeerLink, PresenceLane,
+pub use base::{atomic_file, injected};
+pub use base::{
+    limits::DISK_AVAILABLE_MIN_PERCENT,
+    panics::panic_text,
+    pressure::Pressure,
+    tasks::spawn_boxed,
+    time::{
+        instant::MachineClock,
+        ticks::{aligned_interval, aligned_sleep},
     },
-    is_local_only,
 };
-pub use maintenance::{spawn_critical, spawn_supervised};
+pub use health::capacity::MemoryUsage;
+pub use health::report::{HealthStats, NodeHealth, SlowCause, Slowness};
+#[cfg(any(test, fuzzing))]
+pub use lifecycle::fuzzing;
+pub use lifecycle::{
+    cluster::Cluster,
+    options::{BeforeTransfer, Environment, LinkFactory, Options, WallClock},
+    startup::{NodeIdentity, exit_process},
+};
 pub use membership::{AdminError, QuorumContact};
-pub use observer::{NoObserver, Observer};
-pub use options::{BeforeTransfer, Environment, LinkFactory, Options, WallClock};
-pub use panics::panic_text;
-pub use pressure::Pressure;
+pub use protocol::messages::{RaftRequest, RaftResponse};
 pub use raft::{
-    instant::MachineClock,
-    messages::{RaftRequest, RaftResponse},
+    observer::{NoObserver, Observer},
     snapshot_transfers::SnapshotCounts,
 };
+pub use recovery::scrub::CompactionAdvice;
+pub use recovery::{backup, compact, recover, repair};
 pub use replicas::partition::{NotLeader, Partition, PartitionReport, ReplicaReport};
 pub use replicas::proposer::{OnOutcome, ProposeError};
 pub use replicas::role::Role;
-pub use scrub::CompactionAdvice;
-pub use startup::{NodeIdentity, exit_process};
+pub use replicas::{
+    maintenance::{spawn_critical, spawn_supervised},
+    stats::{ReplicaLag, ReplicationStats},
+};
 pub use state::read_error::NotHosted;
 pub use state::{
     change_log::{ChangesSince, UserChange},
@@ -83,18 +65,27 @@ pub use state::{
     user_scans::UserScan,
     view::{ChangedUsers, View},
 };
-pub use stats::{ReplicaLag, ReplicationStats};
-pub use store::paced::{BatchPhase, DiskPace};
-pub use store::reserve::DiskState;
-pub use store::space::{FileSystemSpace, database_bytes};
-pub use store::{replacement::CompactionStep, rewrite::AfterStep};
-pub use store::{start_error::StartError, writer::OnFatal};
-pub use tasks::spawn_boxed;
-pub use ticks::{aligned_interval, aligned_sleep};
+pub use storage::{
+    paced::{BatchPhase, DiskPace},
+    replacement::CompactionStep,
+    reserve::DiskState,
+    rewrite::AfterStep,
+    space::{FileSystemSpace, database_bytes},
+    start_error::StartError,
+    writer::OnFatal,
+};
+pub use transport::{
+    Dial, KeepAlive, Peers, PeersError, PeersOptions, TlsPem,
+    interface::{
+        GroupSnapshot, GroupSnapshotResponse, JoinFailure, LeaderVote, LinkError, NoPeers, NoPresence, Peer,
+        PeerAddress, PeerHandler, PeerLink, PresenceLane,
+    },
+    is_local_only,
+};
 
 /// The stores of a node, for tests that replace or inspect them.
 pub mod disk {
-    pub use crate::store::{
+    pub use crate::storage::{
         disk::{Batch, Bytes, ChangedRow, Disk, Headroom, OpenDisk, Row, Scan},
         fjall_disk::FjallDisk,
         packed_disk::open as open_log_store,

@@ -6,9 +6,11 @@ use super::{
     hold::Hold,
     outlier::LatencySeries,
     report::{HealthReport, HealthStats, NodeHealth, SlowCause},
+};
+use crate::base::{
+    limits::{HEALTH_PROBE_INTERVAL, HEALTH_WINDOW},
     samples::percentile,
 };
-use crate::limits::{HEALTH_PROBE_INTERVAL, HEALTH_WINDOW};
 use rollcall_presence::NodeName;
 use std::{collections::BTreeMap, time::Duration};
 use tokio::time::Instant;

@@ -1,7 +1,7 @@
 //! The hysteresis: how long a node that was slow, or far behind, gets no leadership.
 
 use super::report::{SlowCause, Slowness};
-use crate::limits::{HEALTH_WINDOW, HOLD_MAX, HOLD_MIN, RELAPSE_WITHIN};
+use crate::base::limits::{HEALTH_WINDOW, HOLD_MAX, HOLD_MIN, RELAPSE_WITHIN};
 use std::time::Duration;
 use tokio::time::Instant;
 

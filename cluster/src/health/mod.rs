@@ -2,10 +2,10 @@
 //!
 //! Nothing here does I/O: `membership::health_probes` supplies the samples and carries the reports.
 
+pub(crate) mod capacity;
 pub(crate) mod detector;
 mod hold;
 mod outlier;
 pub(crate) mod report;
-pub(crate) mod samples;
 #[cfg(test)]
 mod tests;

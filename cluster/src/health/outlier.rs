@@ -1,7 +1,9 @@
 //! Decides whether one series of latencies has stood out from others for long enough.
 
-use super::samples::Samples;
-use crate::limits::{HEALTH_WINDOW, SLOW_AFTER, SLOW_FACTOR, SLOW_PERCENTILE, STILL_SLOW_FACTOR};
+use crate::base::{
+    limits::{HEALTH_WINDOW, SLOW_AFTER, SLOW_FACTOR, SLOW_PERCENTILE, STILL_SLOW_FACTOR},
+    samples::Samples,
+};
 use std::time::Duration;
 use tokio::time::Instant;
 

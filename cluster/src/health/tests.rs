@@ -4,7 +4,7 @@ use super::{
     detector::{Detector, LocalHealth},
     report::{HealthReport, SlowCause, Slowness},
 };
-use crate::limits::HEALTH_PROBE_INTERVAL;
+use crate::base::limits::HEALTH_PROBE_INTERVAL;
 use rollcall_presence::NodeName;
 use std::time::Duration;
 use tokio::time::Instant;

@@ -6,7 +6,7 @@ use super::{
     leader_client::LeaderRequestError,
     message::{MembershipRequest, MembershipResponse},
 };
-use crate::{
+use crate::base::{
     group_ids::PLACEMENT,
     limits::{LEADER_REQUEST_TIMEOUT_MS, SWEEP_MS},
 };

@@ -5,7 +5,7 @@
 //! its disk bootstraps no second cluster, but joins the one that it was in.
 
 use super::message::{MembershipRequest, MembershipResponse, WaitingNode};
-use crate::links::interface::PeerLink;
+use crate::transport::interface::PeerLink;
 use futures::future::join_all;
 use std::collections::BTreeSet;
 

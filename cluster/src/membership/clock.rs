@@ -4,9 +4,9 @@
 //! of clocks has two in the middle. While those two differ, it is unknown which one is right: neither corrects the time, and neither counts
 //! as wrong. So of two nodes neither corrects the other. Of three nodes with one down, a wrong clock corrects nothing.
 
-use crate::{
-    cluster_time::JUMP_MS,
+use crate::base::{
     limits::{CLOCK_SKEW_MAX_MS, CLOCK_SKEW_SAMPLES},
+    time::cluster_time::JUMP_MS,
 };
 
 /// This node's clocks at one moment.

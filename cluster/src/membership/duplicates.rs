@@ -10,10 +10,12 @@ use super::{
     message::{MembershipRequest, MembershipResponse, ProcessIdentity},
 };
 use crate::{
-    group_ids::PLACEMENT,
-    limits::{DUPLICATE_CHECK_MS, PREVIOUS_ADDRESS_PROBE_MS, STARTUP_PROBE_MS},
-    links::interface::PeerLink,
-    store::{data_dir::mark_duplicate, start_error::StartError},
+    base::{
+        group_ids::PLACEMENT,
+        limits::{DUPLICATE_CHECK_MS, PREVIOUS_ADDRESS_PROBE_MS, STARTUP_PROBE_MS},
+    },
+    storage::{data_dir::mark_duplicate, start_error::StartError},
+    transport::interface::PeerLink,
 };
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use rollcall_presence::{JoiningNode, Member, Placement};

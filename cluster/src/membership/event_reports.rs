@@ -4,7 +4,7 @@ use super::{
     Controller,
     message::{MembershipRequest, MembershipResponse},
 };
-use crate::limits::LEADER_REQUEST_TIMEOUT_MS;
+use crate::base::limits::LEADER_REQUEST_TIMEOUT_MS;
 use rollcall_presence::{EventReport, limits::RESTORE_GAP_MS};
 use std::time::Duration;
 use tokio::time::Instant;

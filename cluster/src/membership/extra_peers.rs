@@ -3,7 +3,7 @@
 //! The controller updates it, and the peer handler consults it to decide which peers may link.
 
 use super::message::MemberInfo;
-use crate::links::interface::Peer;
+use crate::transport::interface::Peer;
 use parking_lot::Mutex;
 use rollcall_presence::{NodeName, Placement};
 use std::{collections::BTreeMap, sync::Arc};

@@ -8,9 +8,11 @@ use super::{
     message::{JoinRejection, MembershipRequest, MembershipResponse},
 };
 use crate::{
-    injected::{self, InjectedClusterBug},
-    limits::{FENCE_CHECK_MS, FENCE_LINK_POLL_MS, FENCE_TIMEOUT_MS},
-    links::interface::PeerLink,
+    base::{
+        injected::{self, InjectedClusterBug},
+        limits::{FENCE_CHECK_MS, FENCE_LINK_POLL_MS, FENCE_TIMEOUT_MS},
+    },
+    transport::interface::PeerLink,
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use rollcall_presence::{Member, Placement};

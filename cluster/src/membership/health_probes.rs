@@ -2,14 +2,16 @@
 
 use super::{Controller, message::MembershipRequest};
 use crate::{
-    group_ids::PLACEMENT,
+    base::{
+        group_ids::PLACEMENT,
+        limits::{CATCHING_UP_MS, CLOCK_SKEW_MAX_MS, HEALTH_PROBE_INTERVAL, HEALTH_PROBE_TIMEOUT},
+        time::ticks::aligned_interval,
+    },
     health::{
         detector::LocalHealth,
         report::{HealthReport, HealthStats},
     },
-    limits::{CATCHING_UP_MS, CLOCK_SKEW_MAX_MS, HEALTH_PROBE_INTERVAL, HEALTH_PROBE_TIMEOUT},
-    links::interface::LinkError,
-    ticks::aligned_interval,
+    transport::interface::LinkError,
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use rollcall_presence::{NodeName, Placement};

@@ -6,7 +6,7 @@ use super::{
     Confirmed, Controller, QuorumContact,
     message::{Heartbeat, HeartbeatResponse, JoinRejection, MembershipRequest, MembershipResponse},
 };
-use crate::limits::{HEARTBEAT_INTERVAL_MS, HEARTBEAT_TIMEOUT_MS, QUORUM_CONTACT_MS};
+use crate::base::limits::{HEARTBEAT_INTERVAL_MS, HEARTBEAT_TIMEOUT_MS, QUORUM_CONTACT_MS};
 use futures::{StreamExt, stream::FuturesUnordered};
 use rollcall_presence::Placement;
 use std::{sync::Arc, time::Duration};

@@ -10,9 +10,9 @@ use super::{
     protocol_probe::{Compatibility, UPGRADE_PATH, compatibility},
 };
 use crate::{
-    limits::{JOIN_BACKOFF_MS, JOIN_LOG_INTERVAL_MS},
-    links::interface::{JoinFailure, PeerLink},
-    store::start_error::StartError,
+    base::limits::{JOIN_BACKOFF_MS, JOIN_LOG_INTERVAL_MS},
+    storage::start_error::StartError,
+    transport::interface::{JoinFailure, PeerLink},
 };
 use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
 use parking_lot::Mutex;

@@ -2,7 +2,7 @@
 //! leader. It only directs transfers. Any voter can still win an election.
 
 use super::Controller;
-use crate::group_ids::PLACEMENT;
+use crate::base::group_ids::PLACEMENT;
 use rollcall_presence::{Member, NodeName, PartitionId, Placement};
 use tokio::time::Instant;
 

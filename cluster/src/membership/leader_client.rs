@@ -7,8 +7,8 @@ use super::{
     message::{MembershipRequest, MembershipResponse},
 };
 use crate::{
-    limits::LEADER_RETRY_MS,
-    links::interface::{LinkError, Peer},
+    base::limits::LEADER_RETRY_MS,
+    transport::interface::{LinkError, Peer},
 };
 use rollcall_presence::NodeName;
 use std::time::Duration;

@@ -4,7 +4,7 @@
 //! from when this leader first knew of the node instance, and only while this leader was awake all the time. Broken links do not count.
 
 use super::{clock, message::Heartbeat};
-use crate::limits::{AWAKE_MAX_MS, CLOCKS_MIN, LEASE_MS};
+use crate::base::limits::{AWAKE_MAX_MS, CLOCKS_MIN, LEASE_MS};
 use rollcall_presence::{Member, MemberPhase, MemberState, NodeName, Placement, PlacementCommand};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -217,7 +217,7 @@ impl LeaseTable {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limits::{CLOCK_SKEW_MAX_MS, CLOCK_SKEW_SAMPLES};
+    use crate::base::limits::{CLOCK_SKEW_MAX_MS, CLOCK_SKEW_SAMPLES};
     use rollcall_presence::{JoiningNode, apply_placement};
 
     fn name(text: &str) -> NodeName {

@@ -7,10 +7,12 @@
 
 use super::{Controller, quorum_contact::Confirmed};
 use crate::{
-    group_ids::name_of,
-    limits::{REMOVED_LINGER_MS, SWEEP_MS},
-    links::interface::PeerAddress,
-    tasks::spawn_boxed,
+    base::{
+        group_ids::name_of,
+        limits::{REMOVED_LINGER_MS, SWEEP_MS},
+        tasks::spawn_boxed,
+    },
+    transport::interface::PeerAddress,
 };
 use rollcall_presence::{NodeName, PartitionId, Placement};
 use std::{

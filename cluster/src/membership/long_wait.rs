@@ -1,6 +1,6 @@
 //! Decides when a wait that normally ends within seconds is logged.
 
-use crate::limits::LONG_WAIT_MS;
+use crate::base::limits::LONG_WAIT_MS;
 use std::time::Duration;
 use tokio::time::Instant;
 

@@ -4,10 +4,10 @@
 //! messages are ignored, and cost no more than their length.
 
 use crate::{
+    base::pressure::Pressure,
     health::report::HealthReport,
-    pressure::Pressure,
-    repair::report::SurvivorReport,
-    store::envelope::{self, ContentKind},
+    protocol::envelope::{self, ContentKind},
+    recovery::repair::report::SurvivorReport,
 };
 use bincode::{Decode, Encode};
 use rollcall_presence::{Applied, EventReport, JoiningNode, NodeName, PlacementCommand, PlacementRejection, codec};

@@ -22,9 +22,7 @@ pub(crate) mod local_replicas;
 mod long_wait;
 pub(crate) mod message;
 pub(crate) mod next_step;
-pub(crate) mod placement_group;
 pub(crate) mod placement_leader;
-pub(crate) mod placement_watch;
 mod pressure_reports;
 pub(crate) mod protocol_probe;
 pub(crate) mod quorum_contact;
@@ -45,20 +43,16 @@ pub(crate) use message::WaitingNode;
 pub use quorum_contact::QuorumContact;
 
 use crate::{
-    cluster_time::ClusterTime,
+    base::{limits::CONTROL_IN_FLIGHT, random::random_u64, time::cluster_time::ClusterTime},
     health::detector::Detector,
-    limits::CONTROL_IN_FLIGHT,
-    links::interface::PeerLink,
-    maintenance::spawn_critical,
-    options::{BeforeTransfer, WallClock},
-    random::random_u64,
-    replicas::{replica_set::ReplicaSet, role::Role},
-    store::{data_dir, writer::OnFatal},
+    lifecycle::options::{BeforeTransfer, WallClock},
+    replicas::{maintenance::spawn_critical, placement_group::PlacementGroup, replica_set::ReplicaSet, role::Role},
+    storage::{data_dir, writer::OnFatal},
+    transport::interface::PeerLink,
 };
 use extra_peers::ExtraPeers;
 use leases::LeaseTable;
 use parking_lot::Mutex;
-use placement_group::PlacementGroup;
 use quorum_contact::Confirmed;
 use reconciler_state::Reconciler;
 use rollcall_presence::{JoiningNode, NodeName, PartitionId, Placement, UnixMs, ZoneName};

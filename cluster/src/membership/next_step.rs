@@ -4,7 +4,7 @@
 //! desired nodes are alive, the steps converge on the desired state. New voters catch up before they vote, and a leader transfers
 //! leadership before it loses its vote.
 
-use crate::limits::RAFT_LAG_ENTRIES;
+use crate::base::limits::RAFT_LAG_ENTRIES;
 use std::collections::{BTreeMap, BTreeSet};
 use thiserror::Error;
 

@@ -5,10 +5,12 @@
 
 use super::{Controller, leases::LeaseTable, long_wait::LongWait, message::MembershipResponse};
 use crate::{
-    group_ids::PLACEMENT,
-    limits::{AWAKE_EVERY_MS, PLAN_EVERY_MS, SWEEP_MS},
+    base::{
+        group_ids::PLACEMENT,
+        limits::{AWAKE_EVERY_MS, PLAN_EVERY_MS, SWEEP_MS},
+        time::ticks::aligned_interval,
+    },
     replicas::role::Role,
-    ticks::aligned_interval,
 };
 use openraft::async_runtime::watch::WatchReceiver;
 use rollcall_presence::{Move, NodeName, ObservedNodes, Placement, PlacementCommand, apply_placement, plan_moves};

@@ -3,7 +3,7 @@
 //! The reports are not part of the placement, because a node with a full disk may be unable to commit anything.
 
 use super::{Controller, message::MembershipRequest};
-use crate::{limits::PRESSURE_INTERVAL_MS, pressure::Pressure, ticks::aligned_interval};
+use crate::base::{limits::PRESSURE_INTERVAL_MS, pressure::Pressure, time::ticks::aligned_interval};
 use futures::future::join_all;
 use std::{sync::Arc, time::Duration};
 

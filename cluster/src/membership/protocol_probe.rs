@@ -4,8 +4,8 @@
 
 use super::message::{JoinRejection, MembershipRequest, MembershipResponse};
 use crate::{
-    limits::{LEADER_REQUEST_TIMEOUT_MS, STARTUP_PROBE_MS},
-    links::interface::PeerLink,
+    base::limits::{LEADER_REQUEST_TIMEOUT_MS, STARTUP_PROBE_MS},
+    transport::interface::PeerLink,
 };
 use rollcall_presence::{JoiningNode, NodeName, OLDEST_PEER_PROTOCOL, PlacementRejection};
 use std::time::Duration;

@@ -3,7 +3,7 @@
 //! This needs no placement leader. Without one no node joins, moves or is declared dead, but homes, watches and connections continue.
 
 use super::Controller;
-use crate::limits::{REACH_CHECK_MS, REACH_LOST_MS};
+use crate::base::limits::{REACH_CHECK_MS, REACH_LOST_MS};
 use rollcall_presence::{Member, NodeName, Placement};
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout};

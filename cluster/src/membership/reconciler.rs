@@ -14,16 +14,19 @@ use super::{
     reconciler_state::BusyGuard,
 };
 use crate::{
-    group_ids::{PLACEMENT, name_of},
-    injected::{self, InjectedClusterBug},
-    limits::{LEADER_REQUEST_TIMEOUT_MS, REMOVAL_ACK_TIMEOUT_MS, STEP_MS, SWEEP_MS, TRANSFER_HOOK_TIMEOUT_MS},
-    raft::{
-        transfer::{is_responsive, matched, transfer},
-        types::{GroupMember, TypeConfig},
+    base::{
+        group_ids::{PLACEMENT, name_of},
+        injected::{self, InjectedClusterBug},
+        limits::{LEADER_REQUEST_TIMEOUT_MS, REMOVAL_ACK_TIMEOUT_MS, STEP_MS, SWEEP_MS, TRANSFER_HOOK_TIMEOUT_MS},
+        tasks::spawn_boxed,
+        time::ticks::aligned_interval,
     },
-    replicas::{proposer::Group, role::Role},
-    tasks::spawn_boxed,
-    ticks::aligned_interval,
+    protocol::types::{GroupMember, TypeConfig},
+    replicas::{
+        proposer::Group,
+        role::Role,
+        transfer::{is_responsive, matched, transfer},
+    },
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use openraft::{ChangeMembers, async_runtime::watch::WatchReceiver, metrics::RaftMetrics};

@@ -7,7 +7,7 @@ use super::{
     Controller, ControllerContext,
     message::{JoinAccepted, JoinRejection, MembershipRequest, MembershipResponse},
 };
-use crate::limits::{JOIN_BACKOFF_MS, LEADER_REQUEST_TIMEOUT_MS, REDISCOVER_AFTER_MS};
+use crate::base::limits::{JOIN_BACKOFF_MS, LEADER_REQUEST_TIMEOUT_MS, REDISCOVER_AFTER_MS};
 use futures::{StreamExt, stream::FuturesUnordered};
 use rollcall_presence::{JoiningNode, PROTOCOL_VERSION, Placement, PlacementCommand};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};

@@ -1,20 +1,22 @@
-//! Runs [a repair](crate::repair): surveys the survivors, takes the next step, and restarts the groups assigned to this node.
+//! Runs [a repair](crate::recovery::repair): surveys the survivors, takes the next step, and restarts the groups assigned to this node.
 
 use super::{
     Controller,
     message::{MembershipRequest, MembershipResponse},
 };
 use crate::{
-    group_ids::{PLACEMENT, name_of},
-    limits::{LEADER_REQUEST_TIMEOUT_MS, REPAIR_RESURVEY_MS, REPAIR_SURVEY_MS},
-    raft::types::Proposal,
-    repair::{
+    base::{
+        group_ids::{PLACEMENT, name_of},
+        limits::{LEADER_REQUEST_TIMEOUT_MS, REPAIR_RESURVEY_MS, REPAIR_SURVEY_MS},
+        tasks::spawn_boxed,
+    },
+    protocol::types::Proposal,
+    recovery::repair::{
         RepairError, RepairPlan, RepairStage,
         plan::Survey,
         report::{ReplicaState, SurvivorReport},
     },
     replicas::forced_restart::ForcedRestart,
-    tasks::spawn_boxed,
 };
 use futures::future::join_all;
 use rollcall_presence::{NodeName, PROTOCOL_WITH_REPAIR, PartitionId, Placement, PlacementCommand};

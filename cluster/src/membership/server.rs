@@ -11,10 +11,10 @@ use super::{
     upgrade::admitted_protocol,
 };
 use crate::{
-    limits::{HEARTBEAT_TIMEOUT_MS, LEADER_REQUEST_TIMEOUT_MS},
-    links::{interface::Peer, is_local_only},
-    raft::types::Proposal,
+    base::limits::{HEARTBEAT_TIMEOUT_MS, LEADER_REQUEST_TIMEOUT_MS},
+    protocol::types::Proposal,
     replicas::proposer::ProposeError,
+    transport::{interface::Peer, is_local_only},
 };
 use rollcall_presence::{
     Applied, EventReport, JoiningNode, PROTOCOL_VERSION, Placement, PlacementCommand, TimedAction, TimedEntry,

@@ -7,7 +7,7 @@ use super::{
     message::{JoinRejection, MembershipResponse},
     protocol_probe::{Compatibility, UPGRADE_PATH, compatibility, probe},
 };
-use crate::limits::{LEADER_REQUEST_TIMEOUT_MS, PLAN_EVERY_MS};
+use crate::base::limits::{LEADER_REQUEST_TIMEOUT_MS, PLAN_EVERY_MS};
 use futures::future::join_all;
 use rollcall_presence::{
     JoiningNode, NodeName, OLDEST_PEER_PROTOCOL, PROTOCOL_VERSION, Placement, PlacementCommand, PlacementRejection,

@@ -13,7 +13,7 @@ use super::{
     next_step::{DesiredGroup, ObservedGroup},
     reconciler::name_by_id,
 };
-use crate::{limits::VOTE_PROBE_TIMEOUT_MS, raft::messages::RaftRequest, replicas::proposer::Group};
+use crate::{base::limits::VOTE_PROBE_TIMEOUT_MS, protocol::messages::RaftRequest, replicas::proposer::Group};
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use openraft::{async_runtime::watch::WatchReceiver, raft::VoteRequest};
 use rollcall_presence::{Assignment, PartitionId};

@@ -2,13 +2,13 @@
 //!
 //! Each piece is an ordinary append, so the follower needs no support for this.
 
-use super::{
-    types::{LogId, RaftEntry, TypeConfig},
-    wire::entry_bytes,
-};
 use crate::{
-    flow::budget::PeerBudgets,
-    limits::{PROBED_APPEND_BYTES, PROBED_PARTS, SMALL_APPEND_BYTES},
+    base::limits::{PROBED_APPEND_BYTES, PROBED_PARTS, SMALL_APPEND_BYTES},
+    protocol::{
+        types::{LogId, RaftEntry, TypeConfig},
+        wire::entry_bytes,
+    },
+    transport::flow::budget::PeerBudgets,
 };
 use futures::future::try_join_all;
 use openraft::{
@@ -107,8 +107,8 @@ fn take_fitting(sizes: &mut Vec<usize>, room: usize) -> usize {
 mod tests {
     use super::*;
     use crate::{
-        flow::budget::Budgets,
-        raft::types::{CommittedLeader, Vote},
+        protocol::types::{CommittedLeader, Vote},
+        transport::flow::budget::Budgets,
     };
     use openraft::entry::RaftEntry as _;
     use std::cell::{Cell, RefCell};

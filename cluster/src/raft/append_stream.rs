@@ -4,7 +4,7 @@
 //! waits for that. The next append or heartbeat includes the same commit index, so this request is left out, which saves half of the
 //! messages between groups.
 
-use super::types::{LogId, TypeConfig};
+use crate::protocol::types::{LogId, TypeConfig};
 use futures::{Stream, StreamExt, stream};
 use openraft::{
     OptionalSend,
@@ -93,7 +93,7 @@ where
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::{
+    use crate::protocol::{
         types::{CommittedLeader, RaftEntry},
         wire::StoredVote,
     };

@@ -3,7 +3,7 @@
 //! It relies on learning of each deletion as it is applied, and of each purge. No deletion is forgotten before the log is purged past it.
 //! However many deletions there are, a log is erased at most once in each period. The caller supplies the time.
 
-use super::types::{Proposal, RaftEntry};
+use crate::protocol::types::{Proposal, RaftEntry};
 use openraft::EntryPayload;
 use rollcall_presence::{Intent, PROTOCOL_WITH_FULL_SWEEP, restrictions::RestrictionChange};
 use std::time::Duration;

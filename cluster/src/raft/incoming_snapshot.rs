@@ -8,7 +8,7 @@ use crate::{
         shared_state::SharedState,
         stream::{Chunk, ChunkSource, ReceivedDigest, SnapshotStream},
     },
-    store::{
+    storage::{
         key,
         metadata::StateHeader,
         work::{BulkWork, Change, completion},

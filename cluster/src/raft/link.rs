@@ -6,18 +6,24 @@
 use super::{
     append_pieces::{AppendResult, end_of, send_in_pieces},
     append_stream::{FollowerLink, append_stream},
-    messages::{RaftRequest, RaftResponse},
     read_lease::{ReadLease, VotePromise},
     snapshot_transfers::SnapshotTransfers,
-    types::{GroupMember, LogId, TypeConfig, Vote},
 };
 use crate::{
-    flow::budget::{Budgets, PeerBudgets},
-    group_ids::PLACEMENT,
-    injected::{self, InjectedClusterBug},
-    limits::{APPEND_CHECK_MS, APPEND_MAX_MS},
-    links::interface::{LinkError, PeerLink},
+    base::{
+        group_ids::PLACEMENT,
+        injected::{self, InjectedClusterBug},
+        limits::{APPEND_CHECK_MS, APPEND_MAX_MS},
+    },
+    protocol::{
+        messages::{RaftRequest, RaftResponse},
+        types::{GroupMember, LogId, TypeConfig, Vote},
+    },
     state::stream::SnapshotStream,
+    transport::{
+        flow::budget::{Budgets, PeerBudgets},
+        interface::{LinkError, PeerLink},
+    },
 };
 use futures::{Stream, future::BoxFuture, stream::BoxStream};
 use openraft::{

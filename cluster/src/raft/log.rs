@@ -6,17 +6,22 @@
 use super::{
     erasure::{Erasure, deletes},
     log_sizes::LogSizes,
-    types::{LogId, RaftEntry, TypeConfig, Vote},
-    wire::{self, StoredLogId, StoredVote},
     writer_guard::WriterGuard,
 };
 use crate::{
-    limits::{LOG_READ_MAX_BYTES, RECENT_APPLIED_BYTES, RECENT_APPLIED_ENTRIES, RECENT_MAX_ENTRIES},
-    off_worker::off_worker,
-    store::{
+    base::{
+        limits::{LOG_READ_MAX_BYTES, RECENT_APPLIED_BYTES, RECENT_APPLIED_ENTRIES, RECENT_MAX_ENTRIES},
+        off_worker::off_worker,
+    },
+    protocol::{
+        envelope,
+        types::{LogId, RaftEntry, TypeConfig, Vote},
+        wire::{self, StoredLogId, StoredVote},
+    },
+    storage::{
         checks::LogSummary,
         disk::Disk,
-        envelope, key,
+        key,
         metadata::LogMetadata,
         work::{Done, LogWork, SealedEntry, completion},
         writer::Writer,

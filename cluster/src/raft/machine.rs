@@ -6,15 +6,19 @@
 use super::{
     incoming_snapshot::{stage, writer_stopped},
     log::SharedLog,
-    types::{EntryResult, LogId, Proposal, SnapshotMeta, StoredMembership, TypeConfig},
-    wire::{StoredLogId, StoredMembers},
+    observer::Observer,
+    placement_watch::PlacementWatch,
     writer_guard::WriterGuard,
 };
 use crate::{
-    injected::{self, InjectedClusterBug},
-    limits::RECOVER_STEP_USERS,
-    membership::placement_watch::PlacementWatch,
-    observer::Observer,
+    base::{
+        injected::{self, InjectedClusterBug},
+        limits::RECOVER_STEP_USERS,
+    },
+    protocol::{
+        types::{EntryResult, LogId, Proposal, SnapshotMeta, StoredMembership, TypeConfig},
+        wire::{StoredLogId, StoredMembers},
+    },
     state::{
         apply_placement::{PlacementOutcome, apply_placement_command, apply_timed_entry, placement},
         event_rows::event_summary,
@@ -24,7 +28,7 @@ use crate::{
         step::apply_entry,
         stream::{SnapshotStream, StateStream},
     },
-    store::{
+    storage::{
         key,
         metadata::StateHeader,
         work::{BulkWork, StateWork, completion},
@@ -96,7 +100,7 @@ impl StateMachine {
         Ok(Self { state, log, writer, receiver, _guard: guard })
     }
 
-    async fn apply_one(&self, entry: super::types::RaftEntry) -> io::Result<EntryResult> {
+    async fn apply_one(&self, entry: crate::protocol::types::RaftEntry) -> io::Result<EntryResult> {
         let id = StoredLogId::from(entry.log_id);
         if let EntryPayload::Normal(Proposal::RaiseVersions(revision)) = entry.payload
             && !injected::is_active(InjectedClusterBug::RepairKeepsVersions)

@@ -4,21 +4,16 @@ mod append_pieces;
 mod append_stream;
 pub(crate) mod erasure;
 pub(crate) mod incoming_snapshot;
-pub(crate) mod instant;
 pub(crate) mod link;
 pub(crate) mod log;
 mod log_sizes;
 pub(crate) mod machine;
-pub(crate) mod messages;
+pub(crate) mod observer;
+pub(crate) mod placement_watch;
 pub(crate) mod read_lease;
-pub(crate) mod runtime;
 pub(crate) mod snapshot_transfers;
 #[cfg(test)]
 pub(crate) mod storage_suite;
 #[cfg(test)]
 pub(crate) mod tests;
-pub(crate) mod transfer;
-pub(crate) mod types;
-pub(crate) mod watch;
-pub(crate) mod wire;
 pub(crate) mod writer_guard;

@@ -3,10 +3,10 @@
 //! A voter that accepts an append promises to withhold its vote for some time. No other leader can be elected while the promises of a
 //! quorum hold, so the leader may read without a round trip. Each promise is timed from when the append was sent.
 
-use crate::{
+use crate::base::{
     injected::{self, InjectedClusterBug},
     limits::LEASE_PERCENT,
-    replicas::clock_jumps::{ClockJumps, ClockReading},
+    time::clock_jumps::{ClockJumps, ClockReading},
 };
 use parking_lot::RwLock;
 use std::{

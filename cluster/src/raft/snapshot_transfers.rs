@@ -4,10 +4,12 @@
 //! an idle node, and slows down on a busy one. The placement is small and every node waits for it, so its snapshots do not queue.
 
 use crate::{
-    group_ids::PLACEMENT,
-    limits::{
-        SNAPSHOT_PAUSE_FACTOR, SNAPSHOT_PAUSE_MAX_MS, SNAPSHOT_TURN_WAIT_MS, SNAPSHOTS_RECEIVING_MAX,
-        SNAPSHOTS_SENDING_MAX,
+    base::{
+        group_ids::PLACEMENT,
+        limits::{
+            SNAPSHOT_PAUSE_FACTOR, SNAPSHOT_PAUSE_MAX_MS, SNAPSHOT_TURN_WAIT_MS, SNAPSHOTS_RECEIVING_MAX,
+            SNAPSHOTS_SENDING_MAX,
+        },
     },
     state::stream::{ChunkSource, SnapshotStream},
 };

@@ -3,13 +3,13 @@
 use super::{
     log::{LogStore, SharedLog},
     machine::{ApplyReceiver, StateMachine},
-    types::{GroupMember, TypeConfig},
+    observer::NoObserver,
     writer_guard::track_writers,
 };
 use crate::{
-    observer::NoObserver,
+    protocol::types::{GroupMember, TypeConfig},
     state::shared_state::SharedState,
-    store::{
+    storage::{
         batch_writer::WriterState,
         checks::LogSummary,
         disk::Disks,

@@ -3,19 +3,20 @@
 use super::{
     log::{LogStore, SharedLog},
     machine::{ApplyReceiver, StateMachine},
-    types::{LogId, Proposal, RaftEntry, TypeConfig},
-    wire::StoredLogId,
+    observer::NoObserver,
     writer_guard::track_writers,
 };
 use crate::{
-    observer::NoObserver,
+    protocol::{
+        types::{LogId, Proposal, RaftEntry, TypeConfig},
+        wire::StoredLogId,
+    },
     state::{
         shared_state::SharedState,
         stream::{Chunk, ChunkSource},
     },
-    store::{
-        checks,
-        checks::ExpectedNode,
+    storage::{
+        checks::{self, ExpectedNode},
         data_dir::{self, OpenedDir},
         disk::Disks,
         layout::Engines,
@@ -44,7 +45,7 @@ struct TestReplica {
     state: Arc<SharedState>,
     log: LogStore,
     machine: StateMachine,
-    _lock: crate::store::lock::DirectoryLock,
+    _lock: crate::storage::lock::DirectoryLock,
 }
 
 fn opened(path: &Path) -> OpenedDir {
@@ -59,7 +60,7 @@ impl TestReplica {
         let on_fatal = Arc::new(|reason: &str| panic!("{reason}"));
         let writer = Writer::start(disks.clone(), watermark, position, on_fatal).unwrap();
         if identity.is_none() {
-            let identity = crate::store::metadata::StoredIdentity {
+            let identity = crate::storage::metadata::StoredIdentity {
                 cluster_id: "c".into(),
                 node: NodeName::new("n1").unwrap(),
                 raft_id: 1,
@@ -68,9 +69,9 @@ impl TestReplica {
                 bootstraps: true,
                 format: 1,
             };
-            let sealed = crate::store::metadata::MetadataRow::sealed(&identity);
-            let (done, wait) = crate::store::work::completion();
-            writer.queue().log(LogWork::PutMetadata(crate::store::key::IDENTITY.to_vec(), sealed, done));
+            let sealed = crate::storage::metadata::MetadataRow::sealed(&identity);
+            let (done, wait) = crate::storage::work::completion();
+            writer.queue().log(LogWork::PutMetadata(crate::storage::key::IDENTITY.to_vec(), sealed, done));
             wait.await.unwrap();
         }
         let log = SharedLog::new(
@@ -213,7 +214,7 @@ async fn a_snapshot_sends_the_old_values_of_changed_rows_first() {
     let Chunk::Rows(rows) = Chunk::opened(&snapshot.next().await.unwrap().unwrap()).unwrap() else {
         panic!("a header")
     };
-    let mut users = rows.iter().filter_map(|(row, _)| crate::store::key::user_of(row));
+    let mut users = rows.iter().filter_map(|(row, _)| crate::storage::key::user_of(row));
     assert!(users.next().unwrap().ends_with(b"2"));
     while snapshot.next().await.unwrap().is_some() {}
     assert!(snapshot.percent() > 50);
@@ -301,7 +302,7 @@ async fn a_gap_in_a_log_and_an_old_vote_are_refused() {
 
     let dir = tempfile::tempdir().unwrap();
     let mut replica = TestReplica::open(dir.path()).await;
-    replica.log.save_vote(&super::types::Vote::new(0, 1)).await.unwrap();
+    replica.log.save_vote(&crate::protocol::types::Vote::new(0, 1)).await.unwrap();
     replica.append(vec![RaftEntry::new_blank(id(0))]).await;
     replica.close();
     drop(replica);
@@ -351,7 +352,7 @@ async fn an_entry_behind_an_installed_snapshot_is_never_on_disk_without_the_purg
     target.machine.install_snapshot(&snapshot.meta, snapshot.snapshot).await.unwrap();
     // Other groups install snapshots too. Their bulk work waits, one piece for each batch.
     for n in 0..200u8 {
-        let elsewhere = crate::store::key::state_prefix(PartitionId(9), u32::from(n));
+        let elsewhere = crate::storage::key::state_prefix(PartitionId(9), u32::from(n));
         target.writer.queue().bulk(BulkWork::Rows(vec![(elsewhere, Some(vec![n]))], Box::new(|| {})));
     }
     target.log.purge(id(60)).await.unwrap();
@@ -371,7 +372,7 @@ async fn a_writer_that_panics_ends_the_process() {
     let on_fatal = Arc::new(move |reason: &str| fatal.send(reason.to_owned()).unwrap());
     let writer = Writer::start(disks.clone(), watermark, position, on_fatal).unwrap();
     let answered_badly = Box::new(|| panic!("whoever waited cannot be told"));
-    writer.queue().log(LogWork::PutMetadata(crate::store::key::IDENTITY.to_vec(), Vec::new(), answered_badly));
+    writer.queue().log(LogWork::PutMetadata(crate::storage::key::IDENTITY.to_vec(), Vec::new(), answered_badly));
     let reason = reason.recv_timeout(std::time::Duration::from_secs(30)).unwrap();
     assert!(reason.contains("panicked"), "{reason}");
     writer.stop();
@@ -383,7 +384,11 @@ async fn a_snapshot_that_a_dead_writer_would_have_to_make_durable_is_not_waited_
     let dir = tempfile::tempdir().unwrap();
     let mut replica = TestReplica::open(dir.path()).await;
     let answered_badly = Box::new(|| panic!("whoever waited cannot be told"));
-    replica.writer.queue().log(LogWork::PutMetadata(crate::store::key::IDENTITY.to_vec(), Vec::new(), answered_badly));
+    replica.writer.queue().log(LogWork::PutMetadata(
+        crate::storage::key::IDENTITY.to_vec(),
+        Vec::new(),
+        answered_badly,
+    ));
     replica.writer.queue().died().await;
     replica.apply(vec![status(0, 1)]).await;
     let built = tokio::time::timeout(std::time::Duration::from_secs(30), replica.machine.build_snapshot()).await;

@@ -5,8 +5,9 @@
 
 use super::proposer::Group;
 use crate::{
-    limits::{APPLY_WAIT_MS, RAFT_LAG_ENTRIES},
-    raft::{log::SharedLog, types::TypeConfig},
+    base::limits::{APPLY_WAIT_MS, RAFT_LAG_ENTRIES},
+    protocol::types::TypeConfig,
+    raft::log::SharedLog,
 };
 use openraft::{async_runtime::watch::WatchReceiver, raft::AppendEntriesRequest};
 use std::time::Duration;

@@ -1,14 +1,12 @@
 //! The parts and settings that all replicas of a node share.
 
-use super::clock_jumps::ClockJumps;
 use crate::{
-    capacity::Capacity,
-    cluster_time::ClusterTime,
-    flow::budget::Budgets,
-    links::interface::PeerLink,
-    observer::Observer,
+    base::time::{clock_jumps::ClockJumps, cluster_time::ClusterTime},
+    health::capacity::Capacity,
+    raft::observer::Observer,
     state::resident::budget::ResidentBudget,
-    store::{disk::Disks, writer::Writer},
+    storage::{disk::Disks, writer::Writer},
+    transport::{flow::budget::Budgets, interface::PeerLink},
 };
 use openraft::Config;
 use rollcall_presence::{NodeName, Policy};

@@ -5,8 +5,8 @@
 //! of commits only with the first append after [`COMMIT_DEFER_MS`], or with the next heartbeat.
 
 use crate::{
-    limits::COMMIT_DEFER_MS,
-    raft::types::{LogId, TypeConfig, Vote},
+    base::limits::COMMIT_DEFER_MS,
+    protocol::types::{LogId, TypeConfig, Vote},
 };
 use openraft::raft::AppendEntriesRequest;
 use parking_lot::Mutex;
@@ -44,7 +44,7 @@ impl DeferredCommits {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::types::{CommittedLeader, RaftEntry};
+    use crate::protocol::types::{CommittedLeader, RaftEntry};
     use openraft::entry::RaftEntry as _;
     use tokio::time::advance;
 

@@ -6,7 +6,7 @@
 //! If no candidate wins, openraft's normal elections continue.
 
 use super::replica::{Replica, jitter};
-use crate::links::interface::PeerLink;
+use crate::transport::interface::PeerLink;
 use futures::FutureExt;
 use openraft::async_runtime::watch::WatchReceiver;
 use std::time::Duration;

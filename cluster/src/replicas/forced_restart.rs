@@ -5,11 +5,11 @@
 
 use super::{context::ReplicaContext, on_disk::OnDisk, replica::Replica};
 use crate::{
-    raft::{
+    protocol::{
         types::{GroupMember, Membership, Proposal, RaftEntry},
         wire::{self, StoredLogId, StoredVote},
     },
-    store::work::{LogWork, SealedEntry, completion},
+    storage::work::{LogWork, SealedEntry, completion},
 };
 use openraft::{EntryPayload, entry::RaftEntry as _};
 use std::collections::{BTreeMap, BTreeSet};

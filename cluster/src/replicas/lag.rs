@@ -2,8 +2,8 @@
 //!
 //! The lag of a replica is the age of the oldest committed entry that it lacks. A new leader counts from its election.
 
-use super::replica_set::ReplicaSet;
-use crate::{group_ids::PLACEMENT, raft::transfer::matched, stats::ReplicaLag};
+use super::{replica_set::ReplicaSet, stats::ReplicaLag, transfer::matched};
+use crate::base::group_ids::PLACEMENT;
 use openraft::{LogIdOptionExt, async_runtime::watch::WatchReceiver};
 use rollcall_presence::PartitionId;
 use std::{

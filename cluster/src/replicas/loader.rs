@@ -2,10 +2,12 @@
 
 use super::{partition::Partition, replica_set::ReplicaSet};
 use crate::{
-    limits::{LOAD_PAUSE_MAX_MS, LOAD_SLICES_PER_PAUSE, RESIDENT_CHECK_MS},
-    off_worker::off_worker,
+    base::{
+        limits::{LOAD_PAUSE_MAX_MS, LOAD_SLICES_PER_PAUSE, RESIDENT_CHECK_MS},
+        off_worker::off_worker,
+        time::ticks::aligned_interval,
+    },
     state::{resident::budget::ResidentStats, rows::Rows},
-    ticks::aligned_interval,
 };
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};

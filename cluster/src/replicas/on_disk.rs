@@ -1,8 +1,8 @@
 //! What was on disk of each group when the node started. It is kept until the group's replica is opened.
 
 use crate::{
-    raft::wire::StoredVote,
-    store::{
+    protocol::wire::StoredVote,
+    storage::{
         checks::LogSummary,
         metadata::{LogMetadata, StateHeader},
     },

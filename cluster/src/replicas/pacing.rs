@@ -8,7 +8,7 @@
 //! `cluster.heartbeat_ms`: two may still be lost, and after the loss of a node the lease ends sooner.
 
 use super::{fast_failover::campaign_if_due, replica::Replica, replica_set::ReplicaSet};
-use crate::ticks::aligned_interval;
+use crate::base::time::ticks::aligned_interval;
 use futures::FutureExt;
 use std::{sync::Arc, time::Duration};
 use tokio::task::unconstrained;

@@ -9,11 +9,13 @@ use super::{
     role::{self, Role, RoleWatch},
 };
 use crate::{
-    injected::{self, InjectedClusterBug},
-    limits::PROPOSE_DEADLINE_MS,
-    off_worker::HandoffLock,
-    pressure::Pressure,
-    raft::types::TypeConfig,
+    base::{
+        injected::{self, InjectedClusterBug},
+        limits::PROPOSE_DEADLINE_MS,
+        off_worker::HandoffLock,
+        pressure::Pressure,
+    },
+    protocol::types::TypeConfig,
     state::{read_error::NotHosted, shared_state::SharedState, view::View},
 };
 use futures::future::BoxFuture;

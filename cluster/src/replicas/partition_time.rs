@@ -4,7 +4,7 @@
 //! It relies on the current time as a majority of clocks shows it, and does nothing while that is unknown. It corrects the time even if no
 //! client writes to the partition.
 
-use crate::{cluster_time::ClusterTime, state::shared_state::SharedState};
+use crate::{base::time::cluster_time::ClusterTime, state::shared_state::SharedState};
 use rollcall_presence::{Command, Correction, UnixMs, ledger::is_ahead};
 use std::sync::{
     Arc,

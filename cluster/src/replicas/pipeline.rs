@@ -3,7 +3,7 @@
 //! An entry costs far more CPU time than a command, so on a fast network commands wait for the entry before them. With a long round trip
 //! or a slow disk, that wait would show in their latency. The lowest recent commit latency tells the two apart: load hardly raises it.
 
-use crate::limits::ENTRIES_IN_FLIGHT;
+use crate::base::limits::ENTRIES_IN_FLIGHT;
 use std::time::Duration;
 use tokio::time::Instant;
 

@@ -9,7 +9,7 @@
 //!
 //! A row on disk marks the probation, so a restart does not end it.
 
-use crate::raft::wire::StoredLogId;
+use crate::protocol::wire::StoredLogId;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 

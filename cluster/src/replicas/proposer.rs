@@ -5,11 +5,9 @@
 
 use super::{partition_time::PartitionTime, pipeline::PipelineDepth};
 use crate::{
-    limits::{ENTRIES_IN_FLIGHT, ENTRY_MAX_BYTES},
-    raft::{
-        machine::StateMachine,
-        types::{Proposal, TypeConfig},
-    },
+    base::limits::{ENTRIES_IN_FLIGHT, ENTRY_MAX_BYTES},
+    protocol::types::{Proposal, TypeConfig},
+    raft::machine::StateMachine,
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use openraft::{errors::ClientWriteError, impls::ProgressResponder, raft::ClientWriteResult};

@@ -14,24 +14,24 @@ use super::{
     vote_promise,
 };
 use crate::{
-    group_ids::PLACEMENT,
+    base::{group_ids::PLACEMENT, tasks::spawn_boxed, time::instant::MachineClock},
+    protocol::{
+        types::{GroupMember, TypeConfig},
+        wire::StoredLogId,
+    },
     raft::{
-        instant::MachineClock,
         link::GroupNetwork,
         log::{LogStore, SharedLog},
         machine::{ApplyReceiver, StateMachine},
         read_lease::ReadLease,
         snapshot_transfers::SnapshotTransfers,
-        types::{GroupMember, TypeConfig},
-        wire::StoredLogId,
         writer_guard::{WriterGuard, WriterTracker, track_writers},
     },
     state::shared_state::SharedState,
-    store::{
+    storage::{
         work::{LogWork, completion},
         writer::Writer,
     },
-    tasks::spawn_boxed,
 };
 use openraft::{
     Config, Raft, ReadPolicy, ServerState,

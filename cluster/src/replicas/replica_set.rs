@@ -10,32 +10,37 @@ use super::{
     forced_restart::ForcedRestart,
     on_disk::{OnDisk, StoredGroups},
     partition::Partition,
+    placement_group::PlacementGroup,
     proposer::Group,
     replica::Replica,
     role::Role,
+    stats::{ReplicaLag, ReplicationStats},
     vote_promise,
 };
 use crate::{
-    group_ids::{PLACEMENT, name_of},
-    limits::{self, PLACEMENT_WRITES_IN_FLIGHT, REPLICA_STOP_TIMEOUT_MS},
-    links::interface::{GroupSnapshot, GroupSnapshotResponse, LeaderVote, Peer, PeerLink},
-    membership::{placement_group::PlacementGroup, placement_watch::PlacementWatch},
-    options::Options,
+    base::{
+        group_ids::{PLACEMENT, name_of},
+        limits::{self, PLACEMENT_WRITES_IN_FLIGHT, REPLICA_STOP_TIMEOUT_MS},
+        tasks::spawn_boxed,
+    },
+    lifecycle::options::Options,
+    protocol::{
+        messages::{RaftRequest, RaftResponse},
+        types::{GroupMember, TypeConfig},
+    },
     raft::{
         incoming_snapshot::{delete_range, stage},
         machine::ApplyReceiver,
-        messages::{RaftRequest, RaftResponse},
+        placement_watch::PlacementWatch,
         snapshot_transfers::SnapshotTransfers,
-        types::{GroupMember, TypeConfig},
     },
     state::resident::budget::ResidentStats,
-    stats::{ReplicaLag, ReplicationStats},
-    store::{
+    storage::{
         key,
         start_error::StartError,
         work::{LastVote, completion},
     },
-    tasks::spawn_boxed,
+    transport::interface::{GroupSnapshot, GroupSnapshotResponse, LeaderVote, Peer, PeerLink},
 };
 use futures::future::{join_all, try_join_all};
 use openraft::{Config, SnapshotPolicy, raft::AppendEntriesResponse};

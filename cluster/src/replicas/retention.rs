@@ -3,11 +3,8 @@
 //! A leader knows what each member needs. A follower does not, but it may become the leader, so it keeps its log for a member that it
 //! cannot reach. All groups of a node share one budget. Erasure purges a log regardless of what is retained here.
 
-use super::{proposer::Group, replica::Replica, replica_set::ReplicaSet};
-use crate::{
-    limits::{LOG_KEEP_ENTRIES, RETURNED_MEMBER_MS},
-    raft::transfer::matched,
-};
+use super::{proposer::Group, replica::Replica, replica_set::ReplicaSet, transfer::matched};
+use crate::base::limits::{LOG_KEEP_ENTRIES, RETURNED_MEMBER_MS};
 use futures::FutureExt;
 use openraft::{LogIdOptionExt, async_runtime::watch::WatchReceiver};
 use rollcall_presence::PartitionId;

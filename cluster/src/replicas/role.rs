@@ -4,7 +4,7 @@
 //! counts only after it has applied the first entry of its term, and only while its disk keeps up.
 
 use super::proposer::Group;
-use crate::{raft::types::TypeConfig, tasks::spawn_boxed};
+use crate::{base::tasks::spawn_boxed, protocol::types::TypeConfig};
 use openraft::{ServerState, async_runtime::watch::WatchReceiver, metrics::RaftServerMetrics};
 use parking_lot::Mutex;
 use rollcall_presence::NodeName;

@@ -4,11 +4,13 @@
 //! timeout, so the promise is stored before it is first sent. The stored value is lowered only after the longer promise has expired.
 
 use crate::{
-    injected::{self, InjectedClusterBug},
-    off_worker::off_worker,
-    store::{
+    base::{
+        injected::{self, InjectedClusterBug},
+        off_worker::off_worker,
+    },
+    protocol::envelope::ContentKind,
+    storage::{
         disk::Disk,
-        envelope::ContentKind,
         key,
         metadata::MetadataRow,
         work::{LogWork, completion},
@@ -81,7 +83,7 @@ async fn store(writer: &Writer, withheld_ms: u64) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::envelope::HEADER_BYTES;
+    use crate::protocol::envelope::HEADER_BYTES;
 
     #[test]
     fn the_stored_row_is_pinned() {

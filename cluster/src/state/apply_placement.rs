@@ -8,7 +8,7 @@ use super::{
     read_error::ReadError,
     rows::Rows,
 };
-use crate::store::key;
+use crate::storage::key;
 use rollcall_presence::{
     Applied, EventSummary, Placement, PlacementCommand, PlacementRejection, TimedEntry, apply_placement, apply_timed,
 };

@@ -2,7 +2,7 @@
 //!
 //! Every replica keeps this log as it applies entries. It holds hashes instead of ids: a collision only causes a needless check.
 
-use crate::limits::{CHANGE_LOG_AGE_MS, CHANGE_LOG_ENTRIES};
+use crate::base::limits::{CHANGE_LOG_AGE_MS, CHANGE_LOG_ENTRIES};
 use rollcall_presence::{ChangedRow, CommandReply, Outcome, UnixMs, UserId};
 use std::collections::{HashMap, VecDeque};
 

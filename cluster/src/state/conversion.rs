@@ -3,7 +3,7 @@
 //! The progress is a row of the partition, so every replica converts the same users, and a new home continues where the last one stopped.
 
 use super::{packed_user::pack, partition_state::State, read_error::ReadError, rows::Rows};
-use crate::{limits::CONVERSION_SCAN_USERS, store::key};
+use crate::{base::limits::CONVERSION_SCAN_USERS, storage::key};
 use bincode::{Decode, Encode};
 use rollcall_presence::UserId;
 

@@ -3,7 +3,7 @@
 //! They are separate from the placement's row, so the cost of a placement change does not depend on the number of events.
 
 use super::{read_error::ReadError, rows::Rows};
-use crate::store::key;
+use crate::storage::key;
 use rollcall_presence::{ClusterEvent, EventSummary, limits::EVENTS_MAX};
 
 /// The summary of the events.

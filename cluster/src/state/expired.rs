@@ -2,8 +2,8 @@
 
 use super::{read_error::ReadError, step::DeletedUser, stored_record::StoredRecord, view::View};
 use crate::{
-    limits::{DELETION_RETENTION_MS, LIST_ENTRIES_PER_SCAN},
-    store::key::{self, UserRowKind},
+    base::limits::{DELETION_RETENTION_MS, LIST_ENTRIES_PER_SCAN},
+    storage::key::{self, UserRowKind},
 };
 use rollcall_presence::{KeyTable, ListKind, UnixMs, UserId, UserRecord, limits::history_trim_batch};
 

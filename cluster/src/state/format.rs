@@ -16,7 +16,7 @@ pub(crate) mod record;
 #[cfg(test)]
 mod tests;
 
-use crate::store::envelope::{self, EnvelopeError};
+use crate::protocol::envelope::{self, EnvelopeError};
 use bincode::{BorrowDecode, Decode};
 use rollcall_presence::codec::{self, CodecError};
 use thiserror::Error;

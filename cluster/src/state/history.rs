@@ -11,8 +11,8 @@ use super::{
     stored_record::StoredRecord,
 };
 use crate::{
-    limits::{HISTORY_CHUNK_ENTRIES, HISTORY_TAIL_MAX_BYTES},
-    store::key::{self, UserRowKind},
+    base::limits::{HISTORY_CHUNK_ENTRIES, HISTORY_TAIL_MAX_BYTES},
+    storage::key::{self, UserRowKind},
 };
 use rollcall_presence::{HistoryEntry, UnixMs, UserId, UserRecord};
 use std::{

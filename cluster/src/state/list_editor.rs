@@ -9,8 +9,8 @@ use super::{
     rows::Rows,
 };
 use crate::{
-    limits::{LIST_CHUNK_MAX_BYTES, LIST_CHUNK_MAX_IDS},
-    store::{disk::Bytes, key},
+    base::limits::{LIST_CHUNK_MAX_BYTES, LIST_CHUNK_MAX_IDS},
+    storage::{disk::Bytes, key},
 };
 use rollcall_presence::{ListKind, UnixMs, UserId};
 use std::{collections::BTreeMap, ops::Bound};

@@ -8,7 +8,7 @@ use super::{
     read_error::ReadError,
     rows::{Rows, Source},
 };
-use crate::{limits::LIST_CHUNK_MAX_IDS, store::key};
+use crate::{base::limits::LIST_CHUNK_MAX_IDS, storage::key};
 use rollcall_presence::{ListKind, UnixMs, UserId, UserRecord};
 
 /// The length of a list, according to the record.

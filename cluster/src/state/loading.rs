@@ -8,9 +8,11 @@ use super::{
     rows::Rows,
 };
 use crate::{
-    limits::{LOAD_SLICE_BYTES, SCAN_SKIPPED_ROWS_MAX},
-    off_worker::off_worker,
-    store::key::{self, UserRowKind},
+    base::{
+        limits::{LOAD_SLICE_BYTES, SCAN_SKIPPED_ROWS_MAX},
+        off_worker::off_worker,
+    },
+    storage::key::{self, UserRowKind},
 };
 use rollcall_presence::UserId;
 use std::io;

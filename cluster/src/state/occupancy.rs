@@ -1,7 +1,7 @@
 //! Stores and reads the occupants of rooms and the outboxes of room webhooks. `presence::occupancy` describes them.
 
 use super::{partition_state::State, read_error::ReadError, rows::Rows, webhooks};
-use crate::store::key;
+use crate::storage::key;
 use rollcall_presence::{
     RoomId, UnixMs, UserId,
     occupancy::{NamedRooms, OCCUPANTS_PER_UPDATE, Occupancy, OccupancyUpdate, Occupant, RoomEvent, UNDELIVERED_MAX},

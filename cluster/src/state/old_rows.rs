@@ -4,7 +4,7 @@
 //! the rows in order, so it keeps the value until it gets there. A snapshot sends it with the next chunk, and then keeps
 //! only the key. If too much has to be kept, the stream fails, and the receiver has to start again.
 
-use crate::limits::{STREAM_RETAINED_MAX_BYTES, STREAM_SLICE_BYTES};
+use crate::base::limits::{STREAM_RETAINED_MAX_BYTES, STREAM_SLICE_BYTES};
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, io};
 

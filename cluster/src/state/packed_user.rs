@@ -4,7 +4,7 @@ use super::{
     format::list::ListRow, history::PackedHistory, list_editor::ListEditor, lists::len_of, pieces::Pieces,
     read_error::ReadError, rows::Rows, stored_record::StoredRecord,
 };
-use crate::store::key::{self, UserRowKind};
+use crate::storage::key::{self, UserRowKind};
 use rollcall_presence::{ListKind, UserId, UserRecord};
 use std::io;
 

@@ -2,8 +2,8 @@
 
 use super::{change_log::ChangeLog, read_error::ReadError, rows::Rows};
 use crate::{
-    raft::wire::{StoredLogId, StoredMembers},
-    store::{key, metadata::StateHeader},
+    protocol::wire::{StoredLogId, StoredMembers},
+    storage::{key, metadata::StateHeader},
 };
 use rollcall_presence::{Correction, Ledger, UnixMs};
 use std::sync::Arc;

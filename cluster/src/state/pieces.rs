@@ -1,11 +1,9 @@
 //! Cuts long values into pieces, because the size of a stored value is limited.
 
 use crate::{
-    limits::VALUE_MAX_BYTES,
-    store::{
-        disk::Bytes,
-        envelope::{self, EnvelopeError},
-    },
+    base::limits::VALUE_MAX_BYTES,
+    protocol::envelope::{self, EnvelopeError},
+    storage::disk::Bytes,
 };
 use std::borrow::Cow;
 

@@ -1,6 +1,6 @@
 //! The errors of reading a partition's state.
 
-use crate::store::envelope::EnvelopeError;
+use crate::protocol::envelope::EnvelopeError;
 use rollcall_presence::{PartitionId, codec};
 use std::io;
 use thiserror::Error;

@@ -1,7 +1,7 @@
 //! Stores and reads a user's ban and revoked tokens.
 
 use super::{read_error::ReadError, rows::Rows};
-use crate::store::key::{self, UserRowKind};
+use crate::storage::key::{self, UserRowKind};
 use rollcall_presence::{UserId, restrictions::Restrictions};
 
 impl Rows {

@@ -11,11 +11,13 @@ use super::{
     resident::{budget::ResidentBudget, table::Resident},
 };
 use crate::{
-    limits::{SCAN_HANDOFF_ROWS, VALUE_MAX_BYTES},
-    off_worker::{off_worker, off_worker_iter},
-    store::{
+    base::{
+        limits::{SCAN_HANDOFF_ROWS, VALUE_MAX_BYTES},
+        off_worker::{off_worker, off_worker_iter},
+    },
+    protocol::envelope::{self, ContentKind, EnvelopeError},
+    storage::{
         disk::{Bytes, ChangedRow, Disk},
-        envelope::{self, ContentKind, EnvelopeError},
         key,
         merged_scan::merged,
         metadata::Digest,
@@ -389,7 +391,7 @@ impl Rows {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::{disk::Batch, sled_disk::SledDisk};
+    use crate::storage::{disk::Batch, sled_disk::SledDisk};
 
     fn rows(dir: &tempfile::TempDir) -> (Arc<dyn Disk>, Rows) {
         let disk: Arc<dyn Disk> = Arc::new(SledDisk::open(dir.path(), 1 << 20).unwrap());

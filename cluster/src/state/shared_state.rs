@@ -13,9 +13,9 @@ use super::{
     view::View,
 };
 use crate::{
-    off_worker::HandoffLock,
-    raft::wire::{StoredLogId, StoredMembers},
-    store::{
+    base::off_worker::HandoffLock,
+    protocol::wire::{StoredLogId, StoredMembers},
+    storage::{
         disk::{ChangedRow, Disk},
         metadata::StateHeader,
     },

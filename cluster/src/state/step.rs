@@ -14,9 +14,11 @@ use super::{
     webhooks,
 };
 use crate::{
-    injected::{self, InjectedClusterBug},
-    limits::{DELETION_RETENTION_MS, DELETIONS_DROPPED_MAX},
-    store::key::{self, UserRowKind},
+    base::{
+        injected::{self, InjectedClusterBug},
+        limits::{DELETION_RETENTION_MS, DELETIONS_DROPPED_MAX},
+    },
+    storage::key::{self, UserRowKind},
 };
 use rollcall_presence::{
     ChangedRow, Command, CommandReply, Entry, GatewayId, HistoryEntry, Intent, KeyTable, ListKind, Outcome,

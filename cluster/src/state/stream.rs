@@ -7,10 +7,9 @@ use super::{
     shared_state::SharedState,
 };
 use crate::{
-    limits::SNAPSHOT_CHUNK_BYTES,
-    off_worker::off_worker,
-    store::{
-        envelope::{self, ContentKind},
+    base::{limits::SNAPSHOT_CHUNK_BYTES, off_worker::off_worker},
+    protocol::envelope::{self, ContentKind},
+    storage::{
         key,
         metadata::{Digest, StateHeader},
     },

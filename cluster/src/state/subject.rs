@@ -10,8 +10,8 @@ use super::{
     rows::{Rows, Source},
 };
 use crate::{
-    off_worker::off_worker,
-    store::key::{self, UserRowKind},
+    base::off_worker::off_worker,
+    storage::key::{self, UserRowKind},
 };
 use rollcall_presence::{GroupId, ListKind, Profile, UserGroups, UserId, UserRecord};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Stores and reads group membership: one long value per user, and the partition's index of members by group.
 
 use super::{read_error::ReadError, rows::Rows, view::parse_user_id};
-use crate::store::key::{self, UserRowKind};
+use crate::storage::key::{self, UserRowKind};
 use rollcall_presence::{GroupId, UserGroups, UserId};
 
 impl Rows {

@@ -10,9 +10,8 @@ use super::{
     view::parse_user_id,
 };
 use crate::{
-    limits::SCAN_SKIPPED_ROWS_MAX,
-    off_worker::off_worker,
-    store::key::{self, UserRowKind},
+    base::{limits::SCAN_SKIPPED_ROWS_MAX, off_worker::off_worker},
+    storage::key::{self, UserRowKind},
 };
 use rollcall_presence::{ListKind, UserId, UserRecord};
 use std::sync::Arc;

@@ -9,8 +9,8 @@ use super::{
     subject::{self, Subject, Viewed},
 };
 use crate::{
-    off_worker::off_worker,
-    store::key::{self, UserRowKind},
+    base::off_worker::off_worker,
+    storage::key::{self, UserRowKind},
 };
 use rollcall_presence::{
     GatewayId, GroupId, HistoryEntry, Ledger, ListKind, Profile, PublicPresence, UnixMs, UserGroups, UserId,

@@ -1,7 +1,7 @@
 //! Stores the state of webhooks in a partition's rows. `presence::webhook` decides what an update does.
 
 use super::{partition_state::State, read_error::ReadError};
-use crate::store::key;
+use crate::storage::key;
 use rollcall_presence::{
     Command, CommandReply, Intent, Outcome,
     webhook::{WebhookState, WebhookUpdate},

@@ -4,7 +4,7 @@
 //! if that differs from the last one.
 
 use super::{FormatError, add_delta, delta, take};
-use crate::store::envelope;
+use crate::protocol::envelope;
 use bincode::{BorrowDecode, Encode};
 use rollcall_presence::{
     HistoryEntry,

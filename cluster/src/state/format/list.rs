@@ -4,7 +4,7 @@
 //! length of the prefix that it shares with the id before it, the rest of the id, and the difference between their times.
 
 use super::{FormatError, SINGLE, add_delta, delta, take};
-use crate::store::envelope;
+use crate::protocol::envelope;
 use rollcall_presence::{
     UnixMs, UserId,
     codec::{self, CodecError},

@@ -4,7 +4,7 @@
 //! entry, the newest entries, and the record: the user is packed.
 
 use super::{FormatError, SINGLE, history, take};
-use crate::store::{disk::Bytes, envelope};
+use crate::{protocol::envelope, storage::disk::Bytes};
 use rollcall_presence::{HistoryEntry, UnixMs, UserRecord, codec};
 
 /// The format of a packed user's record, and the newest one.
@@ -22,7 +22,7 @@ pub(crate) struct Tail {
 impl Tail {
     /// Encodes `entries` for `record`. They do not repeat the text of its manual status.
     pub(crate) fn new(record: &UserRecord, oldest: Option<UnixMs>, entries: &[HistoryEntry]) -> Self {
-        let mut encoded = Vec::with_capacity(2 * crate::limits::HISTORY_TAIL_MAX_BYTES);
+        let mut encoded = Vec::with_capacity(2 * crate::base::limits::HISTORY_TAIL_MAX_BYTES);
         history::append(&mut encoded, entries, record.setting.text.as_deref());
         Self { oldest, encoded: encoded.as_slice().into() }
     }

@@ -8,10 +8,12 @@ use super::{
     user::{ResidentUser, USED, is_resident},
 };
 use crate::{
-    limits::{ADMIT_ONE_IN, EVICTION_SAMPLE, EVICTIONS_MAX},
-    off_worker::off_worker,
+    base::{
+        limits::{ADMIT_ONE_IN, EVICTION_SAMPLE, EVICTIONS_MAX},
+        off_worker::off_worker,
+    },
     state::old_rows::SealedRow,
-    store::{disk::Bytes, key},
+    storage::{disk::Bytes, key},
 };
 use hashbrown::{HashTable, hash_table::Entry};
 use rollcall_presence::{ListKind, UserId};

@@ -9,7 +9,7 @@ use crate::{
         self,
         list::{self, ListRow, Listed},
     },
-    store::{disk::Bytes, key::UserRowKind},
+    storage::{disk::Bytes, key::UserRowKind},
 };
 use rollcall_presence::{ListKind, Status, UserId, UserRecord, codec};
 use std::{

@@ -2,7 +2,7 @@
 
 use super::Replica;
 use crate::{
-    limits::VALUE_MAX_BYTES,
+    base::limits::VALUE_MAX_BYTES,
     state::{
         apply_placement::apply_timed_entry,
         event_rows::{event_summary, newest_events},

@@ -1,7 +1,7 @@
 //! Tests how group membership is stored: the index against a model, the cost of reads, long values, and marks.
 
 use super::{Replica, id, ids, put_status};
-use crate::{limits::VALUE_MAX_BYTES, state::change_log::UserChange};
+use crate::{base::limits::VALUE_MAX_BYTES, state::change_log::UserChange};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rollcall_presence::{

@@ -13,10 +13,12 @@ mod sweep;
 pub(crate) use replica::Replica;
 
 use super::read_error::ReadError;
-use crate::store::{
-    envelope,
-    key::{self, UserRowKind},
-    sled_disk::SledDisk,
+use crate::{
+    protocol::envelope,
+    storage::{
+        key::{self, UserRowKind},
+        sled_disk::SledDisk,
+    },
 };
 use replica::MemoryDisk;
 use rollcall_presence::{

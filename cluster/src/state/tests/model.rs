@@ -2,9 +2,9 @@
 
 use super::{Replica, change_list, id, put_status};
 use crate::{
-    limits::{LIST_CHUNK_MAX_BYTES, VALUE_MAX_BYTES},
+    base::limits::{LIST_CHUNK_MAX_BYTES, VALUE_MAX_BYTES},
     state::{format, republish::republish, view::View},
-    store::{
+    storage::{
         key::{self, UserRowKind},
         metadata::Digest,
     },

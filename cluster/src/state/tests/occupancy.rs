@@ -103,7 +103,7 @@ fn a_full_outbox_replaces_exits_by_a_reset() {
     replica.subscribe("calls", "*");
     let mut occupancy = replica.occupancy();
     occupancy.subscriptions.get_mut("calls").unwrap().undelivered = UNDELIVERED_MAX;
-    replica.step(|state| Ok(state.rows.set_long(&crate::store::key::occupancy(), Some(&occupancy))?));
+    replica.step(|state| Ok(state.rows.set_long(&crate::storage::key::occupancy(), Some(&occupancy))?));
     replica.record(&[("call-1/ann", true), ("call-1/bob", true)]);
     assert_eq!((replica.outbox("calls").len(), replica.requested_resets("calls")), (2, Some(1)));
     replica.record(&[("call-1/ann", false)]);

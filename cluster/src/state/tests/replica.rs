@@ -1,9 +1,9 @@
 //! A partition's state without Raft, on a disk in memory that counts its reads.
 
 use crate::{
-    raft::wire::StoredLogId,
+    protocol::wire::StoredLogId,
     state::{partition_state::State, resident::budget::ResidentBudget, shared_state::SharedState, step::apply_entry},
-    store::{
+    storage::{
         disk::{Batch, Bytes, Disk, Scan},
         metadata::StateHeader,
     },

@@ -2,9 +2,9 @@
 
 use super::{Replica, add, change_list, id, ids, open, put_status, replica::MemoryDisk};
 use crate::{
-    limits::ADMIT_ONE_IN,
+    base::limits::ADMIT_ONE_IN,
     state::{resident::budget::ResidentStats, rows::Rows, view::View},
-    store::metadata::StateHeader,
+    storage::metadata::StateHeader,
 };
 use rollcall_presence::{EndCause, Intent, ListKind, ManualStatus, Meta, SessionId, UserId};
 use std::sync::Arc;

@@ -1,0 +1,70 @@
+//! The identity of a node: chosen at its first start, advanced at each later one, and stored before it is used.
+
+use crate::{
+    base::random::{random_cluster_id, random_u64},
+    lifecycle::options::Options,
+    storage::{
+        key,
+        metadata::{MetadataRow, StoredIdentity},
+        start_error::StartError,
+        work::{LogWork, completion},
+        writer::Writer,
+    },
+};
+use rollcall_presence::{NodeName, UnixMs};
+
+/// The identity of a node instance.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeIdentity {
+    /// The id of the cluster.
+    pub cluster_id: String,
+    /// The node's name.
+    pub node: NodeName,
+    /// Its id in every Raft group. A later node with the same name has another one.
+    pub raft_id: u64,
+    /// Counts the starts of the node. Each start is a new node instance to the others.
+    pub generation: u64,
+    /// Whether the data directory was new.
+    pub is_first_start: bool,
+}
+
+/// The identity of this start. A node without a cluster bootstraps one, unless it has addresses to join. Then it has no cluster until it is
+/// admitted.
+///
+/// No setting is binding before admission. Only the Raft id carries over, so that a join whose response was lost yields one member.
+pub(super) fn next_identity(found: Option<StoredIdentity>, options: &Options, now_ms: UnixMs) -> StoredIdentity {
+    // An identity with a cluster has passed the check against both settings.
+    let mut identity = match found.filter(|found| found.node == options.node) {
+        Some(found) => StoredIdentity { generation: found.generation + 1, partitions: options.partitions, ..found },
+        None => StoredIdentity {
+            cluster_id: String::new(),
+            node: options.node.clone(),
+            raft_id: random_u64(),
+            // Another node may have had this name, and peers remember its latest start. Nodes start less often than once a second.
+            generation: (now_ms / 1_000).max(1),
+            partitions: options.partitions,
+            bootstraps: false,
+            format: StoredIdentity::REVERSIBLE,
+        },
+    };
+    if identity.cluster_id.is_empty() && options.join.is_empty() {
+        identity.cluster_id = random_cluster_id();
+        (identity.bootstraps, identity.format) = (true, StoredIdentity::FINALIZED);
+    }
+    identity
+}
+
+pub(super) async fn write_identity(
+    writer: &Writer,
+    identity: &StoredIdentity,
+    options: &Options,
+) -> Result<(), StartError> {
+    let (done, wait) = completion();
+    writer.queue().log(LogWork::PutMetadata(key::IDENTITY.to_vec(), identity.sealed(), done));
+    wait.await.map_err(|_| disk_failed(options))
+}
+
+pub(super) fn disk_failed(options: &Options) -> StartError {
+    let source = std::io::Error::new(std::io::ErrorKind::BrokenPipe, "the disk failed");
+    StartError::Io { path: options.data_dir.clone(), source }
+}

@@ -1,0 +1,161 @@
+//! Makes a starting node a member of a cluster: it joins one, bootstraps one, or verifies that it still belongs to its own.
+
+use super::{identity::write_identity, links::StartedLinks, store::Store};
+use crate::{
+    base::{
+        group_ids::PLACEMENT,
+        limits::{BOOTSTRAP_TIMEOUT_MS, FENCE_START_MS, STARTUP_PROBE_MS},
+        random::random_cluster_id,
+    },
+    lifecycle::options::Options,
+    membership::{
+        Controller, DuplicateSearch, JoinOutcome, JoinParams, WaitingNode, fenced_nodes::is_fenced, join,
+        verify_cluster,
+    },
+    state::{apply_placement::placement, shared_state::SharedState},
+    storage::{data_dir, metadata::StoredIdentity, start_error::StartError, writer::Writer},
+    transport::interface::PeerAddress,
+};
+use futures::future::try_join;
+use rollcall_presence::{JoiningNode, OLDEST_PEER_PROTOCOL, PROTOCOL_VERSION, Placement};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
+use tokio::time::timeout;
+
+/// This node, as it announces itself to a cluster.
+pub(super) fn newcomer(options: &Options, identity: &StoredIdentity, addr: SocketAddr) -> JoiningNode {
+    // Every address needs a port, even that of a node without links.
+    let addr = SocketAddr::new(addr.ip(), addr.port().max(1));
+    JoiningNode {
+        name: identity.node.clone(),
+        raft_id: identity.raft_id,
+        generation: identity.generation,
+        http: options.http_advertise.clone(),
+        peer: options.peer_advertise.clone().unwrap_or_else(|| addr.to_string()),
+        version: options.version.clone(),
+        // The cluster advances as soon as all members announce the new version.
+        protocol_version: if options.auto_finalize { PROTOCOL_VERSION } else { OLDEST_PEER_PROTOCOL },
+    }
+}
+
+/// Makes sure that this node belongs to a cluster: the one that it knows, or one that it joins or bootstraps.
+pub(super) async fn ensure_membership(
+    options: &Options,
+    store: &mut Store,
+    links: &StartedLinks,
+    this_node: &JoiningNode,
+) -> Result<(), StartError> {
+    let unique = reject_duplicate(options, store, links, this_node);
+    if must_join(store) {
+        unique.await?;
+        return join_or_bootstrap(options, store, links, this_node).await;
+    }
+    try_join(unique, verify_membership(options, store, links, this_node)).await.map(drop)
+}
+
+/// Whether this node knows nothing of its cluster yet. A node that was admitted, and stopped before it received the placement, joins again.
+fn must_join(store: &Store) -> bool {
+    store.identity.cluster_id.is_empty() || (!store.identity.bootstraps && !store.found.logs.contains_key(&PLACEMENT))
+}
+
+/// The placement as this node last stored it.
+fn stored_placement(options: &Options, store: &Store) -> Result<Placement, StartError> {
+    let header = store.found.states.get(&PLACEMENT).cloned().unwrap_or_default();
+    let known = SharedState::new(PLACEMENT, Arc::clone(&store.disks.state), header, 0).with_rows(placement);
+    known.map_err(|error| StartError::Corrupt { path: options.data_dir.clone(), reason: error.to_string() })
+}
+
+/// Fails if another process runs with this node's identity. This process does not identify itself yet, so any response is from another.
+async fn reject_duplicate(
+    options: &Options,
+    store: &Store,
+    links: &StartedLinks,
+    me: &JoiningNode,
+) -> Result<(), StartError> {
+    let (cluster_id, path) = (&store.identity.cluster_id, options.data_dir.clone());
+    if cluster_id.is_empty() {
+        return Ok(());
+    }
+    let known = stored_placement(options, store)?;
+    let search = DuplicateSearch { link: &*links.link, cluster_id, me, placement: &known, join: &options.join };
+    match search.find(|_, _| true).await {
+        Some(address) => {
+            data_dir::mark_duplicate(&path);
+            Err(StartError::Duplicate { name: me.name.clone(), address, path })
+        }
+        None => Ok(()),
+    }
+}
+
+/// Joins a cluster or bootstraps it, and records that on disk.
+async fn join_or_bootstrap(
+    options: &Options,
+    store: &mut Store,
+    links: &StartedLinks,
+    this_node: &JoiningNode,
+) -> Result<(), StartError> {
+    let cluster_id = Some(store.identity.cluster_id.clone()).filter(|id| !id.is_empty());
+    let params =
+        JoinParams { addresses: &options.join, cluster_id, partitions: options.partitions, newcomer: this_node };
+    if params.cluster_id.is_none() {
+        links.handler.set_waiting(Some(WaitingNode { raft_id: this_node.raft_id, join: options.join.clone() }));
+    }
+    let joined = join(&*links.link, &params, Duration::from_millis(options.join_timeout_ms)).await?;
+    links.handler.set_waiting(None);
+    let accepted = match joined {
+        JoinOutcome::Admitted(accepted) => accepted,
+        JoinOutcome::Bootstrap => {
+            (store.identity.cluster_id, store.identity.bootstraps) = (random_cluster_id(), true);
+            tracing::info!(
+                cluster = store.identity.cluster_id,
+                "bootstrapping a new cluster: all nodes in cluster.join are waiting for one"
+            );
+            write_identity(&store.writer, &store.identity, options).await?;
+            links.link.set_members(&store.identity.cluster_id, Vec::new());
+            return Ok(());
+        }
+    };
+    tracing::info!(cluster = accepted.cluster_id, members = accepted.members.len(), "joined the cluster");
+    store.identity.cluster_id = accepted.cluster_id;
+    write_identity(&store.writer, &store.identity, options).await?;
+    links.handler.extra_peers.introduce(&accepted.members);
+    let others = accepted.members.into_iter().filter(|member| member.name != this_node.name);
+    let others = others.map(|member| PeerAddress { name: member.name, address: member.peer });
+    links.link.set_members(&store.identity.cluster_id, others.collect());
+    Ok(())
+}
+
+/// Makes sure that the addresses in `cluster.join` do not belong to another cluster, and that no repair has fenced this node.
+async fn verify_membership(
+    options: &Options,
+    store: &Store,
+    links: &StartedLinks,
+    this_node: &JoiningNode,
+) -> Result<(), StartError> {
+    let cluster_id = Some(store.identity.cluster_id.clone());
+    let params =
+        JoinParams { addresses: &options.join, cluster_id, partitions: options.partitions, newcomer: this_node };
+    verify_cluster(&*links.link, &params, Duration::from_millis(STARTUP_PROBE_MS)).await?;
+    let (path, max_wait) = (options.data_dir.clone(), Duration::from_millis(FENCE_START_MS));
+    let known = stored_placement(options, store)?;
+    if is_fenced(&*links.link, &known, this_node.raft_id, &options.join, max_wait).await {
+        data_dir::mark_removed(&path).map_err(|source| StartError::Io { path: path.clone(), source })?;
+        return Err(StartError::Removed(path));
+    }
+    Ok(())
+}
+
+/// Records that the bootstrap is committed, so that it is never repeated: replicas that this node no longer keeps are kept by other nodes.
+pub(super) async fn record_bootstrap(
+    control: &Controller,
+    writer: &Writer,
+    identity: &StoredIdentity,
+    options: &Options,
+) -> Result<(), StartError> {
+    let mut placement = control.placement();
+    let bootstrapped = placement.wait_for(|placement| placement.is_bootstrapped());
+    if timeout(Duration::from_millis(BOOTSTRAP_TIMEOUT_MS), bootstrapped).await.is_err() {
+        tracing::warn!("cluster bootstrap has not completed yet");
+        return Ok(());
+    }
+    write_identity(writer, &StoredIdentity { bootstraps: false, ..identity.clone() }, options).await
+}

@@ -1,0 +1,32 @@
+//! The links between nodes, used by the groups and by the layer above, and the interfaces of both sides.
+//!
+//! A link has separate lanes for Raft, for presence traffic and for snapshots. Delivery is not guaranteed beyond what [`LinkError`]
+//! says. Messages on the presence lane arrive in order and without a gap until the link is lost, and both sides learn of that loss.
+
+mod accept;
+mod dial;
+pub(crate) mod flow;
+pub(crate) mod frame;
+mod grpc;
+pub(crate) mod handshake;
+pub(crate) mod interface;
+mod keys;
+mod limits;
+pub(crate) mod link_context;
+mod liveness;
+pub(crate) mod local_addresses;
+mod options;
+mod outbox;
+mod pairing;
+pub(crate) mod peers;
+mod requests;
+mod server;
+mod snapshots;
+#[cfg(test)]
+pub(crate) mod tests;
+mod tls;
+pub(crate) mod wire;
+
+pub use local_addresses::is_local_only;
+pub use options::{Dial, KeepAlive, PeersError, PeersOptions, TlsPem};
+pub use peers::Peers;
