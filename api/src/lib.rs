@@ -3,53 +3,52 @@
 //!
 //! This crate sees the presence service only as the trait [`PresenceService`](service::PresenceService). A node loads its
 //! [`Keys`], creates an [`Api`] and passes listeners to [`serve`].
+//!
+//! Each directory is a layer that uses only those below it. `docs/ARCHITECTURE.md` lists them in order.
 
 pub mod admission;
-mod api;
-mod audit;
 mod auth;
-mod backup;
-pub mod change_feed;
-mod clock;
-#[cfg(any(test, fuzzing))]
-pub mod fuzzing;
+mod base;
+mod context;
 mod http;
-mod metrics;
+mod model;
 mod openapi;
-pub mod packed_presence;
-mod problem;
-pub mod release;
-pub mod repair;
-pub mod rooms;
-pub mod roster;
-mod router;
 mod routes;
+mod server;
 pub mod service;
 mod sse;
-mod starting;
-pub mod stats;
-pub mod token_check;
-pub mod top;
-pub mod warnings;
+mod telemetry;
 mod websocket;
-pub mod wire;
 
-pub use api::{Api, ApiOptions, Connections};
-pub use audit::AUDIT_TARGET;
-pub use auth::permitted_rooms::{RoomsClaimError, check_rooms_claim};
 pub use auth::{
     keys::{self, Keys},
     loaded_keys::LoadedKey,
+    permitted_rooms::{RoomsClaimError, check_rooms_claim},
     token::{MintError, mint, mint_for_rooms},
+    token_check,
 };
-pub use backup::BackupChunk;
-pub use clock::TokenClock;
-pub use http::certificates::{CertificateFiles, Certificates, CertificatesError, certificates_in, read_pem};
-pub use http::connection_limit::max_streams;
-pub use http::failed_home::{FailedRequest, NotifyHome, record_failed_home, spawn_detached};
-pub use http::server::{bind, serve, serve_ops};
-pub use http::stall::SocketMemory;
-pub use http::waits::{record_admission_wait, record_home_wait};
-pub use metrics::client_requests::ClientRequests;
-pub use metrics::latency::{LatencyCounts, LatencyHistogram};
-pub use starting::serve_while_starting;
+pub use base::{
+    clock::TokenClock,
+    latency::{LatencyCounts, LatencyHistogram},
+    release, sketch,
+};
+pub use context::api::{Api, ApiOptions, Connections};
+pub use http::{
+    certificates::{CertificateFiles, Certificates, CertificatesError, certificates_in, read_pem},
+    connection_limit::max_streams,
+};
+pub use model::{change_feed, packed_presence, repair, rooms, roster, stats, top, warnings, wire};
+#[cfg(any(test, fuzzing))]
+pub use server::fuzzing;
+pub use server::{
+    listener::{bind, serve, serve_ops},
+    starting::serve_while_starting,
+};
+pub use service::{BackupChunk, SocketMemory};
+pub use telemetry::{
+    audit::AUDIT_TARGET,
+    callers,
+    failed_home::{FailedRequest, NotifyHome, record_failed_home, spawn_detached},
+    metrics::client_requests::ClientRequests,
+    waits::{record_admission_wait, record_home_wait},
+};

@@ -3,7 +3,7 @@
 //! Calls above the limit wait here. Subjects get equal amounts of work (self-clocked fair queuing), and the calls of one subject start in
 //! order. A call that waits for an unavailable home uses no resources, so it stops counting. See docs/operations/bulk-work.md.
 
-use crate::{http::waits::record_admission_wait, service::ServiceError};
+use crate::{service::ServiceError, telemetry::waits::record_admission_wait};
 use parking_lot::Mutex;
 use rollcall_presence::{PartitionId, UserId};
 use std::{

@@ -14,7 +14,7 @@ use super::{
     partitions::{Partition, Partitions},
     retry_schedule::RetrySchedule,
 };
-use crate::{http::waits::record_admission_wait, service::ServiceError};
+use crate::{service::ServiceError, telemetry::waits::record_admission_wait};
 use parking_lot::Mutex;
 use rollcall_presence::PartitionId;
 use std::{

@@ -9,5 +9,6 @@ pub(crate) mod handshakes;
 pub mod limits;
 mod partition_runs;
 mod partitions;
+pub(crate) mod rates;
 mod retry_schedule;
 pub mod unclaimed;

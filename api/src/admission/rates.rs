@@ -4,8 +4,9 @@
 //! [`BUCKETS_MAX`] of one kind are in use, all of that kind are dropped, which gives every client a full bucket.
 
 use crate::{
-    auth::{rejection_log::RejectionLog, token::Identity},
-    problem::{Code, Problem},
+    auth::token::Identity,
+    base::rejection_log::RejectionLog,
+    http::problem::{Code, Problem},
 };
 use governor::{
     DefaultDirectRateLimiter, DefaultKeyedRateLimiter, Quota, RateLimiter,
@@ -22,6 +23,9 @@ use std::{
     sync::atomic::{AtomicU32, Ordering},
     time::Duration,
 };
+
+/// The delay of a 429 response. It slows down a client that keeps sending, and affects only that client's connection.
+pub(crate) const RATE_LIMITED_DELAY: Duration = Duration::from_millis(100);
 
 /// The largest number of buckets of one kind. A bucket takes about 40 bytes, so this is 10 MiB. A node never serves more users or
 /// addresses within the few seconds that a bucket takes to refill.

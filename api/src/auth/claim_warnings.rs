@@ -1,7 +1,7 @@
 //! Warns while the groups of valid tokens are ignored. Their users get no error, but colleagues look offline to them.
 
 use super::{groups_claim::IgnoredGroups, token::Identity};
-use crate::warnings::{WarningCode, Warnings};
+use crate::model::warnings::{WarningCode, Warnings};
 use parking_lot::Mutex;
 use std::{collections::HashMap, time::Duration};
 use tokio::time::Instant;

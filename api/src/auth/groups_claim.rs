@@ -3,8 +3,8 @@
 use super::{
     claims::{ClaimError, ClaimMap, reject},
     conditions::is_set,
-    group_scope::GroupScope,
 };
+use crate::service::GroupScope;
 use rollcall_config::token_rules::{GroupsMode, TokenRules};
 use rollcall_presence::{GroupId, limits::USER_ID_MAX_BYTES};
 use serde_json::Value;

@@ -14,12 +14,14 @@ use super::{
     key_changes::{KeyChangeListener, KeyChanges},
     key_set::KeySet,
     permitted_rooms::PermittedRooms,
-    rejection_log::RejectionLog,
     signature_cache::SignatureCache,
     token::{self, ClaimLimits, Identity, TokenError, VerifiedToken},
     token_cache::TokenCache,
 };
-use crate::{clock::TokenClock, stats::KeySetStats, warnings::Warnings};
+use crate::{
+    base::{clock::TokenClock, rejection_log::RejectionLog},
+    model::{stats::KeySetStats, warnings::Warnings},
+};
 use parking_lot::RwLock;
 use rollcall_config::{Auth, Limits};
 use std::{fmt, sync::Arc, time::Duration};
@@ -329,7 +331,7 @@ mod tests {
     fn a_secret_counts_with_and_without_what_an_editor_put_around_it() {
         let secret = "k".repeat(HMAC_MIN_BYTES);
         let user = rollcall_presence::UserId::new("alice").unwrap();
-        let now = crate::clock::now_ms();
+        let now = crate::base::clock::now_ms();
         let signed =
             |key: &[u8]| token::mint(key, &user, &[Scope::User], now, std::time::Duration::from_secs(60)).unwrap();
         for content in [format!("\u{feff}{secret}\r\n\r\n"), format!(" {secret} \n"), format!("{secret}\n")] {

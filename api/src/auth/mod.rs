@@ -5,7 +5,6 @@ mod claim_warnings;
 pub(crate) mod claims;
 mod conditions;
 mod fingerprint;
-pub(crate) mod group_scope;
 mod groups_claim;
 mod jwks;
 pub(crate) mod key_changes;
@@ -18,15 +17,15 @@ mod profile_claims;
 mod provider_claims;
 #[cfg(test)]
 mod provider_tests;
-pub(crate) mod rejection_log;
 mod remote_key_set;
 mod signature_cache;
 pub(crate) mod synced_claims;
 pub(crate) mod token;
 pub(crate) mod token_cache;
+pub mod token_check;
 
-use crate::{
-    http::header_list,
+use crate::http::{
+    header_list,
     problem::{Code, Problem},
 };
 use http::{HeaderMap, header};

@@ -1,7 +1,10 @@
 //! Tests, in paused time, of when key sets are fetched and of what a changed set does to tokens.
 
-use super::{keys::Keys, token::TokenError};
-use crate::{clock::now_ms, keys::Jwks, warnings::Warnings};
+use super::{
+    keys::{Jwks, Keys},
+    token::TokenError,
+};
+use crate::{base::clock::now_ms, model::warnings::Warnings};
 use futures::future::{join, join_all};
 use jsonwebtoken::{Algorithm, EncodingKey, Header, jwk::Jwk};
 use parking_lot::Mutex;

@@ -4,7 +4,7 @@
 //! One whose key is unknown can only request a fetch and wait for it.
 
 use super::jwks::Jwks;
-use crate::stats::KeySetStats;
+use crate::model::stats::KeySetStats;
 use parking_lot::RwLock;
 use rollcall_config::AuthProvider;
 use std::{sync::Arc, time::Duration};

@@ -6,7 +6,6 @@
 use super::{
     claims::{ClaimError, ClaimMap},
     fingerprint::KeyFingerprint,
-    group_scope::GroupScope,
     groups_claim::{ClaimedGroups, IgnoredGroups, TokenGroups},
     jwks,
     key_policy::KeyPolicy,
@@ -15,6 +14,7 @@ use super::{
     profile_claims::TokenProfile,
     signature_cache::{SignatureCache, TokenDigest},
 };
+use crate::service::GroupScope;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use jsonwebtoken::{DecodingKey, EncodingKey, Header, crypto, encode};
 use rollcall_config::{Limits, Scope};

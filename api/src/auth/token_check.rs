@@ -3,9 +3,9 @@
 //! The user's home decides. Nearly every call goes there anyway, and all that change anything do, so the node attaches the token of the
 //! current task to those requests. If a handler has made none, the token is checked on its own before the response leaves.
 
+use super::synced_claims::SyncedClaims;
 use crate::{
-    auth::synced_claims::SyncedClaims,
-    problem::{Code, Problem},
+    http::problem::{Code, Problem},
     service::PresenceService,
 };
 use rollcall_presence::{UserId, restrictions::UserToken};

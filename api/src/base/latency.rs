@@ -31,7 +31,7 @@ struct Counters {
 
 impl LatencyHistogram {
     /// For HTTP responses: from a read in memory to the longest wait for a quorum.
-    pub(super) fn for_requests() -> Self {
+    pub(crate) fn for_requests() -> Self {
         Self::new([
             500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 1_000_000, 2_500_000, 10_000_000,
         ])
@@ -102,7 +102,7 @@ pub struct LatencyCounts {
 
 impl LatencyCounts {
     /// Adds `other`, which has the same buckets or none.
-    pub(super) fn plus(&self, other: &Self) -> Self {
+    pub(crate) fn plus(&self, other: &Self) -> Self {
         self.combine(other, u64::saturating_add)
     }
 
@@ -120,7 +120,7 @@ impl LatencyCounts {
         result
     }
 
-    pub(super) fn total(&self) -> u64 {
+    pub(crate) fn total(&self) -> u64 {
         self.parts.iter().sum()
     }
 
@@ -136,7 +136,7 @@ impl LatencyCounts {
     }
 
     /// Writes the exported buckets, in seconds.
-    pub(super) fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
+    pub(crate) fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
         let seconds = |us: u64| us as f64 / 1e6;
         let bounds = self.bounds_us.chunks(PARTS).map(|parts| seconds(parts[PARTS - 1])).chain([f64::INFINITY]);
         let buckets: Vec<(f64, u64)> = bounds.zip(self.parts.chunks(PARTS).map(|parts| parts.iter().sum())).collect();

@@ -1,25 +1,27 @@
 //! The state that all requests of a node share: options, limits, metrics and open streams.
 
+use super::{resume::Streams, shutdown::Shutdown, socket_writer::SocketWriters};
 use crate::{
-    admission::bulk::BulkQueue,
-    admission::handshakes::Admission,
-    audit::AuditLog,
-    auth::{keys::Keys, synced_claims::SyncedClaims, token::Identity},
-    http::{
-        certificates::Certificates,
-        cors::Cors,
-        failures::FailureLog,
+    admission::{
+        bulk::BulkQueue,
+        handshakes::Admission,
         rates::{Cost, RateLimits},
-        shutdown::Shutdown,
+    },
+    auth::{
+        keys::Keys,
+        synced_claims::SyncedClaims,
+        token::Identity,
+        token_check::{self, TokenChecker},
+    },
+    http::{certificates::Certificates, cors::Cors, problem::Problem},
+    service::PresenceService,
+    telemetry::{
+        audit::AuditLog,
+        callers::Callers,
+        failures::FailureLog,
+        metrics::{Metrics, client_requests::ClientRequests},
         slow_requests::SlowRequestLog,
     },
-    metrics::{Metrics, client_requests::ClientRequests},
-    problem::Problem,
-    service::PresenceService,
-    sse::resume::Streams,
-    token_check::{self, TokenChecker},
-    top::callers::Callers,
-    websocket::socket_writer::SocketWriters,
 };
 use bytes::Bytes;
 use ipnet::IpNet;

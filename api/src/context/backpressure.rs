@@ -21,13 +21,13 @@ const SKIPPED_INTERVAL_MAX: Duration = Duration::from_millis(20);
 
 /// Whether one socket writer is behind.
 #[derive(Debug, Default)]
-pub(super) struct Backpressure {
+pub(crate) struct Backpressure {
     is_behind: AtomicBool,
 }
 
 impl Backpressure {
     /// Whether a connection that has sent a frame waits for `flush_interval` before the next one.
-    pub(super) fn should_pause(&self, flush_interval: Duration) -> bool {
+    pub(crate) fn should_pause(&self, flush_interval: Duration) -> bool {
         flush_interval > SKIPPED_INTERVAL_MAX || self.is_behind.load(Relaxed)
     }
 

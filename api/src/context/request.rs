@@ -2,14 +2,18 @@
 //!
 //! Handlers read the parts of a request through the methods of [`Call`]. Each rejection is a [`Problem`] that names the field.
 
-use super::{header_list, idempotency, json_object::ObjectMembers, query::Query, rates::Cost};
+use super::api::Api;
 use crate::{
-    admission::bulk::Work,
-    api::Api,
-    audit::AuditEntry,
+    admission::{bulk::Work, rates::Cost},
     auth::{self, token::Identity},
-    problem::{Code, Problem},
+    http::{
+        header_list, idempotency,
+        json_object::ObjectMembers,
+        problem::{Code, Problem},
+        query::Query,
+    },
     service::{GroupScope, PresenceService, ServiceError},
+    telemetry::audit::AuditEntry,
 };
 use axum::{
     body::Body,
@@ -323,7 +327,7 @@ async fn admit(
 ) -> Result<Arc<Identity>, Problem> {
     let identity = auth::authenticate(&api.options().keys, &parts.headers).await?;
     api.callers().count_request(&identity);
-    super::waits::record_caller(&identity);
+    crate::telemetry::waits::record_caller(&identity);
     let authorized = authorize(parts, &identity, permission);
     if let Some(entry) = parts.extensions.get::<AuditEntry>() {
         entry.set_caller(&identity, authorized.is_ok());

@@ -4,7 +4,7 @@
 //! The records stay in this node's memory for a limited time and number. A client with an unknown id receives a full
 //! snapshot.
 
-use crate::wire::EncodedPresence;
+use crate::model::wire::EncodedPresence;
 use parking_lot::Mutex;
 use rollcall_presence::{UserId, Viewer};
 use std::{

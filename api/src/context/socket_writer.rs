@@ -1,7 +1,7 @@
 //! Sends changed presences on many connections, from a few tasks.
 //!
 //! A change fans out to all watchers of a user at once. Waking a task for each of them, with its timers and its read, costs as much as
-//! the write itself. So an idle connection is [parked](super::connection), and a socket writer writes to its socket. The connection's own
+//! the write itself. So an idle connection is parked, and a socket writer writes to its socket. The connection's own
 //! task is woken only for what the writer cannot send without blocking.
 //!
 //! While a writer is behind, more changes accumulate on each connection and go out in one frame. Its connections then also
@@ -30,7 +30,7 @@ use tokio::{
 const YIELD_EVERY: usize = 32;
 
 /// A connection that a socket writer serves.
-pub(super) trait Flush: Debug + Send + Sync {
+pub(crate) trait Flush: Debug + Send + Sync {
     /// Sends the pending deliveries. Within the flush interval, returns its end instead; the writer must retry then.
     fn flush(&self) -> Option<Instant>;
 }
@@ -50,7 +50,7 @@ struct SocketWriter {
 
 impl SocketWriters {
     /// The queue of the writer that is assigned to a new connection. Call it within a Tokio runtime.
-    pub(super) fn queue(&self) -> Arc<WriteQueue> {
+    pub(crate) fn queue(&self) -> Arc<WriteQueue> {
         let begin = |_| {
             let queue = Arc::<WriteQueue>::default();
             SocketWriter { task: tokio::spawn(queue.clone().run()), queue }
@@ -69,10 +69,10 @@ impl Drop for SocketWriter {
 
 /// The connections that wait for one writer. Each is queued at most once.
 #[derive(Debug, Default)]
-pub(super) struct WriteQueue {
+pub(crate) struct WriteQueue {
     waiting: Mutex<Waiting>,
     notify: Notify,
-    pub(super) backpressure: Arc<Backpressure>,
+    pub(crate) backpressure: Arc<Backpressure>,
 }
 
 #[derive(Debug, Default)]
@@ -84,7 +84,7 @@ struct Waiting {
 
 impl WriteQueue {
     /// Queues `connection` for the writer.
-    pub(super) fn push(&self, connection: Arc<dyn Flush>) {
+    pub(crate) fn push(&self, connection: Arc<dyn Flush>) {
         let is_first = {
             let mut waiting = self.waiting.lock();
             waiting.since.get_or_insert_with(Instant::now);

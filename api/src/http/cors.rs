@@ -2,7 +2,7 @@
 //! host.
 
 use super::json_object::truncate_name;
-use crate::auth::rejection_log::RejectionLog;
+use crate::base::rejection_log::RejectionLog;
 use http::{HeaderMap, HeaderValue, Method, header};
 use parking_lot::RwLock;
 

@@ -1,6 +1,6 @@
 //! The idempotency key of a request, with a digest that detects a different request under the same key.
 
-use crate::problem::Problem;
+use super::problem::Problem;
 use http::{HeaderMap, HeaderName, Method};
 use rollcall_presence::{RequestKey, limits::KEY_MAX_BYTES};
 use sha2::{Digest, Sha256};

@@ -3,9 +3,9 @@
 
 use super::{
     meta,
+    problem::Problem,
     truncated_char::{CUT, is_truncated_char},
 };
-use crate::problem::Problem;
 use rollcall_presence::{InvalidId, Meta, RoomId, UserId, limits};
 use serde::{
     Deserialize, Deserializer,

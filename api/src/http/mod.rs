@@ -1,15 +1,11 @@
-//! HTTP below the routes: connections, request heads and bodies, limits, and the parts that every response has.
+//! The building blocks of HTTP: sockets, TLS, headers, queries, JSON bodies and error responses.
 
-pub(crate) mod acceptor;
 pub(crate) mod certificates;
 pub(crate) mod client_address;
 pub(crate) mod client_stream;
 pub(crate) mod connection_limit;
 pub(crate) mod cors;
-pub(crate) mod envelope;
-pub(crate) mod failed_home;
-pub(crate) mod failures;
-pub(crate) mod gate;
+pub(crate) mod extensions;
 pub(crate) mod header_list;
 pub(crate) mod idempotency;
 pub(crate) mod json_object;
@@ -17,17 +13,9 @@ pub(crate) mod meta;
 pub(crate) mod page_headers;
 pub(crate) mod path_normalization;
 pub(crate) mod peek;
+pub(crate) mod problem;
 pub(crate) mod query;
-pub(crate) mod rates;
-pub(crate) mod request;
-pub(crate) mod request_head;
 pub(crate) mod request_id;
 pub(crate) mod send_buffer;
-pub(crate) mod server;
-pub(crate) mod shutdown;
-pub(crate) mod silent_connections;
-pub(crate) mod slow_requests;
 pub(crate) mod stall;
-mod trace_context;
 pub(crate) mod truncated_char;
-pub(crate) mod waits;

@@ -11,7 +11,7 @@ use tokio::{
 const PEEK_BYTES: usize = 16 * 1_024;
 
 /// Waits for the first bytes, and returns whether they are a user's complete WebSocket handshake. They stay in the socket.
-pub(super) async fn starts_with_handshake(tcp: &TcpStream) -> bool {
+pub(crate) async fn starts_with_handshake(tcp: &TcpStream) -> bool {
     let peeking = poll_fn(|cx| {
         let mut bytes = [MaybeUninit::uninit(); PEEK_BYTES];
         let mut head = ReadBuf::uninit(&mut bytes);
@@ -27,7 +27,7 @@ pub(super) fn is_closed(tcp: &TcpStream) -> bool {
 }
 
 /// Waits until the client has closed its side, even if data is unread. Only Linux reports that.
-pub(super) async fn closed(tcp: &TcpStream) {
+pub(crate) async fn closed(tcp: &TcpStream) {
     // The socket is not registered for priority data, so this interest matches nothing but the close.
     #[cfg(target_os = "linux")]
     let _ = tcp.ready(Interest::PRIORITY).await;

@@ -3,7 +3,7 @@
 //! A problem travels as an extension of an empty response. The envelope writes the body, because only the envelope knows the
 //! request id.
 
-use crate::{openapi::refs, service::ServiceError};
+use crate::{model::refs, service::ServiceError};
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, StatusCode, header};
 use rollcall_presence::restrictions::Denial;

@@ -1,7 +1,6 @@
 //! Reads the query parameters of a request. They are form-decoded, and each must be known and given only once.
 
-use super::json_object::truncate_name;
-use crate::problem::Problem;
+use super::{json_object::truncate_name, problem::Problem};
 use rollcall_presence::limits;
 use std::fmt::Display;
 

@@ -5,6 +5,7 @@
 //! one step only.
 
 use super::send_buffer::SendBuffer;
+use crate::service::SocketMemory;
 use std::{
     io,
     pin::Pin,
@@ -26,17 +27,6 @@ pub(crate) const STALL_MAX: Duration = Duration::from_secs(30);
 const STEP: Duration = Duration::from_secs(1);
 /// How many steps a client may stop reading while memory is short. That outlasts a few retransmissions.
 const SHEDDING_STEPS: u64 = 2;
-
-/// How much memory a node has left for socket buffers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SocketMemory {
-    /// Enough, or they count against no limit.
-    Ample,
-    /// Stalled readers are closed early.
-    Low,
-    /// They also get less time to read the reason.
-    Full,
-}
 
 /// A response extension that replaces [`STALL_MAX`] until the next response.
 #[derive(Debug, Clone, Copy)]

@@ -1,6 +1,6 @@
 //! The change feed (`watch=all`): where a client starts, and the updates that it receives. See docs/reference/sse.md.
 
-use crate::wire::EncodedPresence;
+use super::wire::EncodedPresence;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use rollcall_presence::{UnixMs, codec};
 use std::sync::Arc;

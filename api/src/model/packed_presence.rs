@@ -1,6 +1,6 @@
 //! The form in which a node keeps the presence of a watched user: the values of its JSON object, without keys and defaults.
 
-use crate::wire::{EncodedPresence, raw};
+use super::wire::{EncodedPresence, raw};
 use rollcall_presence::{PublicPresence, Status, UserId};
 use std::io::Write as _;
 

@@ -1,6 +1,6 @@
 //! The JSON types of `POST /v1/cluster/repair`.
 
-use crate::openapi::refs;
+use super::refs;
 use rollcall_presence::{NodeName, PartitionId};
 use serde::Serialize;
 use utoipa::ToSchema;

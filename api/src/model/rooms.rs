@@ -1,6 +1,6 @@
 //! Rooms and their members, as the service reports them.
 
-use crate::{openapi::refs, wire::raw};
+use super::{refs, wire::raw};
 use rollcall_presence::{
     Device, MemberId, Meta, RoomId, UnixMs, UserId,
     occupancy::{Occupant, RoomEvent},

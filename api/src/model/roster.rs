@@ -1,6 +1,6 @@
 //! The roster of a group, as the service reports it to one connection.
 
-use crate::wire::EncodedPresence;
+use super::wire::EncodedPresence;
 use rollcall_presence::{GroupId, UserId};
 use std::sync::Arc;
 

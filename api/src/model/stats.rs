@@ -2,7 +2,8 @@
 //!
 //! None of them describes a single user.
 
-use crate::{metrics::latency::LatencyCounts, warnings::Warning};
+use super::warnings::Warning;
+use crate::base::latency::LatencyCounts;
 use rollcall_presence::NodeName;
 use std::{collections::BTreeMap, time::Duration};
 

@@ -1,7 +1,4 @@
-//! Who causes load: the response of `GET /v1/cluster/top`, and the counters behind it.
-
-pub mod callers;
-pub mod sketch;
+//! Who causes load: the response of `GET /v1/cluster/top`.
 
 use serde::Serialize;
 use utoipa::ToSchema;

@@ -2,7 +2,7 @@
 //!
 //! Each node keeps its own warnings in memory. The cluster status merges those of all nodes, and `/metrics` counts those of one node.
 
-use crate::openapi::refs;
+use super::refs;
 use parking_lot::Mutex;
 use rollcall_presence::NodeName;
 use serde::Serialize;

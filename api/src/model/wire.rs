@@ -2,7 +2,7 @@
 
 #![allow(missing_docs, reason = "a field without a comment is described by its type")]
 
-use crate::{openapi::refs, warnings::Warning};
+use super::{refs, warnings::Warning};
 use rollcall_presence::{
     ClusterEvent, Device, GroupId, NodeName, PartitionId, PublicPresence, Status, UnixMs, UserId, ZoneName,
 };

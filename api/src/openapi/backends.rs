@@ -5,13 +5,12 @@ use super::{
         ResponseBody::{Json, Nothing},
         RouteDescription, call,
     },
-    refs::TIME,
     schema::{
         Shape, example, integer, integer_or_null, list, list_of_at_most, named, named_or_null, null, one_of, request,
         unbounded_pattern,
     },
 };
-use crate::http::{json_object::INTEGER_MAX, request::Permission::Service};
+use crate::{context::request::Permission::Service, http::json_object::INTEGER_MAX, model::refs::TIME};
 use rollcall_presence::limits::{EXPIRES_IN_MAX_S, QUERY_MAX_IDS};
 
 /// Any number of group IDs, separated by commas.

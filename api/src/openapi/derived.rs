@@ -4,7 +4,11 @@ use super::{
     frames::FROM_SERVER,
     schema::{Shape, constant},
 };
-use crate::{http::json_object::INTEGER_MAX, problem, repair, routes, service, websocket, wire};
+use crate::{
+    http::{json_object::INTEGER_MAX, problem},
+    model::{repair, wire},
+    routes, service, websocket,
+};
 use utoipa::{
     OpenApi,
     openapi::{
@@ -16,7 +20,7 @@ use utoipa::{
 /// Response bodies and frames. The types of their fields are included automatically.
 #[derive(OpenApi)]
 #[openapi(components(schemas(
-    crate::top::ClusterTop,
+    crate::model::top::ClusterTop,
     problem::ProblemBody<'_>,
     repair::RepairStatus,
     routes::activity::Activities,

@@ -6,8 +6,8 @@ use super::{
     shapes::count,
 };
 use crate::{
-    http::request::{BYTES, Permission},
-    problem::Code,
+    context::request::{BYTES, Permission},
+    http::problem::Code,
 };
 use utoipa::openapi::path::ParameterIn;
 

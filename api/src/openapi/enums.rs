@@ -1,7 +1,7 @@
 //! The schemas of string enums. Each has a name, so that generated clients have one type for it.
 
 use super::schema::{Shape, string_enum};
-use crate::{problem::Code, service::GoodbyeReason};
+use crate::{http::problem::Code, service::GoodbyeReason};
 
 const REASONS: [&str; 11] = [
     "connected",

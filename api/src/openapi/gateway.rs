@@ -10,7 +10,7 @@ use super::{
     },
     shapes::count,
 };
-use crate::http::request::Permission;
+use crate::context::request::Permission;
 use rollcall_presence::limits::GATEWAY_FRAME_MAX_ENTRIES;
 
 pub(crate) fn connect() -> RouteDescription {

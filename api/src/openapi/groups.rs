@@ -9,8 +9,8 @@ use super::{
     schema::{Shape, example, list_of_at_most, named, null, one_of, pattern, request},
 };
 use crate::{
-    http::request::Permission::{Own, Service, Token},
-    problem::Code,
+    context::request::Permission::{Own, Service, Token},
+    http::problem::Code,
 };
 use rollcall_presence::limits;
 

@@ -7,8 +7,8 @@ use super::{
     shapes::USER,
 };
 use crate::{
-    http::request::{BYTES, Permission},
-    problem::Code,
+    context::request::{BYTES, Permission},
+    http::problem::Code,
 };
 use rollcall_presence::limits;
 use std::collections::BTreeMap;

@@ -1,15 +1,11 @@
 //! The schemas of identifiers, request bodies and the few responses that have no type to derive them from. Limits are the
 //! constants that the handlers check.
 
-use super::{
-    refs::TIME,
-    schema::{
-        Shape, boolean, constant, example, free_form_object, integer, integer_enum, integer_or_null, list_of_at_most,
-        map, meta_or_null, named, named_or_null, nonempty_list, one_of, pattern, request, response, string,
-        text_or_null,
-    },
+use super::schema::{
+    Shape, boolean, constant, example, free_form_object, integer, integer_enum, integer_or_null, list_of_at_most, map,
+    meta_or_null, named, named_or_null, nonempty_list, one_of, pattern, request, response, string, text_or_null,
 };
-use crate::http::json_object::INTEGER_MAX;
+use crate::{http::json_object::INTEGER_MAX, model::refs::TIME};
 use rollcall_presence::limits;
 
 /// A user id outside a path, where `me` is not allowed.

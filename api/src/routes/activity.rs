@@ -3,9 +3,11 @@
 use super::presence::queried_users;
 use crate::{
     admission::bulk::Work,
-    api::Api,
-    http::request::{Call, HandlerResult, Permission, json},
-    openapi::refs,
+    context::{
+        api::Api,
+        request::{Call, HandlerResult, Permission, json},
+    },
+    model::refs,
     service::UserActivity,
 };
 use axum::extract::{Request, State};

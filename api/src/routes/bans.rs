@@ -1,17 +1,16 @@
-//! Bans users, and revokes their tokens. [`token_check`](crate::token_check) enforces both.
+//! Bans users, and revokes their tokens. [`token_check`](crate::auth::token_check) enforces both.
 
 use super::cursor;
 use crate::{
     admission::bulk::Work,
-    api::Api,
     auth::claims::{PLAUSIBLE_S, VALID_AFTER_EXP_S},
-    clock::now_ms,
-    http::{
-        json_object::INTEGER_MAX,
+    base::clock::now_ms,
+    context::{
+        api::Api,
         request::{Call, HandlerResult, Permission, json, no_content, unexpected},
     },
-    openapi::refs,
-    problem::Problem,
+    http::{json_object::INTEGER_MAX, problem::Problem},
+    model::refs,
     service::Page,
 };
 use axum::extract::{Request, State};

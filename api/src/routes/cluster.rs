@@ -2,11 +2,12 @@
 
 use crate::{
     admission::bulk::Work,
-    api::Api,
-    audit,
-    backup::STALL_LIMIT,
-    http::request::{BYTES, Call, HandlerResult, Permission, json, no_content},
-    problem::Problem,
+    context::{
+        api::Api,
+        request::{BYTES, Call, HandlerResult, Permission, json, no_content},
+    },
+    http::{problem::Problem, stall::StallLimit},
+    telemetry::audit,
 };
 use axum::{
     Extension,
@@ -19,7 +20,12 @@ use http::{Method, StatusCode, header};
 use rollcall_presence::{NodeName, limits::MEMBERS_MAX};
 use serde::Serialize;
 use std::convert::Infallible;
+use std::time::Duration;
 use utoipa::ToSchema;
+
+/// How long the client of a backup may accept no data. Its buffers hold megabytes, so a slow reader looks stalled for minutes at a time.
+/// The limit only has to free the connection: a stalled backup does not block the next one.
+const BACKUP_STALL_LIMIT: StallLimit = StallLimit(Duration::from_secs(86_400));
 
 /// The empty object `{}`.
 #[derive(Serialize)]
@@ -160,7 +166,7 @@ pub(crate) async fn backup(State(api): State<Api>, request: Request) -> HandlerR
         let chunks = call.service().backup().await?;
         Body::from_stream(audit::track_backup(call.audit().cloned(), chunks).map(Ok::<_, Infallible>))
     };
-    Ok(([(header::CONTENT_TYPE, BYTES)], Extension(STALL_LIMIT), body).into_response())
+    Ok(([(header::CONTENT_TYPE, BYTES)], Extension(BACKUP_STALL_LIMIT), body).into_response())
 }
 
 /// `POST /v1/cluster/backup/confirm`

@@ -1,6 +1,6 @@
 //! Cursors for reading lists page by page. They are opaque to clients: base64url of the kind of list and a position.
 
-use crate::{problem::Problem, rooms::RoomTotal, service::UserPosition};
+use crate::{http::problem::Problem, model::rooms::RoomTotal, service::UserPosition};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use rollcall_presence::{GroupId, ListKind, MemberId, PartitionId, RoomId, UserId};
 

@@ -6,11 +6,12 @@ use super::{
 };
 use crate::{
     admission::bulk::Work,
-    api::Api,
-    http::request::{Call, HandlerResult, Permission, json},
-    openapi::refs,
+    context::{
+        api::Api,
+        request::{Call, HandlerResult, Permission, json},
+    },
+    model::{refs, wire::PresenceJson},
     service::{GroupScope, HistoryQuery, Page, PrivateData, ServiceError},
-    wire::PresenceJson,
 };
 use axum::extract::{Request, State};
 use futures::future::BoxFuture;

@@ -3,16 +3,16 @@
 use super::cursor;
 use crate::{
     admission::bulk::Work,
-    api::Api,
-    http::{
-        json_object::add_and_remove,
-        query::Query,
+    context::{
+        api::Api,
         request::{Call, HandlerResult, Permission, json, no_content},
     },
-    openapi::refs,
-    problem::Problem,
+    http::{json_object::add_and_remove, problem::Problem, query::Query},
+    model::{
+        refs,
+        wire::{PresenceJson, PresencePage},
+    },
     service::{GroupPage, Page, StatusQuery},
-    wire::{PresenceJson, PresencePage},
 };
 use axum::extract::{Request, State};
 use http::StatusCode;

@@ -1,9 +1,11 @@
 //! Health checks: whether the process is alive, and whether it can serve requests. They need no token.
 
 use crate::{
-    api::Api,
-    http::request::{HandlerResult, json},
-    problem::{Code, Problem},
+    context::{
+        api::Api,
+        request::{HandlerResult, json},
+    },
+    http::problem::{Code, Problem},
 };
 use axum::extract::State;
 use http::{StatusCode, Uri};

@@ -3,13 +3,12 @@
 use super::cursor;
 use crate::{
     admission::bulk::Work,
-    api::Api,
-    http::{
-        json_object::add_and_remove,
+    context::{
+        api::Api,
         request::{Call, HandlerResult, Permission, json, no_content, unexpected},
     },
-    openapi::refs,
-    problem::Problem,
+    http::{json_object::add_and_remove, problem::Problem},
+    model::refs,
     service::Page,
 };
 use axum::extract::{Request, State};

@@ -1,9 +1,8 @@
 //! Serves the metrics of the node to Prometheus.
 
 use crate::{
-    api::Api,
-    http::request::HandlerResult,
-    problem::{Code, Problem},
+    context::{api::Api, request::HandlerResult},
+    http::problem::{Code, Problem},
 };
 use axum::{extract::State, response::IntoResponse};
 use http::{HeaderValue, header};

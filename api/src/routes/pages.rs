@@ -1,8 +1,12 @@
 //! Serves the web pages. All files are compiled into the binary; nothing is loaded from other servers.
 
 use crate::{
-    http::{header_list, page_headers::page, request::HandlerResult},
-    problem::{Code, Problem},
+    context::request::HandlerResult,
+    http::{
+        header_list,
+        page_headers::page,
+        problem::{Code, Problem},
+    },
 };
 use axum::{
     extract::Path,

@@ -3,16 +3,17 @@
 use super::{cursor, visibility::acting_viewer};
 use crate::{
     admission::bulk::Work,
-    api::Api,
-    clock::now_ms,
-    http::{
-        json_object::{INTEGER_MAX, ObjectMembers, check_id_count},
+    base::clock::now_ms,
+    context::{
+        api::Api,
         request::{Call, HandlerResult, Permission, json, no_content},
     },
-    openapi::refs,
-    problem::{Code, Problem},
+    http::{
+        json_object::{INTEGER_MAX, ObjectMembers, check_id_count},
+        problem::{Code, Problem},
+    },
+    model::{refs, wire::PresenceJson},
     service::{HistoryQuery, Page, VisiblePresence},
-    wire::PresenceJson,
 };
 use axum::extract::{Request, State};
 use http::StatusCode;

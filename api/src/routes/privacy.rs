@@ -1,9 +1,11 @@
 //! Reads and sets who may see a user's last-seen time and devices.
 
 use crate::{
-    api::Api,
-    http::request::{Call, HandlerResult, Permission, json, unexpected},
-    openapi::refs,
+    context::{
+        api::Api,
+        request::{Call, HandlerResult, Permission, json, unexpected},
+    },
+    model::refs,
 };
 use axum::extract::{Request, State};
 use http::StatusCode;

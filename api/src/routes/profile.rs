@@ -3,12 +3,13 @@
 use super::{presence::queried_users, visibility::acting_viewer};
 use crate::{
     admission::bulk::Work,
-    api::Api,
-    http::request::{Call, HandlerResult, Permission, json, no_content, unexpected},
-    openapi::refs,
-    problem::Problem,
+    context::{
+        api::Api,
+        request::{Call, HandlerResult, Permission, json, no_content, unexpected},
+    },
+    http::problem::Problem,
+    model::{refs, wire::raw},
     service::GroupScope,
-    wire::raw,
 };
 use axum::extract::{Request, State};
 use http::StatusCode;

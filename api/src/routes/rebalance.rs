@@ -1,8 +1,8 @@
 //! `POST /v1/cluster/rebalance`
 
-use crate::{
+use crate::context::{
     api::Api,
-    http::request::{Call, HandlerResult, Permission, json},
+    request::{Call, HandlerResult, Permission, json},
 };
 use axum::extract::{Request, State};
 use http::StatusCode;

@@ -3,14 +3,15 @@
 use super::cursor;
 use crate::{
     admission::bulk::Work,
-    api::Api,
-    http::{
-        json_object::check_id_count,
+    context::{
+        api::Api,
         request::{Call, HandlerResult, Permission, json, no_content},
     },
-    openapi::refs,
-    problem::Problem,
-    rooms::{MemberJson, MemberPage, RoomPage, RoomSummary},
+    http::{json_object::check_id_count, problem::Problem},
+    model::{
+        refs,
+        rooms::{MemberJson, MemberPage, RoomPage, RoomSummary},
+    },
 };
 use axum::extract::{Request, State};
 use http::StatusCode;
@@ -65,7 +66,7 @@ pub(crate) async fn members(State(api): State<Api>, request: Request) -> Handler
     let MemberPage { total, members, next, stale } =
         call.bulk(Work::page(limit), call.service().room_members(&room, after, limit, with_invisible)).await?;
     call.charge_results(members.len());
-    let members = members.iter().map(|member| crate::wire::raw(&member.json)).collect();
+    let members = members.iter().map(|member| crate::model::wire::raw(&member.json)).collect();
     json(StatusCode::OK, &Members { room: &room, total, members, next: next.as_ref().map(cursor::after_member), stale })
 }
 

@@ -1,16 +1,17 @@
 //! Sessions over HTTP: open, heartbeat, end and list.
 
 use crate::{
-    api::Api,
-    clock::now_ms,
-    http::{
-        json_object::ObjectMembers,
+    base::clock::now_ms,
+    context::{
+        api::Api,
         request::{Call, HandlerResult, Permission, json, no_content, unexpected},
     },
-    openapi::refs,
-    problem::{Code, Problem},
+    http::{
+        json_object::ObjectMembers,
+        problem::{Code, Problem},
+    },
+    model::{refs, wire::raw},
     service::{LiveSession, ServiceError},
-    wire::raw,
 };
 use axum::extract::{Request, State};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};

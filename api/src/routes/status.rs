@@ -1,15 +1,16 @@
 //! Reads, sets and clears the manual status.
 
 use crate::{
-    api::Api,
-    http::{
-        json_object::ObjectMembers,
+    context::{
+        api::Api,
         request::{Call, HandlerResult, Permission, json, unexpected},
     },
-    openapi::refs,
-    problem::Problem,
+    http::{json_object::ObjectMembers, problem::Problem},
+    model::{
+        refs,
+        wire::{PresenceJson, raw},
+    },
     service::VisiblePresence,
-    wire::{PresenceJson, raw},
 };
 use axum::extract::{Request, State};
 use http::StatusCode;

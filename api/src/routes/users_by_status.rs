@@ -3,14 +3,13 @@
 use super::cursor;
 use crate::{
     admission::bulk::Work,
-    api::Api,
-    http::{
-        query::Query,
+    context::{
+        api::Api,
         request::{Call, HandlerResult, Permission, json},
     },
-    problem::Problem,
+    http::{problem::Problem, query::Query},
+    model::wire::{PresenceJson, PresencePage},
     service::{Page, StatusQuery},
-    wire::{PresenceJson, PresencePage},
 };
 use axum::extract::{Request, State};
 use http::StatusCode;

@@ -1,15 +1,16 @@
 //! Lets a service see users as a viewer does, and explains the result.
 
 use crate::{
-    api::Api,
-    http::{
-        json_object::ObjectMembers,
+    context::{
+        api::Api,
         request::{Call, HandlerResult, Permission, json},
     },
-    openapi::refs,
-    problem::{Code, Problem},
+    http::{
+        json_object::ObjectMembers,
+        problem::{Code, Problem},
+    },
+    model::{refs, wire::PresenceJson},
     service::{Explanation, GroupScope, ServiceError, VisibilityReason},
-    wire::PresenceJson,
 };
 use axum::extract::{Request, State};
 use http::StatusCode;

@@ -15,10 +15,6 @@ const TLS_BATCH: u64 = 4;
 /// The longest wait in the backlog that is assumed. A busy backlog turns over in seconds, even if it is not empty for minutes.
 const BACKLOG_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// A request extension: how long the connection may have waited before its first request was read.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Queued(pub(crate) Duration);
-
 pub(super) struct Acceptor {
     listener: TcpListener,
     batch: u64,

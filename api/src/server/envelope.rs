@@ -1,20 +1,24 @@
 //! Completes every response, no matter which part of the server produced it: request id, caching and CORS headers, metrics, the
 //! audit line, and the body of a problem.
 
-use super::{
-    client_address,
-    cors::Cors,
-    failed_home::with_failed_home,
-    path_normalization,
-    request_id::{self, X_REQUEST_ID},
-    trace_context::TRACEPARENT,
-    waits::with_waits,
-};
 use crate::{
-    api::Api,
-    audit::{AuditEntry, AuditedRoute},
-    metrics::meter::Meter,
-    problem::{Code, Problem},
+    admission::rates::RATE_LIMITED_DELAY,
+    context::api::Api,
+    http::{
+        client_address,
+        cors::Cors,
+        extensions::{Caller, RejectedInFrame},
+        path_normalization,
+        problem::{Code, Problem},
+        request_id::{self, X_REQUEST_ID},
+    },
+    telemetry::{
+        audit::{AuditEntry, AuditedRoute},
+        failed_home::with_failed_home,
+        metrics::meter::Meter,
+        trace_context::TRACEPARENT,
+        waits::with_waits,
+    },
 };
 use axum::{
     Router,
@@ -24,30 +28,11 @@ use axum::{
 };
 use futures::FutureExt;
 use http::{HeaderValue, Method, StatusCode, header};
-use std::{
-    net::IpAddr,
-    panic::AssertUnwindSafe,
-    time::{Duration, Instant},
-};
+use std::{net::IpAddr, panic::AssertUnwindSafe, time::Instant};
 use tower::ServiceExt;
-
-/// The delay of a 429 response. It slows down a client that keeps sending, and affects only that client's connection.
-pub(crate) const RATE_LIMITED_DELAY: Duration = Duration::from_millis(100);
 
 /// The path of the WebSocket.
 pub(crate) const WEBSOCKET_PATHS: [&str; 2] = ["/v1/connect", "/v1/gateway"];
-
-/// Where a request for a WebSocket comes from. Its route needs this, because a browser can read a rejection only in a frame.
-#[derive(Debug, Clone)]
-pub(crate) struct Caller {
-    pub(crate) address: IpAddr,
-    /// The rejection, if the address sends too many requests or admission has rejected the handshake.
-    pub(crate) limited: Option<Problem>,
-}
-
-/// Why a browser was rejected, for the log. The response itself says only that the protocols are switched.
-#[derive(Debug, Clone)]
-pub(crate) struct RejectedInFrame(pub(crate) Problem);
 
 /// What is recorded about a request as soon as its headers have arrived.
 pub(crate) struct Arrival {

@@ -3,21 +3,24 @@
 //! On shutdown, running requests finish. Open WebSockets and event streams end when the service closes them.
 
 use super::{
-    acceptor::{Acceptor, Queued},
-    client_stream::ClientStream,
-    connection_limit::{ConnectionLimit, ConnectionPermit},
+    acceptor::Acceptor,
     envelope::{self, Arrival},
     gate::{Gate, HEAD_MAX_BYTES, VerdictSlot},
-    peek,
     request_head::HeadVerdict,
+    router,
     silent_connections::{SilenceGuard, SilentConnections},
-    stall::{CurrentStallLimit, WriteTimeoutStream},
 };
 use crate::{
     admission::handshakes::{Load, Outcome},
-    api::Api,
-    problem::{Code, Problem},
-    router,
+    context::api::Api,
+    http::{
+        client_stream::ClientStream,
+        connection_limit::{ConnectionLimit, ConnectionPermit},
+        extensions::Queued,
+        peek,
+        problem::{Code, Problem},
+        stall::{CurrentStallLimit, WriteTimeoutStream},
+    },
 };
 use axum::{Router, body::Body};
 use futures::future::BoxFuture;

@@ -2,17 +2,17 @@
 //! audited. A request without a route is rejected before its token is checked.
 
 use crate::{
-    api::Api,
-    audit::AuditedRoute,
-    http::request::Permission,
-    metrics::meter::Meter,
+    auth::token_check,
+    context::{api::Api, request::Permission},
+    http::problem::{Code, Problem},
     openapi::{self, RouteDescription, descriptions},
-    problem::{Code, Problem},
     routes::{
         activity, bans, cluster, export, groups, health, lists, metrics, pages, presence, privacy, profile, rebalance,
         rooms, sessions, status, users_by_status, visibility,
     },
-    sse, token_check, websocket,
+    sse,
+    telemetry::{audit::AuditedRoute, metrics::meter::Meter},
+    websocket,
 };
 use axum::{
     Router,

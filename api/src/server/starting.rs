@@ -1,17 +1,17 @@
 //! Responds to requests while a node is still starting: the node is alive but not ready. Opening a large store can take a while, and a new
 //! node waits until the cluster admits it.
 
+use super::envelope::WEBSOCKET_PATHS;
 use crate::{
     auth,
     http::{
         certificates::Certificates,
         client_stream::ClientStream,
         cors::Cors,
-        envelope::WEBSOCKET_PATHS,
         path_normalization,
+        problem::{Code, Problem},
         request_id::{self, X_REQUEST_ID},
     },
-    problem::{Code, Problem},
     routes::health,
     websocket::{self, handshake},
 };

@@ -1,12 +1,6 @@
 //! The pieces in which a node streams a backup to the API.
 
-use crate::http::stall::StallLimit;
 use bytes::Bytes;
-use std::time::Duration;
-
-/// How long the client of a backup may accept no data. Its buffers hold megabytes, so a slow reader looks stalled for minutes at a time.
-/// The limit only has to free the connection: a stalled backup does not block the next one.
-pub(crate) const STALL_LIMIT: StallLimit = StallLimit(Duration::from_secs(86_400));
 
 /// The next bytes of a backup.
 #[derive(Debug, Clone)]

@@ -1,8 +1,7 @@
 //! The interface of one connection: a WebSocket, an event stream, or a stream of a gateway.
 
-use super::error::ServiceError;
-use crate::{
-    auth::group_scope::GroupScope,
+use super::{error::ServiceError, group_scope::GroupScope};
+use crate::model::{
     rooms::{RoomChanges, RoomEntry, RoomList},
     roster::{RosterChanges, RosterList},
     wire::EncodedPresence,

@@ -3,24 +3,27 @@
 //! The API validates users, sessions and settings before it calls the service. Every call ends within a few seconds. It fails with
 //! `Unavailable` if no home could be reached or if the home's response is unknown.
 
+mod backup;
 mod connection;
 mod error;
 mod gateway;
+mod group_scope;
 mod private_data;
+mod socket_memory;
 
-pub use crate::auth::group_scope::GroupScope;
+pub use backup::BackupChunk;
 pub use connection::{
     ConnectRequest, Connection, Delivery, Disconnect, GoodbyeReason, NewSession, StreamRequest, WatchedContacts,
     Welcome,
 };
 pub use error::ServiceError;
 pub use gateway::{ConnectedGateway, GatewayLease, GatewayRequest, GatewayStreams};
+pub use group_scope::GroupScope;
 pub use private_data::PrivateData;
+pub use socket_memory::SocketMemory;
 
-use crate::{
-    backup::BackupChunk,
+use crate::model::{
     change_feed::{FeedStart, FeedUpdate},
-    http::stall::SocketMemory,
     repair::RepairStatus,
     rooms::{MemberPage, RoomPage, RoomSummary, RoomTotal},
     stats::NodeStats,
@@ -179,7 +182,7 @@ pub struct RestoreCounts {
     /// How many of the skipped users were restored from the same backup earlier.
     pub restored_earlier: u64,
     /// The first 100 of the other skipped users.
-    #[schema(value_type = Vec<crate::openapi::refs::UserId>)]
+    #[schema(value_type = Vec<crate::model::refs::UserId>)]
     pub skipped_users: Vec<UserId>,
 }
 

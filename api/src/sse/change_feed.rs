@@ -2,12 +2,15 @@
 
 use super::stream::COMMENT_EVERY;
 use crate::{
-    api::{Api, CountedConnection},
+    admission::rates::Cost,
     auth::token::Identity,
-    change_feed::{FeedPosition, FeedStart, FeedUpdate},
-    clock::now_ms,
-    http::{rates::Cost, request::Call},
-    problem::Problem,
+    base::clock::now_ms,
+    context::{
+        api::{Api, CountedConnection},
+        request::Call,
+    },
+    http::problem::Problem,
+    model::change_feed::{FeedPosition, FeedStart, FeedUpdate},
     service::{ConnectRequest, Connection, Delivery, Disconnect, GoodbyeReason},
     websocket::{ConnectionTimers, Due, fit_count, goodbye_json},
 };

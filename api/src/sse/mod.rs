@@ -4,21 +4,23 @@
 //! it missed.
 
 mod change_feed;
-pub(crate) mod resume;
 mod stream;
 
 use crate::{
-    api::Api,
-    change_feed::{FeedPosition, FeedStart},
-    http::{
-        failed_home::spawn_detached,
-        json_object::check_id_count,
-        rates::Cost,
+    admission::rates::Cost,
+    auth::token_check,
+    context::{
+        api::Api,
         request::{Call, HandlerResult, Permission},
+        resume::{EventId, KnownPresences},
     },
-    problem::{Code, Problem},
+    http::{
+        json_object::check_id_count,
+        problem::{Code, Problem},
+    },
+    model::change_feed::{FeedPosition, FeedStart},
     service::{ConnectRequest, Connection, ServiceError},
-    token_check,
+    telemetry::failed_home::spawn_detached,
 };
 use axum::{
     body::Body,
@@ -26,7 +28,6 @@ use axum::{
     response::IntoResponse,
 };
 use http::{HeaderName, HeaderValue, Method, header};
-use resume::{EventId, KnownPresences};
 use rollcall_presence::{UserId, limits::WATCH_FRAME_MAX_IDS};
 use std::collections::BTreeSet;
 use stream::{ClientEvents, InitialState};

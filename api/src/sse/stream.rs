@@ -1,14 +1,16 @@
 //! One event stream. Events are formatted only when the client's connection can take them, so a slow reader receives fewer and
 //! newer events.
 
-use super::resume::{EventId, KnownPresences, SentEvents};
 use crate::{
-    api::{Api, CountedConnection},
     auth::token::Identity,
-    clock::now_ms,
+    base::clock::now_ms,
+    context::{
+        api::{Api, CountedConnection},
+        resume::{EventId, KnownPresences, SentEvents},
+    },
+    model::wire::EncodedPresence,
     service::{Connection, Delivery, Disconnect, GoodbyeReason},
     websocket::{ConnectionTimers, Due, fit_count, goodbye_json},
-    wire::EncodedPresence,
 };
 use bytes::Bytes;
 use futures::Stream;

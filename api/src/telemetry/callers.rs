@@ -2,8 +2,7 @@
 //!
 //! A request counts as soon as its caller is known, so one that is still waiting or was abandoned counts too.
 
-use super::sketch::Sketch;
-use crate::auth::token::Identity;
+use crate::{auth::token::Identity, base::sketch::Sketch};
 use rollcall_presence::UserId;
 use std::time::Instant;
 

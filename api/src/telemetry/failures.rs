@@ -1,7 +1,7 @@
 //! Logs server errors with their request id, so that a user's report can be traced to a log line.
 
 use super::failed_home::{FailedHome, FailedRequest};
-use crate::problem::Problem;
+use crate::http::problem::Problem;
 use parking_lot::Mutex;
 use rollcall_presence::NodeName;
 use std::time::{Duration, Instant};

@@ -1,7 +1,6 @@
 //! Logs requests that take longer than `log.slow_request_ms`. A line names the caller, but not the users in the path.
 
-use super::{failures::LogWindow, trace_context, waits::Waits};
-use crate::top::callers::scope_of;
+use super::{callers::scope_of, failures::LogWindow, trace_context, waits::Waits};
 use http::{HeaderValue, StatusCode};
 use parking_lot::Mutex;
 use rollcall_presence::NodeName;
@@ -37,7 +36,7 @@ impl SlowRequestLog {
     }
 
     /// Logs a request if it was slow.
-    pub(super) fn record(
+    pub(crate) fn record(
         &self,
         request_id: &str,
         traceparent: Option<&HeaderValue>,

@@ -2,7 +2,7 @@
 
 use http::{HeaderName, HeaderValue};
 
-pub(super) const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
+pub(crate) const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
 
 /// `None` if the header is invalid. Versions after `00` may have more fields.
 pub(super) fn trace_id(traceparent: &HeaderValue) -> Option<&str> {

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 #[derive(Debug, Default)]
 pub(crate) struct Waits {
     /// `None` until a token is verified.
-    pub(super) caller: Option<Arc<Identity>>,
+    pub(crate) caller: Option<Arc<Identity>>,
     pub(super) admission: Duration,
     /// Waits for several homes at once count once.
     pub(super) homes: Duration,
@@ -49,7 +49,7 @@ pub fn record_home_wait(began: Instant, partition: PartitionId, home: impl FnOnc
 }
 
 /// Serves a request. Also returns its waits.
-pub(super) fn with_waits<T>(request: impl Future<Output = T>) -> impl Future<Output = (T, Waits)> {
+pub(crate) fn with_waits<T>(request: impl Future<Output = T>) -> impl Future<Output = (T, Waits)> {
     WAITS.scope(RefCell::default(), futures::FutureExt::map(request, |response| (response, WAITS.with(RefCell::take))))
 }
 

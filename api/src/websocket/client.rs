@@ -13,11 +13,11 @@ use super::{
     room_states::RoomStates,
 };
 use crate::{
-    api::Api,
     auth::token::Identity,
-    problem::Problem,
+    context::api::Api,
+    http::problem::Problem,
+    model::wire::EncodedPresence,
     service::{Connection, Delivery, ServiceError},
-    wire::EncodedPresence,
 };
 use rollcall_presence::UserId;
 use std::{collections::BTreeMap, sync::Arc};

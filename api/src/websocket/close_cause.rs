@@ -2,7 +2,7 @@
 
 use super::outbound::Frame;
 use crate::{
-    problem::{Code, Problem},
+    http::problem::{Code, Problem},
     service::GoodbyeReason,
 };
 use std::{io, task::Poll, time::Duration};

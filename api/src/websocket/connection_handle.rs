@@ -1,8 +1,8 @@
-//! Parks an idle connection, so that a [socket writer](super::socket_writer) can write to its socket.
+//! Parks an idle connection, so that a [socket writer](crate::context::socket_writer) can write to its socket.
 
-use super::{
+use super::handler::{ConnectionHandler, HandlerEvent};
+use crate::context::{
     backpressure::Backpressure,
-    handler::{ConnectionHandler, HandlerEvent},
     socket_writer::{Flush, WriteQueue},
 };
 use parking_lot::Mutex;

@@ -1,7 +1,7 @@
 //! Builds the frames about groups, one at a time. Ids need no escaping in JSON.
 
 use super::outbound::{Frame, fit_count_beside, listed};
-use crate::{
+use crate::model::{
     roster::{RosterChanges, RosterList},
     wire::EncodedPresence,
 };

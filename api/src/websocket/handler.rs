@@ -1,6 +1,6 @@
 //! Serves one WebSocket connection: sends what the service delivers and executes what the client requests.
 //!
-//! While the client is silent, a [socket writer](super::socket_writer) sends it changed presences. Everything else is done by the
+//! While the client is silent, a [socket writer](crate::context::socket_writer) sends it changed presences. Everything else is done by the
 //! connection's own task. Nothing queues up here. A frame is built when the socket can take it, and the client's next frame
 //! is read after the response to the last one. A status write and a new token run alongside the deliveries; other requests block
 //! them until they complete. Only [room states](super::room_states) block neither the deliveries nor the next frame.
@@ -12,7 +12,6 @@ mod event_loop;
 mod fast_path;
 
 use super::{
-    backpressure::Backpressure,
     client::Client,
     close_cause::{CloseCause, OrElse, from_read_error, from_write_error},
     inbound::{self, ClientRequest, RejectedFrame},
@@ -23,13 +22,12 @@ use super::{
     timers::{ConnectionTimers, Due},
 };
 use crate::{
-    api::Api,
-    auth::token::Identity,
-    clock::now_ms,
-    http::rates::Cost,
-    problem::Problem,
+    admission::rates::Cost,
+    auth::{token::Identity, token_check},
+    base::clock::now_ms,
+    context::{api::Api, backpressure::Backpressure},
+    http::problem::Problem,
     service::{ConnectRequest, Connection, Delivery, GoodbyeReason, ServiceError, Welcome},
-    token_check,
 };
 use backlog::Backlog;
 use futures::{FutureExt as _, future::BoxFuture};

@@ -2,11 +2,11 @@
 
 use super::close_cause::CloseCause;
 use crate::{
+    admission::rates::Cost,
     http::{
         json_object::{ObjectMembers, check_id_count, truncate_name},
-        rates::Cost,
+        problem::{Code, Problem},
     },
-    problem::{Code, Problem},
     routes::{sessions, status},
 };
 use rollcall_presence::{

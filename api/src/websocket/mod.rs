@@ -3,7 +3,6 @@
 //! The upgrade completes once the session is durable. A browser is upgraded even if it is rejected, because pages
 //! cannot read a rejected handshake. It then receives the reason in a frame.
 
-mod backpressure;
 mod client;
 mod close_cause;
 mod connection_handle;
@@ -17,28 +16,30 @@ mod renewal;
 pub(crate) mod room_frames;
 mod room_states;
 mod socket;
-pub(crate) mod socket_writer;
 mod timers;
 
 use crate::{
-    admission::unclaimed::Unclaimed,
-    api::Api,
+    admission::{
+        rates::{Cost, RATE_LIMITED_DELAY},
+        unclaimed::Unclaimed,
+    },
     auth::{
         self,
         token::{Identity, TokenError},
+        token_check,
+    },
+    context::{
+        api::Api,
+        request::{HandlerResult, Permission, require_user_scope},
     },
     http::{
-        acceptor::Queued,
         connection_limit::ConnectionPermit,
-        envelope::{Caller, RATE_LIMITED_DELAY, RejectedInFrame},
+        extensions::{Caller, Queued, RejectedInFrame},
+        problem::{Code, Problem},
         query::Query,
-        rates::Cost,
-        request::{HandlerResult, Permission, require_user_scope},
-        waits::record_caller,
     },
-    problem::{Code, Problem},
     service::{ConnectRequest, NewSession, ServiceError},
-    token_check,
+    telemetry::waits::record_caller,
 };
 use axum::extract::{Request, State};
 use close_cause::CloseCause;

@@ -5,12 +5,11 @@
 //! [`FRAME_MAX_BYTES`].
 
 use crate::{
-    clock::now_ms,
-    openapi::refs,
-    problem::{Code, Problem},
+    base::clock::now_ms,
+    http::problem::{Code, Problem},
+    model::{refs, wire::EncodedPresence},
     routes::status::ManualStatusJson,
     service::{GoodbyeReason, Welcome},
-    wire::EncodedPresence,
 };
 use rollcall_presence::{StatusSetting, UserId, limits::WATCH_FRAME_MAX_IDS};
 use serde::Serialize;

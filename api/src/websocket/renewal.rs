@@ -1,10 +1,9 @@
 //! Verifies the new token of an open connection.
 
 use crate::{
-    api::Api,
     auth::token::Identity,
-    http::request::require_user_scope,
-    problem::{Code, Problem},
+    context::{api::Api, request::require_user_scope},
+    http::problem::{Code, Problem},
 };
 use rollcall_presence::UserId;
 use std::sync::Arc;

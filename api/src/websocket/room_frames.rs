@@ -1,8 +1,8 @@
 //! Builds the frames about rooms. Members are already encoded and are only joined here.
 
 use super::outbound::{FRAME_MAX_BYTES, Frame, frame, object};
-use crate::{
-    openapi::refs,
+use crate::model::{
+    refs,
     rooms::{EncodedMember, RoomChanges, RoomList},
 };
 use rollcall_presence::{MemberId, RoomId};

@@ -9,7 +9,7 @@ use super::{
     close_cause::{CloseCause, SLOW_AFTER_MS, SLOW_GOODBYE_MAX, from_write_error},
     outbound::{self, Frame},
 };
-use crate::{api::Api, service::GoodbyeReason};
+use crate::{context::api::Api, service::GoodbyeReason};
 use bytes::Buf as _;
 use futures::{Sink as _, SinkExt, Stream, StreamExt};
 use hyper::upgrade::Upgraded;

@@ -3,10 +3,10 @@
 //!
 //! One timer serves all of these except the key check. It is moved only if something is due earlier.
 
-use super::backpressure::Backpressure;
 use crate::{
     auth::{key_changes::KeyChangeListener, keys::Keys},
-    clock::TokenClock,
+    base::clock::TokenClock,
+    context::backpressure::Backpressure,
     http::stall::STALL_MAX,
 };
 use rollcall_presence::UnixMs;

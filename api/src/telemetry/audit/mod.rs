@@ -9,8 +9,8 @@ pub(crate) use route::AuditedRoute;
 
 use crate::{
     auth::token::Identity,
-    backup::BackupChunk,
-    problem::{Code, Problem},
+    http::problem::{Code, Problem},
+    service::BackupChunk,
 };
 use axum::response::Response;
 use bytes::Bytes;

@@ -1,7 +1,7 @@
 //! Sums the counters of the routes that clients use, for the node's recent statistics. It adds no work to a request.
 
-use super::{latency::LatencyCounts, meter::Meter};
-use crate::stats::RequestStats;
+use super::meter::Meter;
+use crate::{base::latency::LatencyCounts, model::stats::RequestStats};
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -1,6 +1,6 @@
 //! The metrics that show a slow node.
 
-use crate::stats::NodeStats;
+use crate::model::stats::NodeStats;
 use prometheus_client::{
     encoding::{DescriptorEncoder, EncodeMetric},
     metrics::{MetricType, gauge::ConstGauge},

@@ -1,6 +1,6 @@
 //! The metrics of the identity providers' key sets.
 
-use crate::stats::KeySetStats;
+use crate::model::stats::KeySetStats;
 use prometheus_client::{
     encoding::{DescriptorEncoder, EncodeMetric},
     metrics::{MetricType, counter::ConstCounter, gauge::ConstGauge},

@@ -1,6 +1,6 @@
 //! The counters of one route. They are looked up when the router is built, so that a request needs no lookup.
 
-use super::latency::{LatencyCounts, LatencyHistogram};
+use crate::base::latency::{LatencyCounts, LatencyHistogram};
 use http::StatusCode;
 use prometheus_client::metrics::counter::Counter;
 use std::{sync::Arc, time::Duration};

@@ -5,14 +5,17 @@
 pub(crate) mod client_requests;
 mod health;
 mod key_sets;
-pub(crate) mod latency;
 pub(crate) mod meter;
 mod replication;
 
-use crate::{problem::Code, service::GoodbyeReason, stats::NodeStats, warnings::WarningCode};
+use crate::{
+    base::latency::LatencyHistogram,
+    http::problem::Code,
+    model::{stats::NodeStats, warnings::WarningCode},
+    service::GoodbyeReason,
+};
 use client_requests::{ClientRequests, is_client_route};
 use http::Method;
-use latency::LatencyHistogram;
 use meter::{CLASSES, Meter};
 use parking_lot::Mutex;
 use prometheus_client::{
@@ -247,7 +250,7 @@ impl Collector for StatsCollector {
 }
 
 fn build_info(stats: &NodeStats, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-    let release = crate::release::current();
+    let release = crate::base::release::current();
     let (commit, protocol) = (release.commit.unwrap_or("unknown"), release.protocol.to_string());
     let build =
         [("version", release.version), ("node", stats.node.as_str()), ("build", commit), ("protocol", &protocol)];

@@ -1,6 +1,6 @@
 //! The metrics of replication, storage and admission.
 
-use crate::stats::NodeStats;
+use crate::model::stats::NodeStats;
 use prometheus_client::{
     encoding::{DescriptorEncoder, EncodeMetric},
     metrics::{MetricType, counter::ConstCounter, gauge::ConstGauge},

@@ -2,7 +2,7 @@
 
 use super::{Client, FrameSink};
 use crate::{
-    problem::{Code, Problem},
+    http::problem::{Code, Problem},
     service::ServiceError,
     websocket::{close_cause::CloseCause, inbound::KnownContacts, outbound},
 };

@@ -2,7 +2,7 @@
 
 use super::{Client, FrameSink};
 use crate::{
-    roster::{RosterChanges, RosterList},
+    model::roster::{RosterChanges, RosterList},
     websocket::{close_cause::CloseCause, group_frames},
 };
 use rollcall_presence::GroupId;

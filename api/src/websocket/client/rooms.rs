@@ -2,8 +2,8 @@
 
 use super::{Client, FrameSink};
 use crate::{
-    problem::{Code, Problem},
-    rooms::{RoomChanges, RoomEntry, RoomList},
+    http::problem::{Code, Problem},
+    model::rooms::{RoomChanges, RoomEntry, RoomList},
     websocket::{
         close_cause::{CLOSING_MAX, CloseCause},
         inbound::JoinOptions,

@@ -2,9 +2,9 @@
 
 use super::{limits::OUTPUT_BUSY_BYTES, operation::StreamClient, output::Output};
 use crate::{
+    model::wire::EncodedPresence,
     service::{Delivery, GoodbyeReason},
     websocket::outbound,
-    wire::EncodedPresence,
 };
 use futures::FutureExt as _;
 use std::{

@@ -7,11 +7,10 @@ use super::{
     streams::Streams,
 };
 use crate::{
-    api::Api,
     auth::token::Identity,
-    clock::now_ms,
-    http::connection_limit::ConnectionPermit,
-    problem::Problem,
+    base::clock::now_ms,
+    context::api::Api,
+    http::{connection_limit::ConnectionPermit, problem::Problem},
     service::{ConnectedGateway, Disconnect, GatewayLease, GoodbyeReason},
     websocket::{
         close_cause::{CLOSING_MAX, CloseCause, SLOW_GOODBYE_MAX, from_read_error, from_write_error},

@@ -2,8 +2,10 @@
 
 use crate::{
     auth::permitted_rooms::PermittedRooms,
-    http::json_object::{ObjectMembers, signed_integer},
-    problem::{Code, Problem},
+    http::{
+        json_object::{ObjectMembers, signed_integer},
+        problem::{Code, Problem},
+    },
     routes::sessions::ACTIVITIES,
     service::StreamRequest,
     websocket::{

@@ -12,15 +12,14 @@ mod wakeups;
 
 use super::{RESUME_MAX_BYTES, accept};
 use crate::{
-    api::Api,
     auth::token::Identity,
-    http::{
-        failed_home::spawn_detached,
-        query::Query,
+    context::{
+        api::Api,
         request::{HandlerResult, Permission},
     },
-    problem::Problem,
+    http::{problem::Problem, query::Query},
     service::{ConnectedGateway, GatewayRequest, ServiceError},
+    telemetry::failed_home::spawn_detached,
 };
 use axum::extract::{Request, State};
 use rollcall_presence::NodeName;

@@ -5,11 +5,12 @@ use super::{
     limits::{EAGER_SNAPSHOT_MAX_BYTES, RETRY_AFTER, UNNAMED_MAX},
 };
 use crate::{
-    api::Api,
+    admission::rates::Cost,
     auth::token::Identity,
-    clock::now_ms,
-    http::rates::Cost,
-    problem::{Code, Problem},
+    base::clock::now_ms,
+    context::api::Api,
+    http::problem::{Code, Problem},
+    model::wire::EncodedPresence,
     service::{Disconnect, GatewayStreams, ServiceError},
     websocket::{
         client::{Client, FrameSink},
@@ -17,7 +18,6 @@ use crate::{
         inbound::ClientRequest,
         outbound::Frame,
     },
-    wire::EncodedPresence,
 };
 use rollcall_presence::{Intent, UserId, gateway::StreamCommand};
 use std::{future::poll_fn, sync::Arc};

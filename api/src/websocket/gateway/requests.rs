@@ -2,7 +2,7 @@
 
 use super::limits::{OPEN_FRAMES_MAX, OPERATION_BYTES};
 use crate::{
-    problem::{Code, Problem},
+    http::problem::{Code, Problem},
     websocket::outbound::{self, Frame},
 };
 use serde::Serialize;

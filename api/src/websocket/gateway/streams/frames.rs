@@ -2,9 +2,9 @@
 
 use super::{NO_TICKET, Streams};
 use crate::{
+    admission::rates::Cost,
     auth::token::Identity,
-    http::rates::Cost,
-    problem::{Code, Problem},
+    http::problem::{Code, Problem},
     service::ServiceError,
     websocket::{
         gateway::{
