@@ -7,10 +7,8 @@ use crate::wire::{
 };
 use rollcall_api::{
     service::ServiceError,
-    top::{
-        ClusterTop, TopCaller, TopRoom, TopUser,
-        sketch::{WINDOW_S, heaviest},
-    },
+    sketch::{WINDOW_S, heaviest},
+    top::{ClusterTop, TopCaller, TopRoom, TopUser},
 };
 use rollcall_presence::PROTOCOL_WITH_LOAD_REPORTS;
 

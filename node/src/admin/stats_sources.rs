@@ -1,6 +1,6 @@
 //! The sources of statistics that the server adds to a node after it has started.
 
-use rollcall_api::{ClientRequests, stats::WebhookStats, top::callers::Callers};
+use rollcall_api::{ClientRequests, callers::Callers, stats::WebhookStats};
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 /// What only a node with listeners can measure. A simulated node has none of it.

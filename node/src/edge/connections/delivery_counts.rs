@@ -4,7 +4,7 @@
 //! more sparsely and weighted to match, so the cost grows only with the logarithm of the rate.
 
 use crate::base::sampling::is_sampled;
-use rollcall_api::{service::Delivery, top::sketch::Sketch, wire::EncodedPresence};
+use rollcall_api::{service::Delivery, sketch::Sketch, wire::EncodedPresence};
 use rollcall_presence::{RoomId, UserId};
 use std::sync::{
     Arc,
