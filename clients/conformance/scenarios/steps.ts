@@ -9,6 +9,13 @@ import type { Link } from '../src/link.js';
 import type { Context } from '../src/scenario.js';
 import { DEADLINE_MS, found, until } from '../src/wait.js';
 
+export interface Dnd {
+  active: boolean;
+  until: number | null;
+  snooze_until: number | null;
+  schedule: object | null;
+}
+
 export interface View {
   state: string;
   error: string | null;
@@ -16,6 +23,8 @@ export interface View {
   rooms: Record<string, Record<string, object>>;
   rosters: Record<string, Record<string, string>>;
   my_status: string | null;
+  show_offline: boolean | null;
+  dnd: Dnd | null;
   resets: number;
 }
 

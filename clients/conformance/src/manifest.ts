@@ -16,6 +16,7 @@ const CAPABILITIES = [
   'feed',
   'gateway',
   'status_order',
+  'dnd',
 ] as const;
 export type Capability = (typeof CAPABILITIES)[number];
 
