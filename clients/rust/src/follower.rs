@@ -5,30 +5,27 @@
 mod handshakes;
 mod lifecycle;
 mod liveness;
+mod options;
 mod pending_status;
+mod reconnect;
 mod renewal;
 mod status;
+mod subscriptions;
 mod tokens;
 
+pub use options::Following;
+
 use crate::{
-    Answer, Backoff, ClientError, Ending, Event, Frame, Room, Roster, Server, SessionUpdate, Socket, SocketError,
-    SocketEvent, SocketOptions, TokenSource, Update, Welcome,
-    backoff::fraction,
-    command,
-    identity::{Identity, UserChanged},
-    rooms::Rooms,
-    rosters::Rosters,
-    socket::WelcomeDetails,
-    token::{HandshakeToken, fetch_or_reuse},
-    view::View,
+    Answer, Backoff, Event, Frame, SessionUpdate, Socket, SocketError, SocketEvent, Update, command,
+    identity::Identity, view::View,
 };
 use futures::future::BoxFuture;
-use handshakes::{HELD_TIMEOUT, Handshakes};
-use liveness::{BACKOFF_AFTER_TIMEOUT, Liveness};
+use handshakes::Handshakes;
+use liveness::Liveness;
 use pending_status::{FIRST_STATUS_ID, PendingStatus};
+use reconnect::Connected;
 use renewal::Renewal;
 use rollcall_presence::limits::WATCH_FRAME_MAX_IDS;
-use serde_json::{Map, Value};
 use std::{
     sync::{
         Arc,
@@ -38,79 +35,15 @@ use std::{
 };
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-/// The first protocol version in which `join` can resume a member.
-const RESUMABLE_JOINS: u32 = 8;
 /// The id of pings: far from those that callers choose, and below those of rooms and groups.
 const PING_ID: u64 = (1 << 32) - 2;
 /// The id of the frames that watch the users of [`Following::users`].
 const WATCH_ID: u64 = 1;
 
-/// The options of a [`Follower`]: which users to watch, and whether to go online.
-pub struct Following {
-    /// The nodes, at least one. If a connection is lost, the next one is tried.
-    servers: Vec<Server>,
-    tokens: Arc<dyn TokenSource>,
-    /// The device of the session. Without one, the connection is an observer and has no session.
-    device: Option<String>,
-    /// The users to watch. `None` means the contacts.
-    watched: Option<Vec<String>>,
-    ping_interval: Option<Duration>,
-    marks_stale: bool,
-}
-
-impl Following {
-    /// Watches the contacts of the token's user, including later changes to the contact list.
-    #[must_use]
-    pub fn contacts(server: Server, tokens: impl TokenSource + 'static) -> Self {
-        Self {
-            servers: vec![server],
-            tokens: Arc::new(tokens),
-            device: None,
-            watched: None,
-            ping_interval: None,
-            marks_stale: true,
-        }
-    }
-
-    /// Watches these users.
-    #[must_use]
-    pub fn users(server: Server, tokens: impl TokenSource + 'static, users: Vec<String>) -> Self {
-        Self { watched: Some(users), ..Self::contacts(server, tokens) }
-    }
-
-    /// Adds nodes of the same cluster to fail over to when the connection is lost.
-    #[must_use]
-    pub fn or_at(mut self, others: impl IntoIterator<Item = Server>) -> Self {
-        self.servers.extend(others);
-        self
-    }
-
-    /// Opens a session on this device, which keeps the token's user online. Otherwise the user's own presence does not change.
-    #[must_use]
-    pub fn online_on(mut self, device: &str) -> Self {
-        self.device = Some(device.to_owned());
-        self
-    }
-
-    /// Sets whether all presences are delivered again as `stale` when the connection ends, and once more when the server has
-    /// confirmed them. By default they are.
-    #[must_use]
-    pub fn mark_stale(self, marks_stale: bool) -> Self {
-        Self { marks_stale, ..self }
-    }
-
-    /// Requests fewer pings, which saves battery. Both sides then take that much longer to notice a silent loss of the connection.
-    /// The server clamps the interval, by default to between 20 seconds and 5 minutes. A server before 0.2.0 keeps its own.
-    #[must_use]
-    pub fn ping_interval(mut self, interval: Duration) -> Self {
-        self.ping_interval = Some(interval);
-        self
-    }
-}
-
 /// A WebSocket connection that delivers presence, room and group events, and reconnects automatically.
 ///
-/// It belongs to one user, and ends if its token source returns another user's token: see [`Ending::is_user_changed`].
+/// It belongs to one user, and ends if its token source returns another user's token:
+/// see [`Ending::is_user_changed`](crate::Ending::is_user_changed).
 pub struct Follower {
     following: Following,
     state: FollowerState,
@@ -160,14 +93,6 @@ enum FollowerState {
     Connecting(BoxFuture<'static, Result<Connected, SocketError>>),
     Suspended,
     Closed,
-}
-
-/// A new connection, on which the users to watch have been sent.
-struct Connected {
-    socket: Socket,
-    welcome: Welcome,
-    details: WelcomeDetails,
-    token: HandshakeToken,
 }
 
 impl Follower {
@@ -226,78 +151,6 @@ impl Follower {
         self.is_idle.store(self.session.is_idle() == Some(true), Ordering::Relaxed);
         self.session_due = Some(Instant::now());
         Box::pin(self.send_due())
-    }
-
-    /// Joins a room, and rejoins it after every reconnect. With a state, this session is a listed member; without one, a counted
-    /// member. The token's `rooms` claim must include the room, unless the token has the `service` scope. An observer only
-    /// watches the room, and its state is ignored.
-    pub fn join(&mut self, room: &str, state: Option<Map<String, Value>>) -> BoxFuture<'_, ()> {
-        let frame = self.view.rooms.join(room, state);
-        self.send_to_room(room, frame)
-    }
-
-    fn send_to_room(&mut self, room: &str, frame: String) -> BoxFuture<'_, ()> {
-        if self.is_hiding() || self.view.rooms.awaits_token(room) {
-            self.view.rooms.defer(room);
-            return Box::pin(self.send_due());
-        }
-        Box::pin(async move {
-            self.send(frame).await;
-        })
-    }
-
-    /// Replaces this session's state in a room. Returns `false` if the session is not a listed member of the room.
-    pub fn set_room_state(&mut self, room: &str, state: Map<String, Value>) -> BoxFuture<'_, bool> {
-        let sending = self.view.rooms.set_state(room, state).map(|frame| self.send_to_room(room, frame));
-        Box::pin(async move {
-            let Some(sending) = sending else { return false };
-            // Without a connection the state is sent with the next one.
-            sending.await;
-            true
-        })
-    }
-
-    /// Leaves a room. Returns `false` if it was not joined.
-    pub fn leave_room(&mut self, room: &str) -> BoxFuture<'_, bool> {
-        let was_joined = self.view.rooms.leave(room);
-        if was_joined {
-            self.view.rooms.request_leave(room);
-        }
-        Box::pin(async move {
-            self.send_due().await;
-            was_joined
-        })
-    }
-
-    /// The last known state of a joined room.
-    #[must_use]
-    pub fn room(&self, room: &str) -> Option<&Room> {
-        self.view.rooms.get(room)
-    }
-
-    /// Follows a group, also after every reconnect. [`recv_update`](Self::recv_update) delivers the changes of its roster. The user must be
-    /// a member, unless the token has the `service` scope; otherwise the result is [`Event::Refused`].
-    pub fn follow_group(&mut self, group: &str) -> BoxFuture<'_, ()> {
-        let frame = self.view.rosters.follow(group);
-        Box::pin(async move {
-            self.send(frame).await;
-        })
-    }
-
-    /// Stops following a group. Returns `false` if it was not followed.
-    pub fn unfollow_group(&mut self, group: &str) -> BoxFuture<'_, bool> {
-        let frame = self.view.rosters.unfollow(group).then(|| command::unfollow(group));
-        Box::pin(async move {
-            let Some(frame) = frame else { return false };
-            self.send(frame).await;
-            true
-        })
-    }
-
-    /// The last known roster of a followed group, once the first has arrived.
-    #[must_use]
-    pub fn roster(&self, group: &str) -> Option<&Roster> {
-        self.view.rosters.get(group)
     }
 
     /// Sends a frame, such as those of [`command`]. Returns `false` if there is no connection.
@@ -400,44 +253,7 @@ impl Follower {
                 }
                 FollowerState::Connecting(attempt) => {
                     let result = attempt.await;
-                    self.held_token.take_if(|_| result.as_ref().is_err_and(SocketError::is_token_rejected));
-                    if matches!(result, Ok(_) | Err(SocketError::Refused(ClientError::Token(_)))) {
-                        self.handshakes = Handshakes::default();
-                    } else if self.handshakes.fail() >= HELD_TIMEOUT {
-                        // The attempt has taken as long as the longest backoff.
-                        self.backoff.reset();
-                    }
-                    match result {
-                        Ok(connected) => {
-                            let resumed = self.attach(connected);
-                            self.view.push(Event::Back(resumed));
-                        }
-                        Err(SocketError::Refused(ClientError::Unauthenticated { detail }))
-                            if self.following.tokens.renews() =>
-                        {
-                            self.view.push(Event::Refused("unauthenticated".into(), detail));
-                            self.handle_disconnect();
-                        }
-                        // A retry would be rejected too.
-                        Err(SocketError::Refused(ClientError::Unauthenticated { detail })) => {
-                            self.state = FollowerState::Closed;
-                            self.view.push(Event::Ended(Ending::Unauthenticated(detail)));
-                        }
-                        Err(SocketError::Refused(ClientError::Refused { code, .. })) if code == "banned" => {
-                            self.state = FollowerState::Closed;
-                            self.view.push(Event::Ended(Ending::Goodbye(code)));
-                        }
-                        Err(SocketError::Refused(ClientError::Token(error))) if error.is::<UserChanged>() => {
-                            self.end_for_user_change().await;
-                        }
-                        Err(SocketError::Later { after, .. }) => {
-                            // Honors `Retry-After`, and adds up to a second of jitter because the header is rounded to
-                            // seconds.
-                            self.goodbye = Some((String::new(), true, Some(jittered_ms(after, fraction()))));
-                            self.handle_disconnect();
-                        }
-                        Err(_) => self.handle_disconnect(),
-                    }
+                    self.handle_attempt(result).await;
                 }
                 FollowerState::Suspended | FollowerState::Closed => std::future::pending().await,
             }
@@ -447,111 +263,6 @@ impl Follower {
     /// Like [`close`](Self::close), without its result.
     pub fn leave(self) -> BoxFuture<'static, ()> {
         Box::pin(async move { drop(self.close().await) })
-    }
-
-    /// Connects, and sends the users to watch. The attempt needs nothing of this follower, so it can be kept in its state.
-    fn connect(&mut self) -> BoxFuture<'static, Result<Connected, SocketError>> {
-        self.unanswered_resumes += u32::from(self.resume.is_some());
-        self.was_suspended &= self.view.can_send_versions();
-        let Following { servers, tokens, device, watched, ping_interval, .. } = &self.following;
-        let server = servers[self.tried % servers.len()].clone();
-        let limit = self.handshakes.start(servers.len());
-        let (tokens, device, ping_interval) = (Arc::clone(tokens), device.clone(), *ping_interval);
-        let (resume, contacts) = (self.resume.clone(), watched.is_none() && !self.was_suspended);
-        let mut frames = if watched.is_none() && !contacts { self.view.watch_contacts() } else { Vec::new() };
-        let watched = watched.as_deref().unwrap_or_default();
-        frames.extend(watched.chunks(WATCH_FRAME_MAX_IDS).map(|users| self.view.watch(WATCH_ID, users)));
-        let (earlier, held, is_idle) = (self.identity.clone(), self.held_token.clone(), Arc::clone(&self.is_idle));
-        Box::pin(async move {
-            let token = fetch_or_reuse(tokens, held).await?;
-            if earlier.as_ref().is_some_and(|earlier| earlier.excludes(&token.token)) {
-                return Err(SocketError::Refused(UserChanged.into()));
-            }
-            let options = SocketOptions {
-                server: &server,
-                token: &token.token,
-                device: device.as_deref(),
-                contacts,
-                session: device.is_some(),
-                resume: resume.as_deref(),
-            };
-            let is_idle = options.session && is_idle.load(Ordering::Relaxed);
-            let (mut socket, welcome, details) =
-                Socket::open_with_details(&options, ping_interval, is_idle, limit).await?;
-            if earlier.is_some_and(|earlier| earlier.user != details.user) {
-                socket.close().await;
-                return Err(SocketError::Refused(UserChanged.into()));
-            }
-            for frame in frames {
-                socket.send(frame).await?;
-            }
-            Ok(Connected { socket, welcome, details, token })
-        })
-    }
-
-    /// Switches to a new connection. Returns whether the session was resumed.
-    fn attach(&mut self, connected: Connected) -> bool {
-        let Connected { socket, welcome, details, token } = connected;
-        self.identity = Some(Identity::new(details.user, &token.token));
-        let ping_interval = Duration::from_millis(welcome.ping_ms);
-        let liveness =
-            Liveness::new(ping_interval, self.following.ping_interval.is_some(), std::mem::take(&mut self.missed_pong));
-        self.state = FollowerState::Up { socket: Box::new(socket), liveness, renewal: Renewal::new(&token) };
-        self.answered_watches = 0;
-        self.status.iter_mut().for_each(|status| status.due = Some(Instant::now()));
-        self.view.reconnected();
-        // A fixed token is as new as any that could follow.
-        if self.following.tokens.renews() {
-            self.view.rooms.plan_rejoins(welcome.resumed && details.protocol >= Some(RESUMABLE_JOINS), token.is_fresh);
-        }
-        self.held_token = Some(token.token);
-        self.awaits_contacts = std::mem::take(&mut self.was_suspended) && self.following.watched.is_none();
-        if self.awaits_contacts {
-            self.view.expect_only_changes();
-        }
-        self.session_due = (self.session != SessionUpdate::default()).then(Instant::now);
-        self.unanswered_resumes = if welcome.resumed { self.unanswered_resumes.saturating_sub(1) } else { 0 };
-        self.resume = welcome.resume;
-        self.backoff.reset();
-        self.goodbye = None;
-        welcome.resumed
-    }
-
-    /// Handles a lost connection: ends, or waits, as the server's goodbye says. Without a goodbye the wait is random.
-    fn handle_disconnect(&mut self) {
-        self.is_wait_requested =
-            matches!(self.goodbye, Some((_, _, Some(_)))) || self.view.not_before.is_some_and(|at| at > Instant::now());
-        let wait = match self.goodbye.take() {
-            Some((reason, false, _)) => {
-                self.state = FollowerState::Closed;
-                self.view.push(Event::Ended(Ending::Goodbye(reason)));
-                return;
-            }
-            Some((_, true, Some(after_ms))) => Duration::from_millis(after_ms),
-            _ => {
-                let requested = self.view.not_before.map(|at| at.saturating_duration_since(Instant::now()));
-                let has_timed_out = self.missed_pong && matches!(self.state, FollowerState::Up { .. });
-                let backoff = if has_timed_out {
-                    BACKOFF_AFTER_TIMEOUT.mul_f64(fraction())
-                } else {
-                    self.backoff.next(fraction())
-                };
-                backoff.max(requested.unwrap_or_default())
-            }
-        };
-        self.tried = self.tried.wrapping_add(1);
-        self.state = FollowerState::Down { until: Instant::now() + wait };
-        self.view.push(Event::Lost(wait));
-        self.view.disconnected();
-    }
-
-    /// Ends the follower and its session, and forgets the rooms and rosters of its user.
-    async fn end_for_user_change(&mut self) {
-        (self.view.rooms, self.view.rosters) = (Rooms::new(false), Rosters::default());
-        self.view.push(Event::Ended(Ending::user_changed()));
-        if let FollowerState::Up { socket, .. } = std::mem::replace(&mut self.state, FollowerState::Closed) {
-            socket.close().await;
-        }
     }
 
     fn handle_frame(&mut self, text: &str) {
@@ -602,12 +313,6 @@ impl Follower {
             Err(_) => {}
         }
     }
-}
-
-/// The wait in ms: `after` plus a random part of the second that it was rounded to.
-fn jittered_ms(after: Duration, fraction: f64) -> u64 {
-    let within = Duration::from_secs(1).mul_f64(fraction.clamp(0.0, 1.0));
-    u64::try_from((after + within).as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

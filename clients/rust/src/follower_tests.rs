@@ -1,9 +1,10 @@
 //! How a follower stays connected, against servers that close connections, reject tokens or go silent.
 
 use super::*;
+use crate::{Ending, Server};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use futures::{SinkExt as _, StreamExt as _};
-use serde_json::json;
+use serde_json::{Map, Value, json};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio_tungstenite::tungstenite::{
     Message,
