@@ -35,6 +35,15 @@ pub struct Setting<'a> {
     pub expires_in_s: Option<u32>,
 }
 
+impl Setting<'_> {
+    /// The request with `show_offline`. That cannot be a field: applications construct this struct with all of them.
+    pub(crate) fn shown_offline(&self) -> Value {
+        let mut body = json!(self);
+        body["show_offline"] = true.into();
+        body
+    }
+}
+
 impl From<Choice> for Setting<'_> {
     fn from(status: Choice) -> Self {
         Self { status, ..Self::default() }

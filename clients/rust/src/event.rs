@@ -1,6 +1,6 @@
 //! What a follower delivers to its caller.
 
-use crate::{Choice, Presence};
+use crate::{Choice, Dnd, Presence};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::time::Duration;
@@ -45,8 +45,10 @@ pub enum Update {
     Roster(Box<RosterChange>),
     /// The user is no longer a member of this group, so it is no longer followed.
     Unfollowed(String),
-    /// The user's manual status, for a stream that was opened with [`setting`](crate::StreamOptions::setting).
+    /// The user's manual status, if the [follower](crate::Following::setting) or the [stream](crate::StreamOptions::setting) requests it.
     ManualStatus(Box<ManualStatus>),
+    /// The user's snooze and quiet hours, with the same option. A reconnect resets them, and delivers them again if they still exist.
+    Dnd(Box<Dnd>),
 }
 
 /// The status that the user has chosen, on any device.
@@ -62,6 +64,9 @@ pub struct ManualStatus {
     pub meta: Map<String, Value>,
     /// When it is cleared, Unix ms.
     pub expires_at: Option<u64>,
+    /// Whether the text and the metadata stay visible while the user is offline.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub show_offline: bool,
 }
 
 impl ManualStatus {

@@ -137,6 +137,11 @@ impl Client {
         self.parse_presence(self.put(&format!("/v1/users/{user}/status"), setting))
     }
 
+    /// Like [`set_status`](Self::set_status), but the text and the metadata stay visible while the user is offline.
+    pub fn set_status_shown_offline(&self, user: &str, setting: &Setting<'_>) -> Answer<'static, Presence<'static>> {
+        self.parse_presence(self.put(&format!("/v1/users/{user}/status"), &setting.shown_offline()))
+    }
+
     /// Clears the manual status of `user`, so that the status is automatic again. Returns the presence that others see.
     pub fn clear_status(&self, user: &str) -> Answer<'static, Presence<'static>> {
         self.parse_presence(self.delete(&format!("/v1/users/{user}/status")))

@@ -36,6 +36,7 @@
 mod backoff;
 mod change_feed;
 pub mod command;
+mod dnd;
 mod event;
 mod follower;
 mod frame;
@@ -59,6 +60,7 @@ mod view;
 pub use backoff::{Backoff, fraction};
 pub use change_feed::{Everybody, EverybodyEvent};
 pub use command::{Choice, Setting};
+pub use dnd::{Dnd, DndPeriod, DndSchedule, Weekday};
 pub use event::{Ending, Event, ManualStatus, Member, PresenceUpdate, RoomChange, RosterChange, Update};
 pub use follower::{Follower, Following};
 pub use frame::{Frame, Presence, Status, UnreadableFrame};

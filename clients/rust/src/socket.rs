@@ -158,7 +158,7 @@ impl Socket {
     /// Connects, and waits for the server's welcome.
     pub fn open<'a>(options: &'a SocketOptions<'a>) -> Answer<'a, (Self, Welcome), SocketError> {
         Box::pin(async move {
-            Self::open_with_details(options, None, false, CONNECT_TIMEOUT)
+            Self::open_with_details(options, None, false, false, CONNECT_TIMEOUT)
                 .await
                 .map(|(socket, welcome, _)| (socket, welcome))
         })
@@ -169,6 +169,7 @@ impl Socket {
         options: &SocketOptions<'_>,
         ping_interval: Option<Duration>,
         mut is_idle: bool,
+        watches_setting: bool,
         limit: Duration,
     ) -> Result<(Self, Welcome, WelcomeDetails), SocketError> {
         let config = WebSocketConfig::default()
@@ -179,6 +180,7 @@ impl Socket {
             let mut url = connect_url(options);
             url.query_pairs_mut().extend_pairs(ping_ms.map(|ms| ("ping_ms", ms.to_string())));
             url.query_pairs_mut().extend_pairs(is_idle.then_some(("activity", "idle")));
+            url.query_pairs_mut().extend_pairs(watches_setting.then_some(("setting", "true")));
             match Self::open_url(options.server, options.token, url, config, limit).await {
                 // Nodes before 0.4.0 reject `activity`, and those before 0.2.0 also `ping_ms`.
                 Err(SocketError::Refused(ClientError::Refused { status: 400, .. })) if is_idle => is_idle = false,

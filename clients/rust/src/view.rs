@@ -3,7 +3,7 @@
 //! Reports each change once: a known version is reported again only if it is 0 or its `stale` flag has changed.
 
 use crate::{
-    Event, Frame, ManualStatus, Presence, PresenceUpdate, Update, command, rooms::Rooms, rosters::Rosters,
+    Dnd, Event, Frame, ManualStatus, Presence, PresenceUpdate, Update, command, rooms::Rooms, rosters::Rosters,
     stale::StaleMarks,
 };
 use rollcall_presence::limits::WATCH_FRAME_MAX_IDS;
@@ -16,6 +16,8 @@ use tokio::time::Instant;
 
 pub(crate) struct View {
     watches_contacts: bool,
+    /// Whether the caller was last told of a snooze or a schedule.
+    has_dnd: bool,
     pub(crate) versions: BTreeMap<String, (u64, bool)>,
     /// Users that were watched by name while the contacts are followed. The snapshot of the contacts lacks them.
     named: BTreeSet<String>,
@@ -36,6 +38,7 @@ impl View {
         let (versions, named, unconfirmed, rosters, pending) = Default::default();
         Self {
             watches_contacts,
+            has_dnd: false,
             versions,
             named,
             unconfirmed,
@@ -75,6 +78,10 @@ impl View {
             self.unconfirmed = self.versions.keys().filter(|user| !self.named.contains(*user)).cloned().collect();
         }
         self.not_before = None;
+        // A new connection gets no frame if both are gone.
+        if std::mem::take(&mut self.has_dnd) {
+            self.pending.push_back(Update::Dnd(Box::default()));
+        }
     }
 
     /// The snapshot after [`watch_contacts`](Self::watch_contacts) lacks the unchanged contacts, and `unwatched` names the removed ones.
@@ -95,6 +102,11 @@ impl View {
             "members" | "room" | "removed" => self.pending.extend(self.rooms.handle_frame(text).map(Update::Event)),
             "roster" | "group" | "unfollowed" => self.pending.extend(self.rosters.handle_frame(text)),
             "setting" => self.pending.extend(ManualStatus::from_frame(text).map(Update::ManualStatus)),
+            "dnd" => {
+                let Some(dnd) = Dnd::from_frame(text) else { return };
+                self.has_dnd = *dnd != Dnd::default();
+                self.pending.push_back(Update::Dnd(dnd));
+            }
             "ok" => self.rooms.handle_ok(frame.id),
             "error" => {
                 let after = frame.after_ms.map(Duration::from_millis).or_else(|| frame.retry_delay());

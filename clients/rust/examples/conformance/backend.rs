@@ -3,7 +3,7 @@
 use crate::request::{Outcome, Request, error_code};
 use futures::FutureExt as _;
 use rollcall_client::{
-    Client, ClientError, Event, Everybody, EverybodyEvent, Gateway, GatewayError, GatewayOptions, PresenceUpdate,
+    Client, ClientError, Dnd, Event, Everybody, EverybodyEvent, Gateway, GatewayError, GatewayOptions, PresenceUpdate,
     Setting, Stream, StreamOptions, Update,
 };
 use serde::Serialize;
@@ -18,6 +18,7 @@ use tokio::{
 #[derive(Default, Serialize)]
 struct View {
     presences: Map<String, Value>,
+    dnd: Option<Box<Dnd>>,
     resets: u32,
     error: Option<String>,
     /// A join or follow, whose outcome arrives as an update.
@@ -80,7 +81,7 @@ impl Backend {
             }
             ("stream_open", _) => {
                 let rooms: Vec<_> = request.rooms.iter().map(String::as_str).collect();
-                let options = StreamOptions::from(request.user.as_str()).rooms(&rooms);
+                let options = StreamOptions::from(request.user.as_str()).rooms(&rooms).setting(request.setting);
                 let opening = self.gateway.lock().await.as_ref().ok_or("closed")?.open(options);
                 let (stream, view) = (Arc::new(opening.await?), SharedView::default());
                 self.readers.lock().await.spawn(read_stream(stream.clone(), view.clone()));
@@ -105,7 +106,8 @@ impl Backend {
             }
             ("stream_queue_status", Some((stream, _))) => drop(stream.set_status(&setting)),
             ("stream_status", Some((stream, _))) => {
-                let call = stream.set_status(&setting);
+                let set = if request.show_offline { Stream::set_status_shown_offline } else { Stream::set_status };
+                let call = set(&stream, &setting);
                 match request.close.as_deref() {
                     Some("stream") => drop(stream.close()),
                     Some(_) => drop(self.gateway.lock().await.take().map(Gateway::close)),
@@ -145,6 +147,7 @@ async fn read_stream(stream: Arc<Stream>, view: SharedView) {
             (Ok(Update::Event(Event::Room(change))), view) => view.settle(Ok(change.room)),
             (Ok(Update::Roster(change)), view) => view.settle(Ok(change.group)),
             (Ok(Update::Event(Event::Refused(code, _))), view) => view.settle(Err(code)),
+            (Ok(Update::Dnd(dnd)), view) => view.dnd = Some(dnd),
             (Ok(_), _) => {}
             (Err(error), view) => return view.error = Some(error_code(&error)),
         }

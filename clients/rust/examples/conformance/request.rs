@@ -1,6 +1,6 @@
 //! The runner's requests, and the responses to them.
 
-use rollcall_client::{Choice, GatewayError, Server, SessionUpdate, TokenError, TokenSource};
+use rollcall_client::{Choice, DndSchedule, GatewayError, Server, SessionUpdate, TokenError, TokenSource};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
@@ -20,6 +20,10 @@ pub(crate) struct Request {
     meta: Option<Map<String, Value>>,
     pub(crate) status: Choice,
     pub(crate) text: Option<String>,
+    pub(crate) show_offline: bool,
+    pub(crate) setting: bool,
+    pub(crate) expires_in_s: u32,
+    pub(crate) schedule: Option<DndSchedule>,
     pub(crate) room: String,
     pub(crate) rooms: Vec<String>,
     pub(crate) state: Map<String, Value>,

@@ -1,7 +1,7 @@
 //! A user's client: a `Follower`, and what an app would show of it.
 
 use crate::request::{Outcome, Request};
-use rollcall_client::{Event, Follower, Following, Setting, Status};
+use rollcall_client::{Client, ClientError, Dnd, Event, Follower, Following, ManualStatus, Setting, Status, Update};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -9,6 +9,9 @@ use tokio::sync::mpsc::UnboundedReceiver;
 #[derive(Default)]
 struct App {
     follower: Option<Follower>,
+    client: Option<Client>,
+    status: Option<Box<ManualStatus>>,
+    dnd: Option<Box<Dnd>>,
     state: &'static str,
     error: Option<String>,
     presences: Map<String, Value>,
@@ -20,7 +23,12 @@ pub(crate) async fn serve(mut requests: UnboundedReceiver<Request>) {
     let mut app = App::default();
     loop {
         tokio::select! {
-            Some(event) = async { Some(app.follower.as_mut()?.recv().await) } => app.show(event),
+            Some(update) = async { Some(app.follower.as_mut()?.recv_update().await) } => match update {
+                Update::Event(event) => app.show(event),
+                Update::ManualStatus(status) => app.status = Some(status),
+                Update::Dnd(dnd) => app.dnd = Some(dnd),
+                _ => {}
+            },
             Some(request) = requests.recv() => request.respond(app.handle(&request).await),
             else => return,
         }
@@ -54,7 +62,9 @@ impl App {
         match request.op.as_str() {
             "connect" => {
                 let (first, others) = request.servers()?;
-                let mut following = Following::contacts(first, request.tokens()).or_at(others).online_on("desktop");
+                self.client = Some(Client::new(first.clone(), request.tokens())?);
+                let mut following =
+                    Following::contacts(first, request.tokens()).or_at(others).online_on("desktop").setting(true);
                 if let Some(ms) = request.ping_ms {
                     following = following.ping_interval(Duration::from_millis(ms));
                 }
@@ -64,7 +74,11 @@ impl App {
             "set_activity" | "set_meta" => self.follower()?.update_session(request.session_update()).await,
             "set_status" => {
                 let setting = Setting { text: request.text.as_deref(), ..request.status.into() };
-                self.follower()?.set_status(&setting).await;
+                let set = if request.show_offline { Follower::set_status_shown_offline } else { Follower::set_status };
+                set(self.follower()?, &setting).await;
+            }
+            "get_dnd" | "snooze" | "set_dnd_schedule" | "end_dnd" => {
+                return call_dnd(self.client.as_ref().ok_or("closed")?, request).await;
             }
             "join" => {
                 self.rooms.push(room.clone());
@@ -103,7 +117,25 @@ impl App {
             Some((id, presences.map(|(user, presence)| (user, name(presence.status))).collect::<Value>()))
         });
         let (rooms, rosters): (Value, Value) = (rooms.collect(), rosters.collect());
-        json!({"state": self.state, "error": self.error, "presences": self.presences, "rooms": rooms, "rosters": rosters})
+        let (my_status, show_offline) = self.status.as_ref().map(|own| (own.status, own.show_offline)).unzip();
+        json!({
+            "state": self.state, "error": self.error, "presences": self.presences, "rooms": rooms, "rosters": rosters,
+            "my_status": my_status, "show_offline": show_offline, "dnd": self.dnd,
+        })
+    }
+}
+
+async fn call_dnd(client: &Client, request: &Request) -> Outcome {
+    let call = match (request.op.as_str(), &request.schedule) {
+        ("get_dnd", _) => client.dnd("me"),
+        ("snooze", _) => client.snooze("me", request.expires_in_s),
+        ("end_dnd", _) => client.end_dnd("me"),
+        (_, Some(schedule)) => client.set_dnd_schedule("me", schedule),
+        (_, None) => client.delete_dnd_schedule("me"),
+    };
+    match call.await {
+        Err(ClientError::Refused { code, .. }) => Err(code.into()),
+        result => Ok(json!(result?)),
     }
 }
 

@@ -14,6 +14,7 @@ pub struct Following {
     pub(super) watched: Option<Vec<String>>,
     pub(super) ping_interval: Option<Duration>,
     pub(super) marks_stale: bool,
+    pub(super) watches_setting: bool,
 }
 
 impl Following {
@@ -27,6 +28,7 @@ impl Following {
             watched: None,
             ping_interval: None,
             marks_stale: true,
+            watches_setting: false,
         }
     }
 
@@ -55,6 +57,12 @@ impl Following {
     #[must_use]
     pub fn mark_stale(self, marks_stale: bool) -> Self {
         Self { marks_stale, ..self }
+    }
+
+    /// Sets whether [`recv_update`](crate::Follower::recv_update) delivers the user's manual status, snooze and quiet hours.
+    #[must_use]
+    pub fn setting(self, watches_setting: bool) -> Self {
+        Self { watches_setting, ..self }
     }
 
     /// Requests fewer pings, which saves battery. Both sides then take that much longer to notice a silent loss of the connection.

@@ -48,6 +48,7 @@ impl Follower {
         let watched = watched.as_deref().unwrap_or_default();
         frames.extend(watched.chunks(WATCH_FRAME_MAX_IDS).map(|users| self.view.watch(WATCH_ID, users)));
         let (earlier, held, is_idle) = (self.identity.clone(), self.held_token.clone(), Arc::clone(&self.is_idle));
+        let watches_setting = self.following.watches_setting;
         Box::pin(async move {
             let token = fetch_or_reuse(tokens, held).await?;
             if earlier.as_ref().is_some_and(|earlier| earlier.excludes(&token.token)) {
@@ -63,7 +64,7 @@ impl Follower {
             };
             let is_idle = options.session && is_idle.load(Ordering::Relaxed);
             let (mut socket, welcome, details) =
-                Socket::open_with_details(&options, ping_interval, is_idle, limit).await?;
+                Socket::open_with_details(&options, ping_interval, is_idle, watches_setting, limit).await?;
             if earlier.is_some_and(|earlier| earlier.user != details.user) {
                 socket.close().await;
                 return Err(SocketError::Refused(UserChanged.into()));

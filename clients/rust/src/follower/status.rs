@@ -13,8 +13,17 @@ impl Follower {
     /// Sets the user's manual status. The newest one is repeated until the server confirms it, or rejects it with [`Event::Refused`].
     /// Joins, room states and session updates wait until [`recv`](Self::recv) has received the confirmation of `Invisible`.
     pub fn set_status(&mut self, setting: &Setting<'_>) -> BoxFuture<'_, ()> {
+        self.choose_status(json!(setting))
+    }
+
+    /// Like [`set_status`](Self::set_status), but the text and the metadata stay visible while the user is offline.
+    pub fn set_status_shown_offline(&mut self, setting: &Setting<'_>) -> BoxFuture<'_, ()> {
+        self.choose_status(setting.shown_offline())
+    }
+
+    fn choose_status(&mut self, setting: Value) -> BoxFuture<'_, ()> {
         let hiding = self.status.take().filter(|earlier| earlier.hides);
-        self.queue_status(json!(setting), hiding.map(|earlier| earlier.fallback.unwrap_or(earlier.setting)));
+        self.queue_status(setting, hiding.map(|earlier| earlier.fallback.unwrap_or(earlier.setting)));
         Box::pin(self.send_due())
     }
 

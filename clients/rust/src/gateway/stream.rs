@@ -107,7 +107,15 @@ impl Stream {
     ///
     /// It is queued at once, and still sent if the stream is [closed](Self::close) or dropped next.
     pub fn set_status(&self, setting: &Setting<'_>) -> Done<'_> {
-        let setting = json!(setting);
+        self.choose_status(json!(setting))
+    }
+
+    /// Like [`set_status`](Self::set_status), but the text and the metadata stay visible while the user is offline.
+    pub fn set_status_shown_offline(&self, setting: &Setting<'_>) -> Done<'_> {
+        self.choose_status(setting.shown_offline())
+    }
+
+    fn choose_status(&self, setting: Value) -> Done<'_> {
         if let Err(error) = check_size(&setting) {
             return Box::pin(ready(Err(error)));
         }

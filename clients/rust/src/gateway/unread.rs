@@ -16,6 +16,7 @@ enum Subject {
     Room(String),
     Group(String),
     ManualStatus,
+    Dnd,
 }
 
 impl Subject {
@@ -25,6 +26,7 @@ impl Subject {
             Update::Event(Event::Room(change)) => Some(Self::Room(change.room.clone())),
             Update::Roster(change) => Some(Self::Group(change.group.clone())),
             Update::ManualStatus(_) => Some(Self::ManualStatus),
+            Update::Dnd(_) => Some(Self::Dnd),
             _ => None,
         }
     }
