@@ -1,7 +1,7 @@
 //! How a follower stays connected, against servers that close connections, reject tokens or go silent.
 
 use super::*;
-use crate::{Ending, Server};
+use crate::{Ending, Server, TokenSource, token::HandshakeToken};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use futures::{SinkExt as _, StreamExt as _};
 use serde_json::{Map, Value, json};
