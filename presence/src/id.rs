@@ -218,7 +218,7 @@ impl MemberId {
     /// Creates an id from a hash.
     #[must_use]
     pub fn from_hash(hash: [u8; 12]) -> Self {
-        Self(hash.iter().map(|byte| alloc::format!("{byte:02x}")).collect::<String>().into())
+        Self(base16ct::lower::encode_string(&hash).into())
     }
 }
 

@@ -112,7 +112,7 @@ const OF_THE_SERVER: [(&str, &str); 8] = [
 ];
 
 /// The only crates that `presence` may depend on.
-const PURE: [&str; 4] = ["bincode", "serde", "siphasher", "thiserror"];
+const PURE: [&str; 5] = ["base16ct", "bincode", "serde", "siphasher", "thiserror"];
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")

@@ -51,11 +51,7 @@ use hyper::upgrade::OnUpgrade;
 pub(crate) use outbound::{fit_count, goodbye_json};
 use rollcall_presence::{Activity, Device};
 use socket::ServedSocket;
-use std::{
-    hash::{BuildHasher, RandomState},
-    sync::Arc,
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 pub(crate) use timers::{ConnectionTimers, Due};
 
 /// Parses any text as a frame.
@@ -130,7 +126,7 @@ where
             }
             if problem.code == Code::RateLimited {
                 // Many clients may share the address. They must not retry immediately, or all at the same time.
-                let spread = RandomState::new().hash_one(()) % RETRY_SPREAD_MS;
+                let spread = rand::random_range(0..RETRY_SPREAD_MS);
                 problem.after_ms = problem.after_ms.map(|after| after.max(RETRY_MIN_MS) + spread);
                 tokio::time::sleep(RATE_LIMITED_DELAY).await;
             }

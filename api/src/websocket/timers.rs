@@ -11,7 +11,6 @@ use crate::{
 };
 use rollcall_presence::UnixMs;
 use std::{
-    hash::{BuildHasher, RandomState},
     pin::Pin,
     task::{Context, Poll},
     time::Duration,
@@ -132,7 +131,7 @@ impl ConnectionTimers {
 
     /// Handles the removal of the signing key: the token expires soon, unless the client sends a new one before.
     pub(crate) fn revoked(&mut self) {
-        let after = RandomState::new().hash_one(()) % REVOKED_SPREAD_MS;
+        let after = rand::random_range(0..REVOKED_SPREAD_MS);
         self.expires(self.expires_at.min(self.clock.now_ms().saturating_add(after)));
     }
 

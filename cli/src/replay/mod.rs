@@ -157,7 +157,7 @@ fn load_script(options: &ReplayOptions, open_files: u64) -> Result<(Script, Stri
 fn fresh_prefix() -> Result<String, Failure> {
     let mut chosen = [0u8; 6];
     getrandom::fill(&mut chosen).map_err(Failure::failed)?;
-    let hexadecimal: String = chosen.iter().map(|byte| format!("{byte:02x}")).collect();
+    let hexadecimal = base16ct::lower::encode_string(&chosen);
     Ok(format!("r{hexadecimal}-"))
 }
 

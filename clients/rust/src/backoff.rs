@@ -30,10 +30,10 @@ impl Backoff {
     }
 }
 
-/// A random fraction from 0 up to 1, or 0.5 if the system provides no randomness.
+/// A random fraction from 0 up to 1.
 #[must_use]
 pub fn fraction() -> f64 {
-    getrandom::u32().map_or(0.5, |n| f64::from(n) / (f64::from(u32::MAX) + 1.0))
+    rand::random()
 }
 
 #[cfg(test)]

@@ -325,8 +325,7 @@ impl UnreachableSince {
 
 /// A random wait between half of `wait_ms` and all of it, so that nodes do not dial each other in lockstep.
 fn jittered(wait_ms: u64) -> Duration {
-    let random = getrandom::u32().unwrap_or(u32::MAX);
-    Duration::from_millis(wait_ms / 2 + wait_ms * u64::from(random) / (2 * u64::from(u32::MAX)))
+    Duration::from_millis(rand::random_range(wait_ms / 2..=wait_ms))
 }
 
 async fn run_lane(context: &LinkContext, member: &Arc<DialedMember>, lane: Lane) -> Result<String, DialFailure> {

@@ -2,10 +2,7 @@
 //! The load balancer decides where they reconnect. Nothing is stored, so a restart ends a node's part.
 
 use crate::{
-    base::{
-        limits::{REPORT_DEADLINE_MS, RETRY_AFTER_MS, TICK_MS},
-        token::jitter,
-    },
+    base::limits::{REPORT_DEADLINE_MS, RETRY_AFTER_MS, TICK_MS},
     edge::node::Node,
     wire::{
         peer::{PeerReply, PeerRequest},
@@ -155,7 +152,7 @@ pub(crate) fn tick(node: &Node) {
         return surplus.end();
     }
     // The batches already spread the reconnects, so clients need not wait long.
-    let after_ms = jitter(TICK_MS);
+    let after_ms = || rand::random_range(0..TICK_MS);
     for number in surplus.next_batch(node.registry.count(), node.clock.monotonic_ms()) {
         if let Some(outbox) = node.registry.outbox(number) {
             outbox.goodbye(GoodbyeReason::Drain, after_ms());

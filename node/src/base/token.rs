@@ -1,4 +1,4 @@
-//! Random secrets: session ids and resume tokens. Also random delays for clients that reconnect.
+//! Random secrets: session ids and resume tokens.
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use rollcall_presence::SessionId;
@@ -38,14 +38,4 @@ pub(crate) fn generate() -> Result<SessionSecrets, NoRandomness> {
 #[must_use]
 pub(crate) fn hash(token: &str) -> [u8; 32] {
     Sha256::digest(token.as_bytes()).into()
-}
-
-/// Random delays below `spread_ms`, so that clients that are sent away do not all reconnect at once.
-pub(crate) fn jitter(spread_ms: u64) -> impl Fn() -> u64 {
-    move || {
-        let mut bytes = [0u8; 8];
-        // Without randomness all clients reconnect at once. That must not keep a node from stopping.
-        let _ = getrandom::fill(&mut bytes);
-        u64::from_le_bytes(bytes) % spread_ms.max(1)
-    }
 }

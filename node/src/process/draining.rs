@@ -46,7 +46,7 @@ pub async fn watch_isolation(node: Arc<Node>, peers: Arc<PeerNodes>) {
             "isolated from the cluster; disconnecting clients so that they reconnect to other nodes"
         );
         node.admission.set_isolated(true);
-        node.registry.goodbye_all(GoodbyeReason::Isolated, crate::base::token::jitter(RECONNECT_JITTER_MS));
+        node.registry.goodbye_all(GoodbyeReason::Isolated, || rand::random_range(0..RECONNECT_JITTER_MS));
         if reaches_majority.wait_for(|reaches_majority| *reaches_majority).await.is_err() {
             return;
         }
@@ -148,7 +148,7 @@ fn stop_batch_size(connections: usize) -> usize {
 
 /// Sends some clients to other nodes, and waits until the next batch is due.
 async fn close_batch(batch: &[Arc<Outbox>]) {
-    let after = crate::base::token::jitter(RECONNECT_JITTER_MS);
+    let after = || rand::random_range(0..RECONNECT_JITTER_MS);
     batch.iter().for_each(|outbox| outbox.goodbye(GoodbyeReason::Drain, after()));
     sleep(Duration::from_millis(DRAIN_BATCH_MS)).await;
 }

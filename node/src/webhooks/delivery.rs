@@ -5,7 +5,7 @@ use super::{
     attempt::{DeliveryAttempt, Item, ItemOutcome, Plan, Response},
     backoff::Backoff,
     context::Context,
-    receiver::{Backlog, RequestLog, random},
+    receiver::{Backlog, RequestLog},
     rejections::Rejections,
     stream::Stream,
 };
@@ -136,7 +136,7 @@ impl<K: Key> Delivery<K> {
         }
         self.fall_behind();
         let (outcomes, stall) = self.run_attempt(items, plan).await;
-        let (moment, random) = (self.stream.receiver.moment(&*self.context.clock), random());
+        let (moment, random) = (self.stream.receiver.moment(&*self.context.clock), rand::random::<u64>());
         let (since, mut rejected, mut undelivered) = (self.behind_since.unwrap_or_default(), Vec::new(), Vec::new());
         for (item, outcome) in outcomes {
             match outcome {
@@ -190,11 +190,11 @@ impl<K: Key> Delivery<K> {
             self.rejections.remove(key);
         }
         // `failures` only selects the items that serve as probes.
-        let failures = u32::try_from(random() >> 32).unwrap_or_default();
+        let failures = rand::random::<u32>();
         let plan = Plan { is_retry: true, may_probe, failures, ..Plan::default() };
         let (outcomes, stall) = self.run_attempt(items, plan).await;
         receiver.status.lock().seems_down |= stall.is_some();
-        let (now, random) = (self.context.clock.monotonic_ms(), random());
+        let (now, random) = (self.context.clock.monotonic_ms(), rand::random::<u64>());
         let (mut accepted, mut rejected) = (Vec::new(), Vec::new());
         for (item, outcome) in outcomes {
             if outcome == ItemOutcome::Accepted {

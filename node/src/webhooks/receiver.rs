@@ -7,10 +7,7 @@ use super::{
     http::{self, RETRY_AFTER_MAX},
     signature::Secrets,
 };
-use crate::{
-    base::{http_client::HttpClient, token::jitter},
-    time::clock::Clock,
-};
+use crate::{base::http_client::HttpClient, time::clock::Clock};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use reqwest::{StatusCode, header::RETRY_AFTER};
@@ -87,11 +84,6 @@ impl RequestLog {
             tokio::time::sleep(Duration::from_millis(1_001 - now % 1_000)).await;
         }
     }
-}
-
-/// A random number for the jitter of a backoff.
-pub(super) fn random() -> u64 {
-    jitter(u64::MAX)()
 }
 
 impl Receiver {
@@ -216,7 +208,6 @@ fn envelope(event: &str, data: &str, at: UnixMs) -> (String, String) {
     let at = i64::try_from(at).ok().and_then(chrono::DateTime::from_timestamp_millis).unwrap_or_default();
     let at = at.to_rfc3339_opts(chrono::SecondsFormat::Secs, true);
     let body = format!("{{\"type\":\"{event}\",\"timestamp\":\"{at}\",\"data\":{data}}}");
-    let id =
-        Sha256::digest(body.as_bytes()).iter().take(16).fold("msg_".to_owned(), |id, byte| format!("{id}{byte:02x}"));
+    let id = format!("msg_{}", base16ct::lower::encode_string(&Sha256::digest(body.as_bytes())[..16]));
     (id, body)
 }

@@ -8,7 +8,7 @@ use super::{
     backoff::Backoff,
     context::Context,
     partitions::{FIRST, TICK, UPDATE_CONCURRENCY, update},
-    receiver::{RequestLog, random},
+    receiver::RequestLog,
     stream::Stream,
 };
 use crate::{
@@ -191,7 +191,7 @@ impl ResetSender {
         }
         let (webhook, error) = (&self.stream.name, &self.log.error);
         tracing::warn!(%webhook, event, %error, "webhook reset failed and will be retried");
-        self.backoff.fail(receiver.moment(clock), random());
+        self.backoff.fail(receiver.moment(clock), rand::random::<u64>());
         if matches!(response, Response::Rejected | Response::TooLarge) {
             self.record_rejection(event);
         }

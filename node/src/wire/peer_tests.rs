@@ -16,6 +16,7 @@ use crate::wire::{
     },
     stats::RecentPoint,
 };
+use base16ct::lower::encode_string as hex;
 use rollcall_presence::{
     Activity, Device, MemberId, Meta, PublicPresence, SessionStatus, Status, StatusSetting, Viewer,
 };
@@ -27,10 +28,6 @@ fn user(name: &str) -> UserId {
 fn leader_term() -> LeaderTerm {
     let instance = NodeInstance { node: NodeName::new("n1").unwrap(), generation: 2 };
     LeaderTerm { instance, term: 3, number: 4 }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn room() -> RoomId {

@@ -3,6 +3,7 @@
 //! With such a change, existing disks would be misread. Change the golden bytes only together with a migration.
 
 use crate::step::{connection, device, key, meta, session, user};
+use base16ct::lower::encode_string as hex;
 use rollcall_presence::{
     Activity, Audience, Command, CommandReply, Correction, EndCause, Entry, GatewayId, HistoryEntry, Intent, KeyTable,
     Ledger, ListChanges, ListKind, ManualStatus, Meta, Policy, Privacy, Profile, PublicPresence, Reason, Rejection,
@@ -15,13 +16,6 @@ use rollcall_presence::{
     record::{SessionMeta, SessionStream, Shown},
 };
 use std::fmt::{Debug, Write as _};
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        write!(text, "{byte:02x}").unwrap();
-        text
-    })
-}
 
 /// Checks that `value` is encoded as `golden`, whose blanks are ignored, and that it can be decoded again.
 #[track_caller]

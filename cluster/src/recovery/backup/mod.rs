@@ -164,10 +164,7 @@ fn decode_item(sealed: &[u8]) -> Result<Item, BackupError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn hex(bytes: &[u8]) -> String {
-        bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-    }
+    use base16ct::lower::encode_string as hex;
 
     #[test]
     fn the_bytes_of_a_file_are_pinned() {

@@ -6,7 +6,7 @@ use rollcall_presence::{HistoryEntry, Reason, TrueStatus, UserId, UserRecord};
 /// Checks the format version and the payload of a row.
 fn assert_row(sealed: &[u8], format: u8, hex: &str) {
     let (found, payload) = envelope::open_row(sealed, u8::MAX).unwrap();
-    let payload: String = payload.iter().map(|byte| format!("{byte:02x}")).collect();
+    let payload = base16ct::lower::encode_string(payload);
     assert_eq!((found, payload), (format, hex.replace(' ', "")));
 }
 

@@ -194,7 +194,7 @@ fn shortened(value: String) -> String {
     if value.len() <= VALUE_MAX_BYTES {
         return value;
     }
-    let hash: String = Sha256::digest(&value)[..8].iter().map(|byte| format!("{byte:02x}")).collect();
+    let hash = base16ct::lower::encode_string(&Sha256::digest(&value)[..8]);
     let end = (0..=VALUE_MAX_BYTES).rev().find(|end| value.is_char_boundary(*end)).unwrap_or(0);
     format!("{}… (hash {hash})", &value[..end])
 }

@@ -5,10 +5,7 @@ use super::{
     majority::{self, is_majority},
 };
 use crate::{
-    base::{
-        limits::{EPOCH_CLAIM_JITTER_MS, EPOCH_CLAIMS_MAX},
-        token,
-    },
+    base::limits::{EPOCH_CLAIM_JITTER_MS, EPOCH_CLAIMS_MAX},
     edge::{
         connections::{connection::LiveConnection, opening::ConnectionGuard},
         node::Node,
@@ -91,7 +88,7 @@ pub(super) async fn resume(node: &Arc<Node>, gateway: GatewayId) -> Result<Grant
         lost_epoch = Some(grant.epoch);
         match claim(node, gateway, grant).await {
             Err(error) if error == REPLACED => {
-                sleep(Duration::from_millis(token::jitter(EPOCH_CLAIM_JITTER_MS)())).await
+                sleep(Duration::from_millis(rand::random_range(0..EPOCH_CLAIM_JITTER_MS))).await
             }
             result => return result,
         }

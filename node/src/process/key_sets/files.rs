@@ -17,7 +17,7 @@ pub(super) const DIRECTORY: &str = "key-sets";
 /// The file of a set. Its name depends on the URL too, so that keys from a URL that is no longer configured are not restored.
 pub(super) fn path(directory: &Path, set: &RemoteKeySet) -> PathBuf {
     let hash = Sha256::digest(codec::encode(&(&set.issuer, &set.jwks_url)));
-    let name: String = hash[..16].iter().map(|byte| format!("{byte:02x}")).collect();
+    let name = base16ct::lower::encode_string(&hash[..16]);
     directory.join(name).with_extension("json")
 }
 

@@ -49,7 +49,7 @@ pub fn read(path: &Path) -> Result<Vec<u8>, KeyFileError> {
 fn create(path: &Path) -> io::Result<Vec<u8>> {
     let mut key = [0u8; KEY_BYTES];
     getrandom::fill(&mut key).map_err(io::Error::other)?;
-    let mut content: Vec<u8> = key.iter().flat_map(|byte| format!("{byte:02x}").into_bytes()).collect();
+    let mut content = base16ct::lower::encode_string(&key).into_bytes();
     content.push(b'\n');
     match atomic_file::create_new(path, &content) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),

@@ -10,10 +10,7 @@ use crate::{
         stats_sources::StatsSources,
         status::ClusterView,
     },
-    base::{
-        limits::{RECONNECT_JITTER_MS, TICK_MS},
-        token,
-    },
+    base::limits::{RECONNECT_JITTER_MS, TICK_MS},
     edge::node::Node,
     home::{effective_settings::EffectiveSettings, raft_group::RaftGroup, watches::fanout::Fanout},
     process::{
@@ -206,7 +203,7 @@ impl NodeCore {
         let is_alone = self.cluster.placement().borrow().members.len() <= 1;
         let reason = if is_alone { GoodbyeReason::Shutdown } else { GoodbyeReason::Drain };
         node.rooms.withdraw_counted_members().await;
-        node.registry.goodbye_all(reason, token::jitter(RECONNECT_JITTER_MS));
+        node.registry.goodbye_all(reason, || rand::random_range(0..RECONNECT_JITTER_MS));
         let left = async {
             while !node.registry.have_all_ended() {
                 sleep(Duration::from_millis(TICK_MS)).await;
