@@ -5,6 +5,7 @@
 
 mod auth_rules;
 pub mod compared;
+mod constraint;
 mod injected;
 mod lenient_values;
 pub mod load;
