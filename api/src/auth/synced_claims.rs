@@ -4,38 +4,40 @@
 //! A token whose list changed nothing does not move the user's mark. An older token can then still change the list on another node, and
 //! this one has to set it again. Entries therefore expire.
 
-use parking_lot::Mutex;
+use quick_cache::sync::Cache;
 use rollcall_presence::{UserId, groups::renewal_interval_ms};
-use std::{collections::HashMap, time::Duration};
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// How long a token counts as synchronized.
 const VALID_FOR: Duration = Duration::from_secs(10);
-/// The number of users at which all are forgotten. This covers the busiest clients of a node in a few MiB.
+/// The users that are remembered. This covers the busiest clients of a node in a few MiB.
 const USERS_MAX: usize = 28_672;
 
 /// For each user, the digest of the last claim that was synchronized, and until when that counts.
-#[derive(Debug, Default)]
-pub(crate) struct SyncedClaims(Mutex<HashMap<UserId, (u64, Instant)>>);
+#[derive(Debug)]
+pub(crate) struct SyncedClaims(Cache<UserId, (u64, Instant)>);
+
+impl Default for SyncedClaims {
+    fn default() -> Self {
+        Self(Cache::new(USERS_MAX))
+    }
+}
 
 impl SyncedClaims {
     pub(crate) fn contains(&self, user: &UserId, digest: u64) -> bool {
-        self.0.lock().get(user).is_some_and(|(synced, until)| *synced == digest && Instant::now() < *until)
+        self.0.get(user).is_some_and(|(synced, until)| synced == digest && Instant::now() < until)
     }
 
     /// Adds a claim. If its groups are kept for only `keep_s`, the entry expires in time for their renewal.
     pub(crate) fn insert(&self, user: &UserId, digest: u64, keep_s: Option<u64>) {
         let renewal = keep_s.map_or(VALID_FOR, |keep_s| Duration::from_millis(renewal_interval_ms(keep_s)));
-        let mut users = self.0.lock();
-        if users.len() >= USERS_MAX {
-            users.clear();
-        }
-        users.insert(user.clone(), (digest, Instant::now() + VALID_FOR.min(renewal)));
+        self.0.insert(user.clone(), (digest, Instant::now() + VALID_FOR.min(renewal)));
     }
 
     /// Forgets a user before a write, which may take effect even if it fails.
     pub(crate) fn remove(&self, user: &UserId) {
-        self.0.lock().remove(user);
+        self.0.remove(user);
     }
 }
 

@@ -4,60 +4,39 @@
 //! This serves the busiest clients. For the others, [`signature_cache`](super::signature_cache) saves the signature check.
 //!
 //! Each set of keys has its own cache, so a reload clears it, and so does a key that leaves a provider's set.
-//! Two generations limit its size: when the young one is full, the old one is dropped.
 
 use super::token::Identity;
-use parking_lot::Mutex;
+use quick_cache::sync::Cache;
 use rollcall_presence::UnixMs;
-use std::{collections::HashMap, mem, sync::Arc};
+use std::sync::Arc;
 
-/// Tokens in one generation. This covers the busiest clients of a node with at most 16 MiB of tokens in both.
-const GENERATION_MAX: usize = 4_096;
+/// The tokens that are cached. This covers the busiest clients of a node with at most 16 MiB of tokens.
+const TOKENS_MAX: usize = 8_192;
 /// The longest token that is cached, bytes. It allows for the many claims in an identity provider's tokens. Longer ones are verified every
 /// time.
 const TOKEN_MAX_BYTES: usize = 2_048;
 
-type Generation = HashMap<Box<str>, Arc<Identity>>;
-
-#[derive(Debug, Default)]
-struct Generations {
-    young: Generation,
-    old: Generation,
-}
-
 /// The cache of verified tokens.
-#[derive(Debug, Default)]
-pub(crate) struct TokenCache(Mutex<Generations>);
+#[derive(Debug)]
+pub(crate) struct TokenCache(Cache<Box<str>, Arc<Identity>>);
+
+impl Default for TokenCache {
+    fn default() -> Self {
+        Self(Cache::new(TOKENS_MAX))
+    }
+}
 
 impl TokenCache {
     /// The identity of `token` if the token is cached and not expired.
     pub(crate) fn look_up(&self, token: &str, now: UnixMs) -> Option<Arc<Identity>> {
-        let mut generations = self.0.lock();
-        let identity = match generations.young.get(token) {
-            Some(identity) => identity.clone(),
-            None => {
-                let (token, identity) = generations.old.remove_entry(token)?;
-                generations.insert(token, identity.clone());
-                identity
-            }
-        };
-        (now < identity.until).then_some(identity)
+        self.0.get(token).filter(|identity| now < identity.until)
     }
 
     /// Adds a verified token.
     pub(crate) fn remember(&self, token: &str, identity: &Arc<Identity>) {
         if token.len() <= TOKEN_MAX_BYTES {
-            self.0.lock().insert(token.into(), identity.clone());
+            self.0.insert(token.into(), identity.clone());
         }
-    }
-}
-
-impl Generations {
-    fn insert(&mut self, token: Box<str>, identity: Arc<Identity>) {
-        if self.young.len() >= GENERATION_MAX {
-            self.old = mem::take(&mut self.young);
-        }
-        self.young.insert(token, identity);
     }
 }
 
@@ -97,13 +76,11 @@ mod tests {
     #[test]
     fn what_is_used_stays_and_the_number_is_bounded() {
         let verified = TokenCache::default();
-        for n in 0..GENERATION_MAX * 5 {
+        for n in 0..TOKENS_MAX * 2 {
             verified.remember(&n.to_string(), &identity(10));
             assert!(verified.look_up("0", 9).is_some());
         }
-        assert!(verified.look_up("1", 9).is_none());
-        let generations = verified.0.lock();
-        assert!(generations.young.len() + generations.old.len() <= GENERATION_MAX * 2);
+        assert!(verified.0.len() <= TOKENS_MAX);
     }
 
     #[test]
