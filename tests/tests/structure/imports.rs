@@ -1,7 +1,8 @@
 //! Reads which files of a crate depend on which others.
 //!
 //! A file depends on the file that defines an item that it imports or names by a path. Re-exports are followed, so a `mod` or `pub use`
-//! line alone is no dependency. Items under `#[cfg(test)]` are skipped. Method calls are not seen, because that would need type inference.
+//! line alone is no dependency in [`graph`]. Items under `#[cfg(test)]` are skipped. Method calls are not seen, because that
+//! would need type inference.
 
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 use std::{
@@ -33,12 +34,24 @@ struct Crate(BTreeMap<Segments, Module>);
 
 /// The dependencies between the files of the library in `src`. Files are named relative to `src`.
 pub(super) fn graph(src: &Path) -> Graph {
+    graph_of(src, |module| module.paths.clone())
+}
+
+/// The same, but a file also depends on the items and modules that it re-exports.
+pub(super) fn graph_with_reexports(src: &Path) -> Graph {
+    // The added segment turns the path of a module into that of an item in it. After an item, it is ignored.
+    graph_of(src, |module| {
+        module.imports.values().map(|path| extended(path, &"*")).chain(module.paths.clone()).collect()
+    })
+}
+
+fn graph_of(src: &Path, paths: impl Fn(&Module) -> Vec<Segments>) -> Graph {
     let mut modules = Crate::default();
     modules.read_file(&[], &src.join("lib.rs"));
     let relative = |module: &Module| module.file.strip_prefix(src).unwrap().to_owned();
     let mut graph = Graph::new();
     for (name, module) in &modules.0 {
-        let used = module.paths.iter().filter_map(|path| modules.definer(name, path, IMPORTS_FOLLOWED_MAX));
+        let used = paths(module).into_iter().filter_map(|path| modules.definer(name, &path, IMPORTS_FOLLOWED_MAX));
         graph.entry(relative(module)).or_default().extend(used.filter(|used| used.file != module.file).map(relative));
     }
     graph

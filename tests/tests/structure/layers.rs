@@ -1,19 +1,23 @@
-//! Checks the layers of `node/` against the table in `docs/ARCHITECTURE.md`.
+//! Checks the layers of `node/`, `cluster/` and `api/` against their tables in `docs/ARCHITECTURE.md`.
+//!
+//! The layers of a crate are totally ordered, so a cycle between them always contains an upward import.
 
 use super::{
-    imports::{Graph, graph},
+    imports::{Graph, graph_with_reexports},
     read, root,
 };
-use std::path::Path;
+use std::{fs, path::Path};
 
-/// The directories of `node/src/` in the order of the table, from top to bottom.
-fn layers(page: &str) -> Vec<&str> {
-    let rows = page.lines().filter_map(|line| line.strip_prefix("| `node/src/")?.split_once("/` |"));
+/// The directories of `src` in the order of their table, from top to bottom.
+fn layers<'a>(page: &'a str, src: &str) -> Vec<&'a str> {
+    let prefix = format!("| `{src}/");
+    let rows = page.lines().filter_map(|line| line.strip_prefix(&prefix)?.split_once("/` |"));
     rows.map(|(name, _)| name).collect()
 }
 
-/// The files outside all layers, the imports from a higher layer, and those from `home` in `edge`.
-fn violations(graph: &Graph, layers: &[&str]) -> Vec<String> {
+/// The files outside all layers, the imports from a higher layer, and those between a `separate` pair of an upper and a lower layer.
+/// `lib.rs` is above all layers.
+fn violations(graph: &Graph, layers: &[&str], separate: &[(&str, &str)]) -> Vec<String> {
     let layer = |file: &Path| layers.iter().position(|name| file.starts_with(name));
     let mut found = Vec::new();
     for (file, imports) in graph {
@@ -21,7 +25,8 @@ fn violations(graph: &Graph, layers: &[&str]) -> Vec<String> {
             found.push(format!("{} is in no layer", file.display()));
         }
         for used in imports {
-            if layer(used) < layer(file) || (file.starts_with("edge") && used.starts_with("home")) {
+            let is_separate = separate.iter().any(|(upper, lower)| file.starts_with(upper) && used.starts_with(lower));
+            if layer(used) < layer(file) || is_separate {
                 found.push(format!("{} must not use {}", file.display(), used.display()));
             }
         }
@@ -29,20 +34,69 @@ fn violations(graph: &Graph, layers: &[&str]) -> Vec<String> {
     found
 }
 
-#[test]
-fn folders_use_only_those_below_them() {
-    let (page, graph) = (read(root().join("docs/ARCHITECTURE.md")), graph(&root().join("node/src")));
+fn assert_layered(src: &str, separate: &[(&str, &str)]) {
+    let (page, graph) = (read(root().join("docs/ARCHITECTURE.md")), graph_with_reexports(&root().join(src)));
     assert!(graph.values().any(|imports| !imports.is_empty()));
-    assert_eq!(violations(&graph, &layers(&page)), [""; 0]);
+    let found = violations(&graph, &layers(&page, src), separate);
+    assert!(found.is_empty(), "{src} breaks its layers in docs/ARCHITECTURE.md:\n{}", found.join("\n"));
+}
+
+#[test]
+fn the_layers_of_node_use_only_those_below_them() {
+    assert_layered("node/src", &[("edge", "home")]);
+}
+
+#[test]
+fn the_layers_of_cluster_use_only_those_below_them() {
+    assert_layered("cluster/src", &[]);
+}
+
+#[test]
+fn the_layers_of_api_use_only_those_below_them() {
+    assert_layered("api/src", &[]);
 }
 
 #[test]
 fn loose_files_and_imports_between_the_halves_are_reported() {
     let count = |file: &str, used: &str| {
-        violations(&[(file.into(), [used.into()].into())].into(), &["edge", "routing", "home"]).len()
+        let graph = [(file.into(), [used.into()].into())].into();
+        violations(&graph, &["edge", "routing", "home"], &[("edge", "home")]).len()
     };
     assert_eq!(count("edge/a.rs", "routing/a.rs") + count("routing/a.rs", "home/a.rs"), 0);
     assert_eq!(count("edge/a.rs", "home/a.rs"), 1);
     assert_eq!(count("home/a.rs", "edge/a.rs"), 1);
+    assert_eq!(count("home/a.rs", "lib.rs"), 1);
     assert_eq!(count("loose.rs", "home/a.rs"), 1);
+}
+
+/// The violations of a crate whose lower layer has this `code`.
+fn violations_with(code: &str) -> Vec<String> {
+    let src = tempfile::tempdir().unwrap();
+    for (file, text) in [
+        ("lib.rs", "mod high; mod low; pub use high::{High as Renamed, inner};"),
+        ("high/mod.rs", "pub struct High(crate::low::Low); pub mod inner { pub fn f() {} }"),
+        ("low/mod.rs", code),
+    ] {
+        let file = src.path().join(file);
+        fs::create_dir_all(file.parent().unwrap()).unwrap();
+        fs::write(file, text).unwrap();
+    }
+    violations(&graph_with_reexports(src.path()), &["high", "low"], &[])
+}
+
+#[test]
+fn an_upward_import_is_reported_however_it_is_written() {
+    assert_eq!(violations_with("pub struct Low;"), [""; 0]);
+    for code in [
+        "use crate::high::High;",
+        "use super::high::*;",
+        "use crate::Renamed;",
+        "impl super::Renamed {}",
+        "use crate::inner; fn f() { inner::f() }",
+        "mod nested { use super::super::high::High; }",
+        "pub use crate::high::High;",
+        "pub(crate) use crate::inner;",
+    ] {
+        assert_eq!(violations_with(code), ["low/mod.rs must not use high/mod.rs"], "{code}");
+    }
 }
