@@ -25,7 +25,7 @@ This page lists every setting of a Rollcall node. A setting can come from three 
 - In environment variables, write strings without quotes and lists as `[\"a\", \"b\"]` or `a,b`. An empty value unsets an optional setting.
 - An unknown setting is an error. Variables that Kubernetes injects for a Service whose name starts with `rollcall` are ignored.
 
-This page is generated from `config/src/settings.rs` by `cargo run -p rollcall-config --example write_reference`.
+This page is generated from `config/src/settings/` by `cargo run -p rollcall-config --example write_reference`.
 ";
 
 const COLUMNS: &str = "| Setting | Default | Allowed values | Description | Notes |\n|---|---|---|---|---|\n";

@@ -15,7 +15,7 @@ use rollcall_presence::{
     profile_claim::ProfileClaim,
     record::{SessionMeta, SessionStream, Shown},
 };
-use std::fmt::{Debug, Write as _};
+use std::fmt::Debug;
 
 /// Checks that `value` is encoded as `golden`, whose blanks are ignored, and that it can be decoded again.
 #[track_caller]
