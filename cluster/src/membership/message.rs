@@ -3,11 +3,11 @@
 //! They are sealed in an envelope like everything stored. The order of the variants gives their tags, and golden bytes pin them. Invalid
 //! messages are ignored, and cost no more than their length.
 
+use super::survivor_report::SurvivorReport;
 use crate::{
     base::pressure::Pressure,
     health::report::HealthReport,
     protocol::envelope::{self, ContentKind},
-    recovery::repair::report::SurvivorReport,
 };
 use bincode::{Decode, Encode};
 use rollcall_presence::{Applied, EventReport, JoiningNode, NodeName, PlacementCommand, PlacementRejection, codec};

@@ -32,6 +32,7 @@ mod reconciler_state;
 pub(crate) mod registration;
 mod repair_driver;
 mod server;
+pub(crate) mod survivor_report;
 mod upgrade;
 mod vote_probe;
 

@@ -3,6 +3,7 @@
 use super::{
     Controller,
     message::{MembershipRequest, MembershipResponse},
+    survivor_report::{ReplicaState, SurvivorReport},
 };
 use crate::{
     base::{
@@ -11,11 +12,7 @@ use crate::{
         tasks::spawn_boxed,
     },
     protocol::types::Proposal,
-    recovery::repair::{
-        RepairError, RepairPlan, RepairStage,
-        plan::Survey,
-        report::{ReplicaState, SurvivorReport},
-    },
+    recovery::repair::{RepairError, RepairPlan, RepairStage, plan::Survey},
     replicas::forced_restart::ForcedRestart,
 };
 use futures::future::join_all;

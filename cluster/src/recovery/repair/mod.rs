@@ -4,7 +4,6 @@
 //! group, fence the lost nodes, reassign partitions. So it can be interrupted at any point and repeated through any survivor.
 
 pub(crate) mod plan;
-pub(crate) mod report;
 
 use rollcall_presence::{NodeName, PartitionId};
 use thiserror::Error;

@@ -2,14 +2,14 @@
 //!
 //! It is pure. The groups' own memberships decide whether a quorum is left, since the placement may lag behind them.
 
-use super::{
-    PlannedPartition, RepairPlan, RepairStage,
-    report::{ReplicaState, SurvivorReport},
-};
-use crate::base::{
-    group_ids::PLACEMENT,
-    injected::{self, InjectedClusterBug},
-    limits::{REPAIR_REVISION_GAP, REPAIR_TERM_GAP},
+use super::{PlannedPartition, RepairPlan, RepairStage};
+use crate::{
+    base::{
+        group_ids::PLACEMENT,
+        injected::{self, InjectedClusterBug},
+        limits::{REPAIR_REVISION_GAP, REPAIR_TERM_GAP},
+    },
+    membership::survivor_report::{ReplicaState, SurvivorReport},
 };
 use rollcall_presence::{Assignment, NodeName, PartitionId, PartitionRepair, Placement, RepairMode, RestartPoint};
 use std::collections::{BTreeMap, BTreeSet};
