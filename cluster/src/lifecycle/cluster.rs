@@ -5,13 +5,12 @@ use super::{
     startup::{self, NodeIdentity, Started},
 };
 use crate::{
-    PeersError, TlsPem,
     base::pressure::Pressure,
     health::{capacity::MemoryUsage, report::HealthStats},
-    membership::{AdminError, Controller, QuorumContact},
+    membership::{AdminError, QuorumContact, control_plane::ControlPlane},
     raft::observer::Observer,
     recovery::{
-        repair::{RepairError, RepairPlan},
+        repair::{RepairError, RepairPlan, driver::RepairDriver},
         scrub::CompactionAdvice,
     },
     replicas::{partition::Partition, replica_set::ReplicaSet, stats::ReplicationStats},
@@ -22,19 +21,22 @@ use crate::{
         start_error::StartError,
         writer::{Writer, close_store},
     },
-    transport::interface::{LinkError, NoPresence, PeerLink, PresenceLane},
+    transport::{
+        PeersError, TlsPem,
+        interface::{LinkError, NoPresence, PeerLink, PresenceLane},
+    },
 };
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use rollcall_presence::{ClusterEvent, EventReport, EventSummary, NodeName, PartitionId, Placement, UnixMs, UserId};
 use std::{net::SocketAddr, sync::Arc, time::Duration};
-use tokio::{sync::watch, task::JoinHandle};
+use tokio::{sync::watch, task::JoinHandle, time::Instant};
 
 /// A running node, with all its partitions.
 pub struct Cluster {
     identity: NodeIdentity,
     replica_set: Arc<ReplicaSet>,
-    control: Arc<Controller>,
+    control: ControlPlane,
     link: Arc<dyn PeerLink>,
     peer_addr: SocketAddr,
     writer: Arc<Writer>,
@@ -121,7 +123,7 @@ impl Cluster {
     /// The placement as applied here: the members of the cluster, and which of them host which replicas. It may lag.
     #[must_use]
     pub fn placement(&self) -> watch::Receiver<Arc<Placement>> {
-        self.control.placement()
+        self.control.node.placement()
     }
 
     /// The partitions of which this node hosts a replica.
@@ -133,25 +135,25 @@ impl Cluster {
     /// Whether this node has learned that it is no longer a member. Its groups have ended then, or are about to.
     #[must_use]
     pub fn is_removed(&self) -> bool {
-        self.control.is_removed()
+        self.control.removal.is_removed()
     }
 
     /// Becomes `true` when this node learns that it is no longer a member.
     #[must_use]
     pub fn removal(&self) -> watch::Receiver<bool> {
-        self.control.removal()
+        self.control.removal.subscribe()
     }
 
     /// The leader of the placement group, as far as this node knows.
     #[must_use]
     pub fn placement_leader(&self) -> Option<NodeName> {
-        self.control.placement_leader()
+        self.control.node.placement_leader()
     }
 
     /// The number of voters in the placement group, as committed on this node; `None` while they change.
     #[must_use]
     pub fn placement_voter_count(&self) -> Option<usize> {
-        self.control.placement_group()?.voter_count()
+        self.control.node.placement_group()?.voter_count()
     }
 
     /// Whether this node has a link to the member `node`.
@@ -164,26 +166,26 @@ impl Cluster {
     /// Whether this node reaches a majority of the members, and a placement leader with a quorum. Wakes when that changes.
     #[must_use]
     pub fn quorum_contact(&self) -> watch::Receiver<QuorumContact> {
-        self.control.quorum_contact()
+        self.control.contact.subscribe()
     }
 
     /// The current time, ms since the epoch: this node's clock, unless the clocks of a majority say that it is wrong.
     #[must_use]
     pub fn unix_ms(&self) -> UnixMs {
-        self.control.unix_ms()
+        self.control.node.unix_ms()
     }
 
     /// Like [`unix_ms`](Self::unix_ms), but advances steadily while the node verifies a jump of its clock. Token expiry uses this time.
     #[must_use]
     pub fn steady_unix_ms(&self) -> UnixMs {
-        self.control.steady_unix_ms()
+        self.control.node.steady_unix_ms()
     }
 
     /// Whether the current time is known from the clocks of a majority. It is unknown for up to a second after this node's clock has
     /// jumped, and while no placement leader knows it.
     #[must_use]
     pub fn is_time_synced(&self) -> bool {
-        self.control.is_time_synced()
+        self.control.node.is_time_synced()
     }
 
     /// How often the placement declared this node instance dead, or may have. A node is declared up again as soon as its next heartbeat
@@ -196,7 +198,7 @@ impl Cluster {
     /// Waits until this node has applied every change to the placement that was committed before this call; `false` if that took longer
     /// than `max_wait`, or no placement leader responded.
     pub fn catch_up(&self, max_wait: Duration) -> BoxFuture<'_, bool> {
-        Box::pin(self.control.catch_up(max_wait))
+        Box::pin(self.control.contact.catch_up(max_wait))
     }
 
     /// Sends a request to another node on the presence lane, and waits for the response.
@@ -236,7 +238,7 @@ impl Cluster {
     /// # Errors
     /// [`AdminError`].
     pub fn drain<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, Result<(), AdminError>> {
-        Box::pin(self.control.drain(node))
+        Box::pin(self.control.admin.drain(node))
     }
 
     /// Cancels the drain of `node`, whether it has finished or not. Does nothing if the node is not draining.
@@ -244,7 +246,7 @@ impl Cluster {
     /// # Errors
     /// [`AdminError`].
     pub fn undrain<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, Result<(), AdminError>> {
-        Box::pin(self.control.undrain(node))
+        Box::pin(self.control.admin.undrain(node))
     }
 
     /// Changes the replication factor. The replicas move afterward.
@@ -252,7 +254,7 @@ impl Cluster {
     /// # Errors
     /// [`AdminError`], also if fewer nodes are up.
     pub fn set_replication(&self, replication: u8) -> BoxFuture<'_, Result<(), AdminError>> {
-        Box::pin(self.control.set_replication(replication))
+        Box::pin(self.control.admin.set_replication(replication))
     }
 
     /// Ends the cluster's wait for a restore, if it awaits one.
@@ -260,7 +262,7 @@ impl Cluster {
     /// # Errors
     /// [`AdminError`].
     pub fn complete_restore(&self) -> BoxFuture<'_, Result<(), AdminError>> {
-        Box::pin(self.control.complete_restore())
+        Box::pin(self.control.admin.complete_restore())
     }
 
     /// Raises the cluster to this binary's protocol version, and returns it. Earlier releases cannot rejoin afterward.
@@ -268,7 +270,7 @@ impl Cluster {
     /// # Errors
     /// [`AdminError`], which names the members that are older or down.
     pub fn finalize(&self) -> BoxFuture<'_, Result<u16, AdminError>> {
-        Box::pin(self.control.finalize())
+        Box::pin(self.control.upgrader.finalize())
     }
 
     /// Up to `limit` cluster events as applied here, newest first. This needs no quorum. `None` if this node has no readable replica of
@@ -287,7 +289,7 @@ impl Cluster {
 
     /// Records a backup or a restore in the placement group. Without a placement leader, it gives up after a few seconds.
     pub fn report(&self, report: EventReport) -> BoxFuture<'_, ()> {
-        Box::pin(self.control.report_event(report))
+        Box::pin(self.control.events.report_event(report))
     }
 
     /// Removes `node` from the cluster permanently, after it has transferred its leaderships and replicas.
@@ -295,7 +297,7 @@ impl Cluster {
     /// # Errors
     /// [`AdminError`].
     pub fn remove<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, Result<(), AdminError>> {
-        Box::pin(self.control.remove(node))
+        Box::pin(self.control.admin.remove(node))
     }
 
     /// Returns what a repair without the nodes `lost` still has to do. Unless `dry_run`, it also takes the next step; call it until the
@@ -304,13 +306,14 @@ impl Cluster {
     /// # Errors
     /// [`RepairError`].
     pub fn repair<'a>(&'a self, lost: &'a [NodeName], dry_run: bool) -> BoxFuture<'a, Result<RepairPlan, RepairError>> {
-        Box::pin(self.control.repair(lost, dry_run))
+        let ControlPlane { node, removal, client, survivor, .. } = &self.control;
+        Box::pin(async move { RepairDriver { node, removal, client, survivor }.repair(lost, dry_run).await })
     }
 
     /// Drains this node and waits until it leads nothing that another node could lead. Returns at once if it is the only member. Returns
     /// whether it got there within `max_wait`.
     pub fn leave(&self, max_wait: Duration) -> BoxFuture<'_, bool> {
-        Box::pin(self.control.leave(max_wait))
+        Box::pin(self.control.admin.leave(max_wait))
     }
 
     /// Whether the disk keeps up. A node with a stalled disk is the home of no partition.
@@ -364,7 +367,7 @@ impl Cluster {
     /// The latencies of the nodes, and which of them are slow.
     #[must_use]
     pub fn health(&self) -> HealthStats {
-        self.control.health_stats()
+        self.control.health.lock().stats(Instant::now())
     }
 
     /// Stops all groups, makes waiting writes durable, closes the store and releases the directory. A second call does nothing.

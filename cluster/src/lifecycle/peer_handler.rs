@@ -1,10 +1,10 @@
-//! The handler for requests from peers: it passes their requests to the groups and to the controller, and decides which peers may link.
+//! The handler for requests from peers: it passes their requests to the groups and to the control plane, and decides which peers may link.
 //!
 //! It is created before the links, which need it, and before the groups, which need the links. Until the groups are set it responds to no
 //! peer.
 
 use crate::{
-    membership::{Controller, WaitingNode, extra_peers::ExtraPeers, respond_while_waiting},
+    membership::{WaitingNode, extra_peers::ExtraPeers, respond_while_waiting, server::ControlServer},
     protocol::messages::{RaftRequest, RaftResponse},
     replicas::replica_set::ReplicaSet,
     transport::interface::{GroupSnapshot, GroupSnapshotResponse, LeaderVote, Peer, PeerHandler, PresenceLane},
@@ -17,8 +17,8 @@ use std::sync::{Arc, OnceLock, Weak};
 /// The peer handler of a node.
 pub(crate) struct NodeHandler {
     replica_set: OnceLock<Weak<ReplicaSet>>,
-    control: OnceLock<Weak<Controller>>,
-    /// Shared with the controller.
+    control: OnceLock<Weak<ControlServer>>,
+    /// Shared with the control plane.
     pub(crate) extra_peers: Arc<ExtraPeers>,
     /// This node, while it waits to be admitted to a cluster.
     waiting: Mutex<Option<WaitingNode>>,
@@ -45,8 +45,8 @@ impl NodeHandler {
     }
 
     /// Peers' control requests go to `control` from now on.
-    pub(crate) fn set_controller(&self, control: &Arc<Controller>) {
-        // A node has one controller, so there is no second call.
+    pub(crate) fn set_control_server(&self, control: &Arc<ControlServer>) {
+        // A node has one control plane, so there is no second call.
         let _ = self.control.set(Arc::downgrade(control));
     }
 
@@ -54,7 +54,7 @@ impl NodeHandler {
         self.replica_set.get()?.upgrade()
     }
 
-    fn control(&self) -> Option<Arc<Controller>> {
+    fn control(&self) -> Option<Arc<ControlServer>> {
         self.control.get()?.upgrade()
     }
 

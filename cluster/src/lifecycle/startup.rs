@@ -1,6 +1,6 @@
 //! Starts a node: from its data directory to running groups.
 //!
-//! The order is: version check, store, identity, links, joining or bootstrapping a cluster, groups, controller. Apart from the first join, a start never
+//! The order is: version check, store, identity, links, joining or bootstrapping a cluster, groups, control plane. Apart from the first join, a start never
 //! waits for a step of another node.
 
 mod fatal;
@@ -23,7 +23,10 @@ use crate::{
             cluster_time::ClusterTime,
         },
     },
-    membership::{Controller, ControllerContext},
+    membership::{
+        control_plane::{ControlPlane, ControlPlaneOptions},
+        registration::NewCluster,
+    },
     raft::observer::Observer,
     recovery::scrub::CompactionAdvice,
     replicas::{
@@ -56,7 +59,7 @@ use tokio::{sync::watch, task::JoinHandle};
 pub(crate) struct Started {
     pub(crate) identity: NodeIdentity,
     pub(crate) replica_set: Arc<ReplicaSet>,
-    pub(crate) control: Arc<Controller>,
+    pub(crate) control: ControlPlane,
     pub(crate) link: Arc<dyn PeerLink>,
     pub(crate) peer_addr: SocketAddr,
     pub(crate) writer: Arc<Writer>,
@@ -102,7 +105,7 @@ pub(crate) async fn start(
         policy: options.policy.clone(),
         resident: capacity.resident_bytes().into(),
         writes_in_flight: options.writes_in_flight,
-        cluster_time: Arc::clone(&cluster_time),
+        cluster_time,
         health: healthy.clone(),
         capacity,
     };
@@ -114,31 +117,28 @@ pub(crate) async fn start(
     tasks.push(spawn_critical("the read lease task", &on_fatal, lowering));
     let advice = scrubber.advice.subscribe();
     tasks.extend((!writer.is_paced()).then(|| scrubber.spawn(replica_set.partitions())));
-    let control = Controller::start(ControllerContext {
+    let new_cluster = NewCluster { replication: options.replication, await_restore: options.await_restore };
+    let control = ControlPlane::start(ControlPlaneOptions {
         this_node,
         data_dir: options.data_dir.clone(),
         cluster_id: identity.cluster_id.clone(),
         partitions: identity.partitions,
-        replication: options.replication,
-        await_restore: options.await_restore,
-        bootstraps: identity.bootstraps,
+        new_cluster: identity.bootstraps.then_some(new_cluster),
         join: options.join.clone(),
         zone: options.zone.clone(),
         replace_after_ms: options.replace_after_ms,
         slow_ms: options.slow_ms,
         replica_set: Arc::clone(&replica_set),
-        link: Arc::clone(&links.link),
         extra_peers: Arc::clone(&links.handler.extra_peers),
         before_transfer: environment.before_transfer,
         wall_clock,
-        cluster_time,
         on_fatal,
     });
-    links.handler.set_controller(&control);
+    links.handler.set_control_server(&control.server);
     if identity.bootstraps {
-        record_bootstrap(&control, &writer, &identity, &options).await?;
+        record_bootstrap(replica_set.placement(), &writer, &identity, &options).await?;
     }
-    let recording = protocol::record_versions(control.placement(), Arc::clone(&writer), identity.clone(), options);
+    let recording = protocol::record_versions(replica_set.placement(), Arc::clone(&writer), identity.clone(), options);
     tasks.extend((!writer.is_paced()).then(|| spawn_boxed(recording)));
     let StoredIdentity { cluster_id, node, raft_id, generation, .. } = identity;
     let identity = NodeIdentity { cluster_id, node, raft_id, generation, is_first_start };

@@ -2,9 +2,11 @@
 //! drain of this node before it stops.
 
 use super::{
-    Controller,
-    leader_client::LeaderRequestError,
+    leader_client::{LeaderClient, LeaderRequestError},
+    local_node::LocalNode,
     message::{MembershipRequest, MembershipResponse},
+    quorum_contact::Contact,
+    removal::Removal,
 };
 use crate::base::{
     group_ids::PLACEMENT,
@@ -12,7 +14,13 @@ use crate::base::{
 };
 use openraft::async_runtime::watch::WatchReceiver;
 use rollcall_presence::{Member, NodeName, PartitionId, Placement, PlacementCommand, PlacementRejection};
-use std::{sync::atomic::Ordering, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 use thiserror::Error;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -36,13 +44,32 @@ pub enum AdminError {
     OutcomeUnknown,
 }
 
-impl Controller {
+/// Checks an operator's requests, and submits them to the placement leader.
+pub(crate) struct Admin {
+    node: Arc<LocalNode>,
+    contact: Arc<Contact>,
+    removal: Arc<Removal>,
+    client: Arc<LeaderClient>,
+    /// Whether this node has drained itself in order to stop.
+    is_leaving: AtomicBool,
+}
+
+impl Admin {
+    pub(super) fn new(
+        node: Arc<LocalNode>,
+        contact: Arc<Contact>,
+        removal: Arc<Removal>,
+        client: Arc<LeaderClient>,
+    ) -> Self {
+        Self { node, contact, removal, client, is_leaving: AtomicBool::new(false) }
+    }
+
     pub(crate) async fn drain(&self, node: &NodeName) -> Result<(), AdminError> {
         self.submit(PlacementCommand::Drain { name: node.clone() }).await
     }
 
     pub(crate) async fn undrain(&self, node: &NodeName) -> Result<(), AdminError> {
-        if self.current_placement().members.get(node).is_some_and(Member::is_removing) {
+        if self.node.current_placement().members.get(node).is_some_and(Member::is_removing) {
             return Err(AdminError::Rejected(format!(
                 "{node} is being removed, which cannot be canceled; afterward it can rejoin with an empty data directory"
             )));
@@ -53,8 +80,8 @@ impl Controller {
     /// Drains this node again if its drain was canceled while it stops. Otherwise it would stop as the leader of partitions.
     pub(super) async fn keep_leaving(&self, placement: &Placement) {
         if self.is_leaving.load(Ordering::Acquire)
-            && placement.members.get(self.me()).is_some_and(Member::accepts_replicas)
-            && let Err(error) = self.drain(self.me()).await
+            && placement.members.get(self.node.me()).is_some_and(Member::accepts_replicas)
+            && let Err(error) = self.drain(self.node.me()).await
         {
             tracing::debug!(%error, "failed to drain this node again");
         }
@@ -65,13 +92,13 @@ impl Controller {
     }
 
     pub(crate) async fn set_replication(&self, replication: u8) -> Result<(), AdminError> {
-        let current = self.current_placement();
-        if !self.quorum_contact.borrow().reaches_majority && current.members.len() > 1 {
+        let current = self.node.current_placement();
+        if !self.contact.current().reaches_majority && current.members.len() > 1 {
             return Err(AdminError::NoLeader);
         }
         // The links show a failure seconds before the node is declared dead.
         let is_up = |(name, member): &(&NodeName, &Member)| {
-            member.accepts_replicas() && (*name == self.me() || self.context.link.reaches(name, member.raft_id))
+            member.accepts_replicas() && (*name == self.node.me() || self.node.link().reaches(name, member.raft_id))
         };
         let up = current.members.iter().filter(is_up).count();
         if up < usize::from(replication) {
@@ -81,14 +108,14 @@ impl Controller {
         }
         self.submit(PlacementCommand::SetReplication { replication }).await?;
         // The caller's next status request to this node should show the new target.
-        let mut placement = self.placement();
+        let mut placement = self.node.placement();
         let applied = placement.wait_for(|placement| placement.replication == replication);
         let _ = timeout(Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS), applied).await;
         Ok(())
     }
 
     pub(crate) async fn complete_restore(&self) -> Result<(), AdminError> {
-        let placement = self.current_placement();
+        let placement = self.node.current_placement();
         if placement.awaits_restore {
             return self.submit(PlacementCommand::CompleteRestore).await;
         }
@@ -98,7 +125,7 @@ impl Controller {
 
     pub(super) async fn submit(&self, command: PlacementCommand) -> Result<(), AdminError> {
         let request = MembershipRequest::Propose(command);
-        match self.request_leader(&request, Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS)).await {
+        match self.client.request_leader(&request, Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS)).await {
             Ok(MembershipResponse::Done(Ok(_))) => Ok(()),
             Ok(MembershipResponse::Done(Err(PlacementRejection::UnknownMember(_)))) => Err(AdminError::Unknown),
             Ok(MembershipResponse::Done(Err(PlacementRejection::LastReplica(_)))) => Err(AdminError::LastReplica),
@@ -112,14 +139,14 @@ impl Controller {
     /// there within `max_wait`.
     pub(crate) async fn leave(&self, max_wait: Duration) -> bool {
         let deadline = Instant::now() + max_wait;
-        if self.current_placement().members.len() <= 1 || self.is_removed() {
+        if self.node.current_placement().members.len() <= 1 || self.removal.is_removed() {
             return true;
         }
         self.is_leaving.store(true, Ordering::Release);
-        if let Err(error) = self.drain(&self.me().clone()).await {
+        if let Err(error) = self.drain(&self.node.me().clone()).await {
             tracing::warn!(%error, "failed to drain this node");
         }
-        let mut placement = self.placement();
+        let mut placement = self.node.placement();
         loop {
             placement.borrow_and_update();
             if self.has_nothing_to_transfer() {
@@ -135,22 +162,22 @@ impl Controller {
     }
 
     fn has_nothing_to_transfer(&self) -> bool {
-        let led = self.led_partitions().into_iter().chain(self.leads_placement().then_some(PLACEMENT));
+        let led = self.node.led_partitions().into_iter().chain(self.node.leads_placement().then_some(PLACEMENT));
         led.into_iter().all(|id| !self.has_successor(id))
     }
 
     /// Whether another live member could lead the group. In a partition a learner counts too, since it gets a vote while this node drains.
     /// In the placement group the votes stay where they are.
     fn has_successor(&self, id: PartitionId) -> bool {
-        let placement = self.current_placement();
-        let Some(group) = self.context.replica_set.group(id) else { return false };
+        let placement = self.node.current_placement();
+        let Some(group) = self.node.replica_set.group(id) else { return false };
         let metrics = group.metrics();
         let metrics = metrics.borrow_watched();
         let all: Vec<u64> = match id {
             PLACEMENT => metrics.membership_config.voter_ids().collect(),
             _ => metrics.membership_config.nodes().map(|(id, _)| *id).collect(),
         };
-        let is_candidate = |name: &NodeName, raft_id: u64| name != self.me() && all.contains(&raft_id);
+        let is_candidate = |name: &NodeName, raft_id: u64| name != self.node.me() && all.contains(&raft_id);
         placement.members.iter().any(|(name, member)| member.accepts_replicas() && is_candidate(name, member.raft_id))
     }
 }

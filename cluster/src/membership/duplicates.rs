@@ -6,20 +6,22 @@
 //! which Raft does not tolerate, so the earlier checks are the ones that protect data.
 
 use super::{
-    Controller,
+    local_node::LocalNode,
     message::{MembershipRequest, MembershipResponse, ProcessIdentity},
+    quorum_contact::Contact,
+    removal::Removal,
 };
 use crate::{
     base::{
         group_ids::PLACEMENT,
         limits::{DUPLICATE_CHECK_MS, PREVIOUS_ADDRESS_PROBE_MS, STARTUP_PROBE_MS},
     },
-    storage::{data_dir::mark_duplicate, start_error::StartError},
+    storage::{data_dir::mark_duplicate, start_error::StartError, writer::OnFatal},
     transport::interface::PeerLink,
 };
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use rollcall_presence::{JoiningNode, Member, Placement};
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
 use tokio::time::{sleep, timeout};
 
 /// A search for other processes with the identity of `me`.
@@ -108,35 +110,48 @@ fn must_yield(me: &ProcessIdentity, other: &ProcessIdentity) -> bool {
     other.nonce != me.nonce && other.is_admitted && other.generation >= me.generation
 }
 
-impl Controller {
+/// Identifies this process to others, and terminates it if it is a duplicate.
+pub(super) struct DuplicateMonitor {
+    pub(super) node: Arc<LocalNode>,
+    pub(super) contact: Arc<Contact>,
+    pub(super) removal: Arc<Removal>,
+    pub(super) on_fatal: OnFatal,
+    pub(super) data_dir: PathBuf,
+    /// The addresses in `cluster.join`.
+    pub(super) join: Vec<String>,
+    /// Distinguishes this process from one that runs a copy of the same data directory.
+    pub(super) nonce: u64,
+}
+
+impl DuplicateMonitor {
     /// This process, as it identifies itself.
     pub(super) fn process_identity(&self) -> ProcessIdentity {
-        let (me, placement) = (&self.context.this_node, self.current_placement());
+        let (me, placement) = (&self.node.this_node, self.node.current_placement());
         let has_my_addresses = |member: &Member| member.peer == me.peer && member.http == me.http;
         ProcessIdentity {
-            cluster_id: self.context.cluster_id.clone(),
+            cluster_id: self.node.cluster_id.clone(),
             raft_id: me.raft_id,
             generation: me.generation,
             nonce: self.nonce,
-            is_admitted: self.is_registered(&placement)
+            is_admitted: self.node.is_registered(&placement)
                 && placement.members.get(&me.name).is_some_and(has_my_addresses),
         }
     }
 
     /// Terminates the process if the cluster has admitted a duplicate instead. Sends nothing while the cluster is in contact with this
     /// node.
-    pub(super) async fn watch_for_duplicates(self: Arc<Self>) {
+    pub(super) async fn run(self: Arc<Self>) {
         let interval = Duration::from_millis(DUPLICATE_CHECK_MS);
-        while !self.is_removed() {
+        while !self.removal.is_removed() {
             sleep(interval).await;
             if self.process_identity().is_admitted && self.is_in_placement_group(interval) {
                 continue;
             }
-            let placement = self.current_placement();
+            let placement = self.node.current_placement();
             let wins = |address: &str, other: &ProcessIdentity| {
                 // The members link with only one of the two. If that is this one, the other never learns that it was admitted.
                 let names_other = |member: &Member| member.generation == other.generation && member.peer == address;
-                let is_recorded = placement.members.get(self.me()).is_some_and(names_other);
+                let is_recorded = placement.members.get(self.node.me()).is_some_and(names_other);
                 let other = ProcessIdentity { is_admitted: other.is_admitted || is_recorded, ..other.clone() };
                 must_yield(&self.process_identity(), &other)
             };
@@ -149,8 +164,8 @@ impl Controller {
     /// Terminates the process, and returns true, if this node has a new address and another process runs as this node at the previous one.
     /// That process cannot find this one while the members are down.
     pub(super) async fn exit_if_previous_address_is_in_use(&self, placement: &Placement) -> bool {
-        let previous = placement.members.get(self.me()).map(|member| member.peer.as_str());
-        let Some(previous) = previous.filter(|previous| *previous != self.context.this_node.peer) else { return false };
+        let previous = placement.members.get(self.node.me()).map(|member| member.peer.as_str());
+        let Some(previous) = previous.filter(|previous| *previous != self.node.this_node.peer) else { return false };
         let search = self.duplicate_search(placement);
         // Once a member knows of the move, the cluster may have admitted this process, and the other one would exit too.
         if !search.is_duplicate_at(previous, self.nonce).await || search.is_known_to_a_member().await {
@@ -161,28 +176,27 @@ impl Controller {
     }
 
     fn duplicate_search<'a>(&'a self, placement: &'a Placement) -> DuplicateSearch<'a> {
-        let context = &self.context;
         DuplicateSearch {
-            link: &*context.link,
-            cluster_id: &context.cluster_id,
-            me: &context.this_node,
+            link: self.node.link(),
+            cluster_id: &self.node.cluster_id,
+            me: &self.node.this_node,
             placement,
-            join: &context.join,
+            join: &self.join,
         }
     }
 
     /// Marks the data directory and terminates the process in favor of the one at `address`.
     fn exit_as_duplicate(&self, address: String) {
-        let path = self.context.data_dir.clone();
+        let path = self.data_dir.clone();
         mark_duplicate(&path);
-        (self.context.on_fatal)(&StartError::Duplicate { name: self.me().clone(), address, path }.to_string());
+        (self.on_fatal)(&StartError::Duplicate { name: self.node.me().clone(), address, path }.to_string());
     }
 
     /// Whether this node leads the placement group with a quorum, or has heard from its leader within `recently`.
     fn is_in_placement_group(&self, recently: Duration) -> bool {
-        match self.leads_placement() {
-            true => self.quorum_contact.borrow().confirmed,
-            false => self.context.replica_set.replica(PLACEMENT).is_some_and(|it| it.last_append().is_within(recently)),
+        match self.node.leads_placement() {
+            true => self.contact.current().confirmed,
+            false => self.node.replica_set.replica(PLACEMENT).is_some_and(|it| it.last_append().is_within(recently)),
         }
     }
 }

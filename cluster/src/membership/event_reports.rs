@@ -1,25 +1,37 @@
 //! Reports backups and restores to the placement leader, which commits them to the event log.
 
 use super::{
-    Controller,
+    leader_client::LeaderClient,
     message::{MembershipRequest, MembershipResponse},
 };
 use crate::base::limits::LEADER_REQUEST_TIMEOUT_MS;
+use parking_lot::Mutex;
 use rollcall_presence::{EventReport, limits::RESTORE_GAP_MS};
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 use tokio::time::Instant;
 
 /// How often a node reports a restore that continues. Two reports in a row may fail before the restore counts as a new one.
 const RESTORE_REPORT_INTERVAL: Duration = Duration::from_millis(RESTORE_GAP_MS / 4);
 
-impl Controller {
+/// Reports backups and restores.
+pub(crate) struct EventReporter {
+    client: Arc<LeaderClient>,
+    /// When this node last reported a restore, and whether that one overwrites.
+    last_restore_report: Mutex<Option<(Instant, bool)>>,
+}
+
+impl EventReporter {
+    pub(super) fn new(client: Arc<LeaderClient>) -> Self {
+        Self { client, last_restore_report: Mutex::default() }
+    }
+
     /// Commits `report`. A failure is only logged: backups and restores need no placement leader.
     pub(crate) async fn report_event(&self, report: EventReport) {
         if self.is_reported(report) {
             return;
         }
         let max_wait = Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS);
-        let response = self.request_leader(&MembershipRequest::Report(report), max_wait).await;
+        let response = self.client.request_leader(&MembershipRequest::Report(report), max_wait).await;
         if !matches!(response, Ok(MembershipResponse::Done(Ok(_)))) {
             tracing::warn!(
                 ?report,

@@ -1,6 +1,6 @@
 //! Tracks what the local placement does not know about peers: members that are new, have moved, or were just removed.
 //!
-//! The controller updates it, and the peer handler consults it to decide which peers may link.
+//! The control plane updates it, and the peer handler consults it to decide which peers may link.
 
 use super::message::MemberInfo;
 use crate::transport::interface::Peer;

@@ -4,8 +4,9 @@
 //! queries the other members by address before its groups start, and keeps querying those to which it has no link.
 
 use super::{
-    Controller,
+    local_node::LocalNode,
     message::{JoinRejection, MembershipRequest, MembershipResponse},
+    removal::Removal,
 };
 use crate::{
     base::{
@@ -77,42 +78,48 @@ pub(crate) async fn is_fenced(
     timeout(max_wait, fenced).await.unwrap_or(false)
 }
 
-impl Controller {
+/// Records this node's removal if a member reports that it is fenced.
+pub(super) struct FenceMonitor {
+    pub(super) node: Arc<LocalNode>,
+    pub(super) removal: Arc<Removal>,
+    /// The addresses in `cluster.join`.
+    pub(super) join: Vec<String>,
+}
+
+impl FenceMonitor {
     /// Checks for a fence until the task is aborted.
-    pub(crate) async fn watch_for_fence(self: Arc<Self>) {
+    pub(super) async fn run(self) {
         let mut schedule = CheckSchedule { unlinked: self.unlinked_ids(), checked_at: Instant::now() };
-        while !self.is_removed() {
+        while !self.removal.is_removed() {
             sleep(Duration::from_millis(FENCE_LINK_POLL_MS)).await;
             if !schedule.poll(self.unlinked_ids(), Instant::now()) {
                 continue;
             }
-            let (placement, max_wait) = (self.current_placement(), Duration::from_millis(FENCE_TIMEOUT_MS));
-            if is_fenced(&*self.context.link, &placement, self.context.this_node.raft_id, &self.context.join, max_wait)
-                .await
-            {
-                self.record_removal();
+            let (placement, max_wait) = (self.node.current_placement(), Duration::from_millis(FENCE_TIMEOUT_MS));
+            if is_fenced(self.node.link(), &placement, self.node.this_node.raft_id, &self.join, max_wait).await {
+                self.removal.record();
             }
         }
     }
 
     fn unlinked_ids(&self) -> BTreeSet<u64> {
-        let placement = self.current_placement();
-        let unlinked = unlinked_members(&*self.context.link, &placement, self.context.this_node.raft_id);
+        let placement = self.node.current_placement();
+        let unlinked = unlinked_members(self.node.link(), &placement, self.node.this_node.raft_id);
         unlinked.into_iter().map(|member| member.raft_id).collect()
     }
+}
 
-    /// The response to a node without a link, if it is fenced or sends a fence check. A fence is final, so it needs no leader.
-    pub(super) fn fence_response(&self, request: &MembershipRequest) -> Option<MembershipResponse> {
-        let (raft_id, otherwise) = match request {
-            MembershipRequest::IsFenced { raft_id } => (*raft_id, Some(MembershipResponse::OutcomeUnknown)),
-            MembershipRequest::Join { newcomer, .. } | MembershipRequest::Announce { newcomer, .. } => {
-                (newcomer.raft_id, None)
-            }
-            _ => return None,
-        };
-        let is_fenced = self.current_placement().is_fenced(raft_id);
-        is_fenced.then_some(MembershipResponse::Rejected(JoinRejection::Removed)).or(otherwise)
-    }
+/// The response to a node without a link, if it is fenced or sends a fence check. A fence is final, so it needs no leader.
+pub(super) fn fence_response(placement: &Placement, request: &MembershipRequest) -> Option<MembershipResponse> {
+    let (raft_id, otherwise) = match request {
+        MembershipRequest::IsFenced { raft_id } => (*raft_id, Some(MembershipResponse::OutcomeUnknown)),
+        MembershipRequest::Join { newcomer, .. } | MembershipRequest::Announce { newcomer, .. } => {
+            (newcomer.raft_id, None)
+        }
+        _ => return None,
+    };
+    let is_fenced = placement.is_fenced(raft_id);
+    is_fenced.then_some(MembershipResponse::Rejected(JoinRejection::Removed)).or(otherwise)
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Probes every peer at a fixed rate. A probe measures the round trip, and carries this node's health report.
 
-use super::{Controller, message::MembershipRequest};
+use super::{local_node::LocalNode, message::MembershipRequest};
 use crate::{
     base::{
         group_ids::PLACEMENT,
@@ -8,31 +8,40 @@ use crate::{
         time::ticks::aligned_interval,
     },
     health::{
-        detector::LocalHealth,
-        report::{HealthReport, HealthStats},
+        detector::{Detector, LocalHealth},
+        report::HealthReport,
     },
+    lifecycle::options::WallClock,
     transport::interface::LinkError,
 };
 use futures::{StreamExt, stream::FuturesUnordered};
+use parking_lot::Mutex;
 use rollcall_presence::{NodeName, Placement};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-impl Controller {
+/// Feeds the slow-node detector.
+pub(super) struct HealthProber {
+    pub(super) node: Arc<LocalNode>,
+    pub(super) health: Arc<Mutex<Detector>>,
+    pub(super) wall_clock: WallClock,
+}
+
+impl HealthProber {
     /// Runs until it is aborted. A probe does not wait for the previous one, so a stall counts in proportion to its length.
-    pub(super) async fn probe_peers(self: Arc<Self>) {
+    pub(super) async fn run(self) {
         let (mut ticks, mut probes) = (aligned_interval(HEALTH_PROBE_INTERVAL), FuturesUnordered::new());
         loop {
             tokio::select! {
                 Some(()) = probes.next() => continue,
                 _ = ticks.tick() => {}
             }
-            let placement = self.current_placement();
+            let placement = self.node.current_placement();
             let report = self.update_health(&placement);
             let request = MembershipRequest::Probe(Box::new(report.clone())).sealed();
             // A peer without a link is absent, not slow.
             for name in placement.members.keys() {
-                if name != self.me() && !report.unreachable.contains(name) {
+                if name != self.node.me() && !report.unreachable.contains(name) {
                     probes.push(self.probe(name.clone(), request.clone()));
                 }
             }
@@ -41,32 +50,28 @@ impl Controller {
 
     async fn probe(&self, peer: NodeName, request: Vec<u8>) {
         let sent_at = Instant::now();
-        let response = self.context.link.control(&peer, request, HEALTH_PROBE_TIMEOUT).await;
+        let response = self.node.link().control(&peer, request, HEALTH_PROBE_TIMEOUT).await;
         if !matches!(response, Err(LinkError::Unreachable(_))) {
             self.health.lock().record_round_trip(peer, sent_at.elapsed(), Instant::now());
         }
     }
 
     fn update_health(&self, placement: &Placement) -> HealthReport {
-        let replicas = &self.context.replica_set;
+        let replicas = &self.node.replica_set;
         let syncs = replicas.context().writer.sync_times();
-        let peers = placement.members.iter().filter(|(name, _)| *name != self.me());
-        let unreachable = peers.filter(|(name, member)| !self.context.link.reaches(name, member.raft_id));
+        let peers = placement.members.iter().filter(|(name, _)| *name != self.node.me());
+        let unreachable = peers.filter(|(name, member)| !self.node.link().reaches(name, member.raft_id));
         let local = LocalHealth {
             members: placement.members.values().filter(|member| member.keeps_replicas()).count(),
             longest_sync: syncs.take_longest(),
             sync_p99: syncs.p99(),
             catching_up: replicas.nodes_behind(CATCHING_UP_MS).into_iter().collect(),
             leads: replicas.replicas().iter().any(|(id, replica)| *id != PLACEMENT && replica.is_leader()),
-            has_wrong_clock: self.unix_ms().abs_diff((self.context.wall_clock)()) > CLOCK_SKEW_MAX_MS,
+            has_wrong_clock: self.node.unix_ms().abs_diff((self.wall_clock)()) > CLOCK_SKEW_MAX_MS,
             unreachable: unreachable.map(|(name, _)| name.clone()).collect(),
         };
         let mut health = self.health.lock();
         health.retain_peers(|name| placement.members.contains_key(name));
         health.update(local, Instant::now())
-    }
-
-    pub(crate) fn health_stats(&self) -> HealthStats {
-        self.health.lock().stats(Instant::now())
     }
 }

@@ -1,8 +1,9 @@
 //! The rule for who should lead a group: the placement's choice while that node is fit, and otherwise a fitter voter than the current
 //! leader. It only directs transfers. Any voter can still win an election.
 
-use super::Controller;
-use crate::base::group_ids::PLACEMENT;
+use super::local_node::LocalNode;
+use crate::{base::group_ids::PLACEMENT, health::detector::Detector};
+use parking_lot::Mutex;
 use rollcall_presence::{Member, NodeName, PartitionId, Placement};
 use tokio::time::Instant;
 
@@ -20,39 +21,38 @@ pub(super) enum Fitness {
     Excluded,
 }
 
-impl Controller {
-    /// The Raft id and the fitness of each of a group's `voters`.
-    pub(super) fn fitness_of(
-        &self,
-        placement: &Placement,
-        id: PartitionId,
-        voters: &[NodeName],
-    ) -> Vec<(u64, Fitness)> {
-        let capacity = &self.context.replica_set.context().capacity;
-        let (majority, health, now) = (capacity.of_majority(voters), self.health.lock(), Instant::now());
-        let assigned = placement.assignment(id).and_then(|at| at.leader.as_ref());
-        let fitness = |node: &NodeName, member: &Member| {
-            let report = health.last_report(node);
-            // The planner checks the clock of the node that it assigns.
-            let needs_clock = id != PLACEMENT && assigned != Some(node);
-            let has_wrong_clock = needs_clock && report.is_some_and(|report| report.has_wrong_clock);
-            // A transfer to it would only leave the group without a leader until the next election.
-            let is_cut_off = node != self.me() && report.is_some_and(|report| !report.reaches_quorum(voters));
-            if !member.accepts_replicas() || has_wrong_clock || is_cut_off {
-                Fitness::Excluded
-            } else if capacity.of(node).stands_out_from(majority) {
-                Fitness::Full
-            } else if report.is_some_and(|report| report.health.slowness.is_some()) {
-                Fitness::Slow
-            } else if node != self.me() && health.is_catching_up(node, now) {
-                Fitness::CatchingUp
-            } else {
-                Fitness::Fit
-            }
-        };
-        let members = voters.iter().filter_map(|node| placement.members.get_key_value(node));
-        members.map(|(node, member)| (member.raft_id, fitness(node, member))).collect()
-    }
+/// The Raft id and the fitness of each of a group's `voters`.
+pub(super) fn fitness_of(
+    local: &LocalNode,
+    health: &Mutex<Detector>,
+    placement: &Placement,
+    id: PartitionId,
+    voters: &[NodeName],
+) -> Vec<(u64, Fitness)> {
+    let capacity = &local.replica_set.context().capacity;
+    let (majority, health, now) = (capacity.of_majority(voters), health.lock(), Instant::now());
+    let assigned = placement.assignment(id).and_then(|at| at.leader.as_ref());
+    let fitness = |node: &NodeName, member: &Member| {
+        let report = health.last_report(node);
+        // The planner checks the clock of the node that it assigns.
+        let needs_clock = id != PLACEMENT && assigned != Some(node);
+        let has_wrong_clock = needs_clock && report.is_some_and(|report| report.has_wrong_clock);
+        // A transfer to it would only leave the group without a leader until the next election.
+        let is_cut_off = node != local.me() && report.is_some_and(|report| !report.reaches_quorum(voters));
+        if !member.accepts_replicas() || has_wrong_clock || is_cut_off {
+            Fitness::Excluded
+        } else if capacity.of(node).stands_out_from(majority) {
+            Fitness::Full
+        } else if report.is_some_and(|report| report.health.slowness.is_some()) {
+            Fitness::Slow
+        } else if node != local.me() && health.is_catching_up(node, now) {
+            Fitness::CatchingUp
+        } else {
+            Fitness::Fit
+        }
+    };
+    let members = voters.iter().filter_map(|node| placement.members.get_key_value(node));
+    members.map(|(node, member)| (member.raft_id, fitness(node, member))).collect()
 }
 
 /// The voter to which the leader `me` should transfer the group `id`, if any. One that `is_ready` to take over comes first.

@@ -3,7 +3,8 @@
 //! Every request is idempotent, so it is retried until it gets a response or times out.
 
 use super::{
-    Controller,
+    leader_service::LeaderService,
+    local_node::LocalNode,
     message::{MembershipRequest, MembershipResponse},
 };
 use crate::{
@@ -11,7 +12,7 @@ use crate::{
     transport::interface::{LinkError, Peer},
 };
 use rollcall_presence::NodeName;
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// Why there is no response.
@@ -23,7 +24,13 @@ pub(crate) enum LeaderRequestError {
     OutcomeUnknown,
 }
 
-impl Controller {
+/// A client of the placement leader, which may be this node.
+pub(crate) struct LeaderClient {
+    pub(super) node: Arc<LocalNode>,
+    pub(super) service: Arc<LeaderService>,
+}
+
+impl LeaderClient {
     /// Sends a request to the placement leader, and retries for up to `max_wait`.
     ///
     /// # Errors
@@ -37,7 +44,7 @@ impl Controller {
         let mut sent = false;
         let mut hint = None;
         loop {
-            let leader = hint.take().or_else(|| self.placement_leader());
+            let leader = hint.take().or_else(|| self.node.placement_leader());
             if let Some(leader) = leader.clone() {
                 match timeout_at(deadline, self.request_node(&leader, request, deadline)).await {
                     Ok(Ok(MembershipResponse::NotLeader { leader: other })) => {
@@ -55,7 +62,7 @@ impl Controller {
             }
             if hint.is_none() {
                 // No leader is known, or the request went to the wrong node. Wait for a new role, or for the link to come up.
-                let mut role = self.context.replica_set.placement_role_watch();
+                let mut role = self.node.replica_set.placement_role_watch();
                 let changed = timeout(Duration::from_millis(LEADER_RETRY_MS), role.changed());
                 let _ = timeout_at(deadline, changed).await;
             }
@@ -69,13 +76,13 @@ impl Controller {
         request: &MembershipRequest,
         deadline: Instant,
     ) -> Result<MembershipResponse, LinkError> {
-        if node == self.me() {
-            let me = &self.context.this_node;
+        if node == self.node.me() {
+            let me = &self.node.this_node;
             let from = Peer { name: me.name.clone(), raft_id: me.raft_id, generation: me.generation };
-            return Ok(self.handle_as_leader(Some(&from), request.clone()).await);
+            return Ok(self.service.handle_as_leader(Some(&from), request.clone()).await);
         }
         let left = deadline.saturating_duration_since(Instant::now());
-        let response = self.context.link.control(node, request.sealed(), left).await?;
+        let response = self.node.link().control(node, request.sealed(), left).await?;
         MembershipResponse::opened(&response).ok_or_else(|| LinkError::NoResponse(node.clone()))
     }
 }

@@ -5,14 +5,18 @@
 //! way no group ever counts on a dropped replica: a leader that adds this node again does so after the confirmation, and has had no
 //! response from the replica since it was closed.
 
-use super::{Controller, quorum_contact::Confirmed};
-use crate::{
-    base::{
-        group_ids::name_of,
-        limits::{REMOVED_LINGER_MS, SWEEP_MS},
-        tasks::spawn_boxed,
-    },
-    transport::interface::PeerAddress,
+use super::{
+    address_book::AddressBook,
+    extra_peers::ExtraPeers,
+    local_node::LocalNode,
+    quorum_contact::{Confirmed, Contact},
+    removal::Removal,
+    survivor::Survivor,
+};
+use crate::base::{
+    group_ids::name_of,
+    limits::{REMOVED_LINGER_MS, SWEEP_MS},
+    tasks::spawn_boxed,
 };
 use rollcall_presence::{NodeName, PartitionId, Placement};
 use std::{
@@ -33,40 +37,50 @@ struct LastCheck {
     was_member: bool,
 }
 
-impl Controller {
+/// Opens and drops this node's replicas.
+pub(super) struct ReplicaManager {
+    pub(super) node: Arc<LocalNode>,
+    pub(super) contact: Arc<Contact>,
+    pub(super) removal: Arc<Removal>,
+    pub(super) addresses: Arc<AddressBook>,
+    pub(super) survivor: Arc<Survivor>,
+    pub(super) extra_peers: Arc<ExtraPeers>,
+}
+
+impl ReplicaManager {
     /// Runs until the node is removed.
-    pub(crate) async fn manage_replicas(self: Arc<Self>) {
-        let mut placement = self.placement();
-        let mut confirmed = self.confirmed.subscribe();
-        let mut removed = self.removed.subscribe();
+    pub(super) async fn run(self) {
+        let mut placement = self.node.placement();
+        let mut confirmed = self.contact.confirmations();
+        let mut removed = self.removal.subscribe();
         let mut last_check = LastCheck::default();
         let mut lingering: Vec<(Instant, NodeName)> = Vec::new();
         loop {
             let now = placement.borrow_and_update().clone();
             let fresh = *confirmed.borrow_and_update();
-            if *removed.borrow_and_update() || (last_check.was_member && !now.members.contains_key(self.me())) {
+            if *removed.borrow_and_update() || (last_check.was_member && !now.members.contains_key(self.node.me())) {
                 self.stop_after_removal().await;
                 return;
             }
             if now.is_bootstrapped() {
-                last_check.was_member |= self.is_registered(&now);
+                last_check.was_member |= self.node.is_registered(&now);
                 for gone in last_check.members.iter().filter(|name| !now.members.contains_key(*name)) {
                     lingering.push((Instant::now() + Duration::from_millis(REMOVED_LINGER_MS), gone.clone()));
                 }
                 last_check.members = now.members.keys().cloned().collect();
-                self.context.extra_peers.observe_placement(&now, self.is_registered(&now) && !self.is_behind());
+                self.extra_peers.observe_placement(&now, self.node.is_registered(&now) && !self.contact.is_behind());
                 self.update_leader_hints(&now);
             }
             lingering.retain(|(until, name)| {
                 let is_over = *until <= Instant::now() || now.members.contains_key(name);
                 if is_over {
-                    self.context.extra_peers.forget(name);
+                    self.extra_peers.forget(name);
                 }
                 !is_over
             });
-            self.update_peers();
+            self.addresses.update_peers();
             let done = self.sync_replicas(&now, fresh, &mut last_check).await;
-            self.restart_repaired(&now).await;
+            self.survivor.restart_repaired(&now).await;
             let max_wait = if done && lingering.is_empty() { Duration::MAX } else { Duration::from_millis(SWEEP_MS) };
             let changed = async {
                 tokio::select! {
@@ -84,8 +98,8 @@ impl Controller {
         if !now.is_bootstrapped() {
             return true;
         }
-        let replica_set = &self.context.replica_set;
-        let runs: BTreeSet<PartitionId> = now.partitions_hosted_by(self.me()).collect();
+        let replica_set = &self.node.replica_set;
+        let runs: BTreeSet<PartitionId> = now.partitions_hosted_by(self.node.me()).collect();
         let held: BTreeSet<PartitionId> = replica_set.held().into_iter().collect();
         let mut done = true;
         for id in runs.difference(&held) {
@@ -106,7 +120,7 @@ impl Controller {
             let Some(since) = last_check.closed.get(id).copied() else {
                 self.set_closed(*id, true);
                 last_check.closed.insert(*id, Instant::now());
-                self.heartbeat_now.notify_one();
+                self.contact.request_heartbeat();
                 continue;
             };
             if !fresh.is_some_and(|fresh| fresh.sent_at > since && now.epoch >= fresh.epoch)
@@ -128,30 +142,16 @@ impl Controller {
     }
 
     fn set_closed(&self, id: PartitionId, closed: bool) {
-        if let Some(replica) = self.context.replica_set.replica(id) {
+        if let Some(replica) = self.node.replica_set.replica(id) {
             replica.set_closed(closed);
         }
     }
 
     fn update_leader_hints(&self, placement: &Placement) {
-        for partition in self.context.replica_set.partitions() {
+        for partition in self.node.replica_set.partitions() {
             let leader = placement.assignment(partition.id()).and_then(|at| at.leader.clone());
-            partition.set_leader_hint(leader.filter(|leader| leader != self.me()));
+            partition.set_leader_hint(leader.filter(|leader| leader != self.node.me()));
         }
-    }
-
-    /// Sets the nodes that the links connect to.
-    pub(crate) fn update_peers(&self) {
-        let placement = self.current_placement();
-        let mut members: BTreeMap<NodeName, String> = self.context.extra_peers.addresses();
-        members
-            .extend(self.context.extra_peers.members(&placement).into_iter().map(|member| (member.name, member.peer)));
-        members.remove(self.me());
-        if members.is_empty() && !placement.is_bootstrapped() {
-            return;
-        }
-        let members = members.into_iter().map(|(name, address)| PeerAddress { name, address }).collect();
-        self.context.link.set_members(&self.context.cluster_id, members);
     }
 
     async fn stop_after_removal(&self) {
@@ -159,13 +159,13 @@ impl Controller {
             "this node was removed from the cluster and has stopped serving. To reuse the machine, move its data \
              directory away and start it with the address of a member in cluster.join"
         );
-        self.record_removal();
-        self.mark_isolated();
+        self.removal.record();
+        self.contact.mark_isolated();
         // In a task of its own: a stopping node aborts this one, and openraft panics later if a shutdown is cancelled.
-        let replica_set = Arc::clone(&self.context.replica_set);
+        let replica_set = Arc::clone(&self.node.replica_set);
         let _ = spawn_boxed(async move { replica_set.stop().await }).await;
         // The replicas are of no use anymore. The data stays on disk.
-        for partition in self.context.replica_set.partitions() {
+        for partition in self.node.replica_set.partitions() {
             partition.detach();
         }
     }

@@ -3,31 +3,74 @@
 //! It keeps nothing but leases, so the next leader computes the same from the committed placement. It wakes when something
 //! changes or a lease may have run out, and plans at most every 100 ms.
 
-use super::{Controller, leases::LeaseTable, long_wait::LongWait, message::MembershipResponse};
+use super::{
+    leases::LeaseTable,
+    local_node::LocalNode,
+    long_wait::LongWait,
+    message::{Heartbeat, HeartbeatResponse, JoinRejection, MembershipResponse},
+    placement_writer::PlacementWriter,
+    quorum_contact::Contact,
+};
 use crate::{
     base::{
         group_ids::PLACEMENT,
         limits::{AWAKE_EVERY_MS, PLAN_EVERY_MS, SWEEP_MS},
         time::ticks::aligned_interval,
     },
+    lifecycle::options::WallClock,
     replicas::role::Role,
+    transport::interface::Peer,
 };
 use openraft::async_runtime::watch::WatchReceiver;
+use parking_lot::Mutex;
 use rollcall_presence::{Move, NodeName, ObservedNodes, Placement, PlacementCommand, apply_placement, plan_moves};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::{
-    sync::watch,
+    sync::{Notify, watch},
     time::{Instant, sleep_until, timeout},
 };
 
-impl Controller {
+/// Owns the members' leases.
+pub(super) struct PlacementLeader {
+    node: Arc<LocalNode>,
+    contact: Arc<Contact>,
+    writer: Arc<PlacementWriter>,
+    wall_clock: WallClock,
+    /// How long the replicas of a dead node wait for its return, ms.
+    replace_after_ms: u64,
+    started: Instant,
+    leases: Mutex<LeaseTable>,
+    /// Wakes the task: a node has resumed its heartbeats, or has started or stopped leading partitions.
+    lease_changed: Notify,
+}
+
+impl PlacementLeader {
+    pub(super) fn new(
+        node: Arc<LocalNode>,
+        contact: Arc<Contact>,
+        writer: Arc<PlacementWriter>,
+        wall_clock: WallClock,
+        replace_after_ms: u64,
+    ) -> Self {
+        Self {
+            node,
+            contact,
+            writer,
+            wall_clock,
+            replace_after_ms,
+            started: Instant::now(),
+            leases: Mutex::default(),
+            lease_changed: Notify::new(),
+        }
+    }
+
     /// Does the leader's work whenever this node leads the placement.
-    pub(crate) async fn lead(self: Arc<Self>) {
-        let mut role = self.context.replica_set.placement_role_watch();
-        let mut placement = self.placement();
+    pub(super) async fn run(self: Arc<Self>) {
+        let mut role = self.node.replica_set.placement_role_watch();
+        let mut placement = self.node.placement();
         loop {
             role.borrow_and_update();
-            let Some(term) = self.leader_term(PLACEMENT) else {
+            let Some(term) = self.node.leader_term(PLACEMENT) else {
                 if role.changed().await.is_err() {
                     return;
                 }
@@ -36,8 +79,8 @@ impl Controller {
             // Leases are not transferred: a new leader needs a heartbeat from every node first. That also holds if another node led only
             // for a short time.
             *self.leases.lock() = LeaseTable::default();
-            self.heartbeat_now.notify_one();
-            tracing::info!(node = %self.me(), term, "this node became the placement leader");
+            self.contact.request_heartbeat();
+            tracing::info!(node = %self.node.me(), term, "this node became the placement leader");
             tokio::select! {
                 () = self.lead_term(term, &mut role, &mut placement) => {}
                 () = self.detect_pauses() => {}
@@ -52,7 +95,7 @@ impl Controller {
         placement: &mut watch::Receiver<Arc<Placement>>,
     ) {
         let mut clock_wait = None;
-        while self.leader_term(PLACEMENT) == Some(term) {
+        while self.node.leader_term(PLACEMENT) == Some(term) {
             let begun = Instant::now();
             let now = placement.borrow_and_update().clone();
             let due = self.lead_once(term, now, &mut clock_wait).await;
@@ -81,7 +124,7 @@ impl Controller {
     fn verdicts(&self, placement: &Placement) -> Vec<PlacementCommand> {
         let (mut leases, now_ms) = (self.leases.lock(), self.now_ms());
         leases.sync_members(placement, now_ms);
-        leases.verdicts(placement, now_ms, self.context.replace_after_ms)
+        leases.verdicts(placement, now_ms, self.replace_after_ms)
     }
 
     /// Does one iteration of the leader's work. Returns the time at which the next one is due if nothing happens before.
@@ -91,7 +134,7 @@ impl Controller {
         }
         for verdict in self.verdicts(&placement) {
             // The last commit took time. The node may have sent a heartbeat since, or another node may lead.
-            if self.leader_term(PLACEMENT) != Some(term) || !self.verdicts(&placement).contains(&verdict) {
+            if self.node.leader_term(PLACEMENT) != Some(term) || !self.verdicts(&placement).contains(&verdict) {
                 return Duration::from_millis(PLAN_EVERY_MS);
             }
             if !self.commit_if_it_changes(&mut placement, verdict).await {
@@ -130,7 +173,7 @@ impl Controller {
             return Duration::from_millis(PLAN_EVERY_MS);
         }
         let (leases, now_ms) = (self.leases.lock(), self.now_ms());
-        let due = leases.next_due_ms(&placement, self.context.replace_after_ms).unwrap_or(u64::MAX);
+        let due = leases.next_due_ms(&placement, self.replace_after_ms).unwrap_or(u64::MAX);
         // If something was due and did not happen, there is no reason to hurry.
         let wait_ms = if due <= now_ms { SWEEP_MS } else { due - now_ms };
         Duration::from_millis(wait_ms.clamp(PLAN_EVERY_MS, 60 * SWEEP_MS))
@@ -139,7 +182,7 @@ impl Controller {
     /// Whether the placement group counts on a member's vote, in its latest or its committed membership.
     fn votes_on_placement(&self, placement: &Placement, name: &NodeName) -> bool {
         let Some(member) = placement.members.get(name) else { return false };
-        let Some(group) = self.context.replica_set.group(PLACEMENT) else { return true };
+        let Some(group) = self.node.replica_set.group(PLACEMENT) else { return true };
         let metrics = group.metrics();
         let metrics = metrics.borrow_watched();
         let known = [&metrics.membership_config, &metrics.committed_membership_config];
@@ -158,8 +201,8 @@ impl Controller {
                 return true;
             }
         }
-        let response = self.commit(command.clone()).await;
-        *placement = self.current_placement();
+        let response = self.writer.commit(command.clone()).await;
+        *placement = self.node.current_placement();
         match response {
             MembershipResponse::Done(Ok(_)) => {
                 tracing::debug!(?command, epoch = placement.epoch, "placement changed");
@@ -178,6 +221,38 @@ impl Controller {
                 matches!(response, MembershipResponse::Done(_))
             }
         }
+    }
+
+    /// Handles a heartbeat. It gets a response only once a quorum has confirmed the leadership.
+    pub(super) async fn renew_lease(&self, from: &Peer, heartbeat: &Heartbeat) -> MembershipResponse {
+        let Some(group) = self.node.placement_group() else { return MembershipResponse::NotLeader { leader: None } };
+        if self.record_heartbeat(from.raft_id, heartbeat) {
+            self.lease_changed.notify_one();
+        }
+        if !self.writer.is_confirmed().await {
+            return MembershipResponse::NotLeader { leader: None };
+        }
+        let placement = self.node.current_placement();
+        let known = placement.members.get(&from.name);
+        if known.is_none_or(|member| member.raft_id != from.raft_id) {
+            return MembershipResponse::Rejected(JoinRejection::Removed);
+        }
+        let median_unix_ms =
+            self.leases.lock().median_unix_ms(&placement, self.now_ms(), (self.wall_clock)()).unwrap_or(0);
+        MembershipResponse::HeartbeatResponse(HeartbeatResponse {
+            term: group.term(),
+            epoch: placement.epoch,
+            median_unix_ms,
+        })
+    }
+
+    fn record_heartbeat(&self, raft_id: u64, heartbeat: &Heartbeat) -> bool {
+        self.leases.lock().record_heartbeat(raft_id, heartbeat, self.now_ms(), (self.wall_clock)())
+    }
+
+    /// Time since the start, ms.
+    fn now_ms(&self) -> u64 {
+        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 }
 

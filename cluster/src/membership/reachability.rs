@@ -2,7 +2,7 @@
 //!
 //! This needs no placement leader. Without one no node joins, moves or is declared dead, but homes, watches and connections continue.
 
-use super::Controller;
+use super::{local_node::LocalNode, quorum_contact::Contact, removal::Removal};
 use crate::base::limits::{REACH_CHECK_MS, REACH_LOST_MS};
 use rollcall_presence::{Member, NodeName, Placement};
 use std::{sync::Arc, time::Duration};
@@ -29,19 +29,26 @@ fn is_majority(
     reached * 2 > all || (reached * 2 == all && has_leader)
 }
 
-impl Controller {
+/// Keeps the quorum contact in line with the links.
+pub(super) struct ReachabilityMonitor {
+    pub(super) node: Arc<LocalNode>,
+    pub(super) contact: Arc<Contact>,
+    pub(super) removal: Arc<Removal>,
+}
+
+impl ReachabilityMonitor {
     /// Runs until the task is aborted.
-    pub(crate) async fn monitor_reachability(self: Arc<Self>) {
-        let (mut placement, mut quorum_contact) = (self.placement(), self.quorum_contact());
+    pub(super) async fn run(self) {
+        let (mut placement, mut quorum_contact) = (self.node.placement(), self.contact.subscribe());
         let mut reached_at = None;
         loop {
             placement.mark_unchanged();
             quorum_contact.mark_unchanged();
             if self.reaches_majority() {
                 reached_at = Some(Instant::now());
-                self.update_quorum_contact(|quorum_contact| quorum_contact.reaches_majority = true);
+                self.contact.update(|quorum_contact| quorum_contact.reaches_majority = true);
             } else if reached_at.is_none_or(|at| at.elapsed() >= Duration::from_millis(REACH_LOST_MS)) {
-                self.update_quorum_contact(|quorum_contact| quorum_contact.reaches_majority = false);
+                self.contact.update(|quorum_contact| quorum_contact.reaches_majority = false);
             }
             // A change of the placement or of the contact is checked at once, so that a node that has just bootstrapped, joined or found
             // its leader does not wait.
@@ -56,9 +63,9 @@ impl Controller {
     }
 
     fn reaches_majority(&self) -> bool {
-        let has_leader = self.quorum_contact.borrow().confirmed;
-        let reaches = |name: &NodeName, member: &Member| self.context.link.reaches(name, member.raft_id);
-        !self.is_removed() && is_majority(&self.current_placement(), self.me(), has_leader, reaches)
+        let has_leader = self.contact.current().confirmed;
+        let reaches = |name: &NodeName, member: &Member| self.node.link().reaches(name, member.raft_id);
+        !self.removal.is_removed() && is_majority(&self.node.current_placement(), self.node.me(), has_leader, reaches)
     }
 }
 

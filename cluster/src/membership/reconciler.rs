@@ -5,13 +5,15 @@
 //! group: an earlier leader may have applied a later change already.
 
 use super::{
-    Controller,
-    fence::Freshness,
-    leader_choice::{Fitness, successor},
+    fence::{EpochFence, Freshness},
+    leader_choice::{Fitness, fitness_of, successor},
+    leader_client::LeaderClient,
+    local_node::{LocalNode, name_by_id},
     long_wait::LongWait,
     message::{MembershipRequest, MembershipResponse},
     next_step::{DesiredGroup, ObservedGroup, Step, next_step, transfer_blocker},
-    reconciler_state::BusyGuard,
+    quorum_contact::Contact,
+    vote_probe::are_voters_ready,
 };
 use crate::{
     base::{
@@ -21,6 +23,8 @@ use crate::{
         tasks::spawn_boxed,
         time::ticks::aligned_interval,
     },
+    health::detector::Detector,
+    lifecycle::options::BeforeTransfer,
     protocol::types::{GroupMember, TypeConfig},
     replicas::{
         proposer::Group,
@@ -30,13 +34,17 @@ use crate::{
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use openraft::{ChangeMembers, async_runtime::watch::WatchReceiver, metrics::RaftMetrics};
+use parking_lot::Mutex;
 use rollcall_presence::{NodeName, PartitionId, Placement, PlacementCommand, placement_voters};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::Duration,
 };
-use tokio::time::{Instant, timeout};
+use tokio::{
+    task::AbortHandle,
+    time::{Instant, timeout},
+};
 
 /// The leadership transfers that this node has yet to make, by group and Raft id of the target.
 type PendingTransfers = BTreeMap<(PartitionId, u64), LongWait>;
@@ -52,15 +60,38 @@ struct GroupTask {
     pending_removal: Option<(Instant, u64)>,
 }
 
-impl Controller {
+/// Changes the members and the leaders of the groups that this node leads.
+pub(super) struct Reconciler {
+    node: Arc<LocalNode>,
+    contact: Arc<Contact>,
+    client: Arc<LeaderClient>,
+    health: Arc<Mutex<Detector>>,
+    fence: Arc<Mutex<EpochFence>>,
+    before_transfer: Option<BeforeTransfer>,
+    /// The tasks of the groups that have something to do.
+    busy: Mutex<BTreeMap<PartitionId, AbortHandle>>,
+}
+
+impl Reconciler {
+    pub(super) fn new(
+        node: Arc<LocalNode>,
+        contact: Arc<Contact>,
+        client: Arc<LeaderClient>,
+        health: Arc<Mutex<Detector>>,
+        fence: Arc<Mutex<EpochFence>>,
+        before_transfer: Option<BeforeTransfer>,
+    ) -> Self {
+        Self { node, contact, client, health, fence, before_transfer, busy: Mutex::default() }
+    }
+
     /// Starts the tasks of the groups. Runs until it is aborted.
-    pub(crate) async fn run_reconciler(self: Arc<Self>) {
+    pub(super) async fn run(self: Arc<Self>) {
         let mut roles: FuturesUnordered<_> = FuturesUnordered::new();
         let next =
             |mut role: tokio::sync::watch::Receiver<Role>| async move { role.changed().await.ok().map(|()| role) };
-        roles.extend(self.context.replica_set.partitions().iter().map(|partition| next(partition.role())));
-        roles.push(next(self.context.replica_set.placement_role_watch()));
-        let mut placement = self.placement();
+        roles.extend(self.node.replica_set.partitions().iter().map(|partition| next(partition.role())));
+        roles.push(next(self.node.replica_set.placement_role_watch()));
+        let mut placement = self.node.placement();
         let mut sweep = aligned_interval(Duration::from_millis(SWEEP_MS));
         let mut transfers = BTreeMap::new();
         loop {
@@ -81,14 +112,14 @@ impl Controller {
         if !placement.is_bootstrapped() {
             return transfers;
         }
-        let all = self.context.replica_set.partitions().iter().map(|partition| partition.id()).chain([PLACEMENT]);
+        let all = self.node.replica_set.partitions().iter().map(|partition| partition.id()).chain([PLACEMENT]);
         for id in all {
-            let Some(term) = self.leader_term(id) else {
-                self.reconciler.fence.lock().lost(id);
+            let Some(term) = self.node.leader_term(id) else {
+                self.fence.lock().lost(id);
                 continue;
             };
-            self.reconciler.fence.lock().leads(id, term, Instant::now());
-            let Some(group) = self.context.replica_set.group(id) else { continue };
+            self.fence.lock().leads(id, term, Instant::now());
+            let Some(group) = self.node.replica_set.group(id) else { continue };
             let Some(desired) = self.desired(placement, id, &group) else { continue };
             if let Some(to) = desired.leader {
                 let mut wait = earlier.get(&(id, to)).copied().unwrap_or_else(LongWait::begin);
@@ -116,11 +147,11 @@ impl Controller {
     }
 
     fn start_task(self: &Arc<Self>, id: PartitionId, group: Group) {
-        let mut busy = self.reconciler.busy.lock();
+        let mut busy = self.busy.lock();
         if busy.contains_key(&id) {
             return;
         }
-        let control = Arc::clone(self);
+        let reconciler = Arc::clone(self);
         let task = spawn_boxed(async move {
             let group_task = GroupTask {
                 id,
@@ -129,27 +160,19 @@ impl Controller {
                 transfer_backoff_until: Instant::now(),
                 pending_removal: None,
             };
-            let _guard = BusyGuard(&control.reconciler, id);
-            control.reconcile(group_task).await;
+            let _guard = BusyGuard(&reconciler, id);
+            reconciler.reconcile(group_task).await;
         });
         busy.insert(id, task.abort_handle());
     }
 
-    /// The term in which this node leads a group, if it does.
-    pub(crate) fn leader_term(&self, id: PartitionId) -> Option<u64> {
-        match self.context.replica_set.role_of(id)? {
-            Role::Leader { term } => Some(term),
-            Role::Follower { .. } => None,
-        }
-    }
-
     /// Takes steps until there is nothing to do, or another node leads.
     async fn reconcile(&self, mut group_task: GroupTask) {
-        let mut placement = self.placement();
+        let mut placement = self.node.placement();
         let mut metrics = group_task.group.metrics();
         loop {
             let now = placement.borrow_and_update().clone();
-            let Some(term) = self.leader_term(group_task.id) else { return };
+            let Some(term) = self.node.leader_term(group_task.id) else { return };
             if metrics.borrow_watched().running_state.is_err() {
                 return; // a repair has replaced this replica
             }
@@ -163,9 +186,9 @@ impl Controller {
                     "waiting for an up-to-date placement"
                 );
                 if freshness == Freshness::Unconfirmed {
-                    self.heartbeat_now.notify_one();
+                    self.contact.request_heartbeat();
                 }
-                let mut confirmed = self.confirmed.subscribe();
+                let mut confirmed = self.contact.confirmations();
                 let changed = async {
                     tokio::select! {
                         _ = placement.changed() => {}
@@ -193,7 +216,7 @@ impl Controller {
             }
             let may_execute = match &step {
                 Step::Voters(voters) => {
-                    self.are_voters_ready(group_task.id, &group_task.group, voters, &desired, &observed).await
+                    are_voters_ready(&self.node, group_task.id, &group_task.group, voters, &desired, &observed).await
                 }
                 _ => true,
             };
@@ -261,7 +284,7 @@ impl Controller {
             learners: target.learners,
         };
         let request = MembershipRequest::Propose(reached);
-        let response = self.request_leader(&request, Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS)).await;
+        let response = self.client.request_leader(&request, Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS)).await;
         match response {
             Ok(MembershipResponse::Done(Ok(_))) => {}
             response => tracing::debug!(partition = %id, ?response, "failed to report a completed membership change"),
@@ -272,7 +295,7 @@ impl Controller {
 
     async fn transfer_leadership(&self, id: PartitionId, group: &Group, to: u64, placement: &Placement) -> bool {
         let Some(name) = name_by_id(placement, to) else { return false };
-        if let Some(hook) = self.context.before_transfer.as_ref().filter(|_| id != PLACEMENT) {
+        if let Some(hook) = self.before_transfer.as_ref().filter(|_| id != PLACEMENT) {
             let prepared = hook(id, name.clone());
             if timeout(Duration::from_millis(TRANSFER_HOOK_TIMEOUT_MS), prepared).await.is_err() {
                 tracing::warn!(group = name_of(id), "timed out sending the sessions' last-seen times to the next home");
@@ -295,7 +318,7 @@ impl Controller {
         if id == PLACEMENT {
             return Freshness::Fresh;
         }
-        let mut fence = self.reconciler.fence.lock();
+        let mut fence = self.fence.lock();
         // The leadership may have been lost and regained since the last check.
         fence.leads(id, term, Instant::now());
         fence.freshness(id, term, placement.epoch)
@@ -307,13 +330,13 @@ impl Controller {
             PLACEMENT => self.desired_placement_group(placement, &metrics.borrow_watched()),
             _ => (self.desired_partition(placement, id)?, placement.assignment(id)?.voters.clone()),
         };
-        let voters = self.fitness_of(placement, id, &voters);
+        let voters = fitness_of(&self.node, &self.health, placement, id, &voters);
         desired.unfit =
             voters.iter().filter(|(_, fitness)| *fitness != Fitness::Fit).map(|(voter, _)| *voter).collect();
         let is_ready = |to| {
             let observed = observed(&metrics.borrow_watched(), group, &desired, &mut BTreeMap::new());
             transfer_blocker(&desired, &observed, to).is_none()
-                && name_by_id(placement, to).is_some_and(|name| self.context.link.reaches(&name, to))
+                && name_by_id(placement, to).is_some_and(|name| self.node.link().reaches(&name, to))
         };
         // If a partition's assigned leader is down or leaving, the planner is about to choose another.
         if id == PLACEMENT || desired.leader.is_some() {
@@ -325,14 +348,14 @@ impl Controller {
     /// A partition as the placement has it.
     fn desired_partition(&self, placement: &Placement, id: PartitionId) -> Option<DesiredGroup> {
         let at = placement.assignment(id)?;
-        let ids = Self::raft_ids(placement);
+        let ids = raft_ids(placement);
         let all =
             |names: &[NodeName]| names.iter().map(|name| ids.get(name).copied()).collect::<Option<BTreeSet<u64>>>();
         let wanted = at.wanted();
         let assigned = at.leader.as_ref().and_then(|name| placement.members.get(name));
         let known = at.voters.iter().chain(&at.learners);
         Some(DesiredGroup {
-            me: self.context.this_node.raft_id,
+            me: self.node.this_node.raft_id,
             voters: all(wanted.voters)?,
             learners: all(wanted.learners)?,
             existing: known.filter_map(|name| ids.get(name).copied()).collect(),
@@ -348,8 +371,8 @@ impl Controller {
         placement: &Placement,
         metrics: &RaftMetrics<TypeConfig>,
     ) -> (DesiredGroup, Vec<NodeName>) {
-        let me = self.context.this_node.raft_id;
-        let ids = Self::raft_ids(placement);
+        let me = self.node.this_node.raft_id;
+        let ids = raft_ids(placement);
         let group = &metrics.membership_config;
         let is_current =
             |name: &&NodeName| ids.get(*name).is_some_and(|id| group.voter_ids().any(|voter| voter == *id));
@@ -369,6 +392,27 @@ impl Controller {
             DesiredGroup { me, voters, existing: learners.clone(), learners, changing, ..DesiredGroup::default() };
         (desired, current)
     }
+
+    /// Aborts the tasks of the groups.
+    pub(super) fn stop(&self) {
+        for task in std::mem::take(&mut *self.busy.lock()).into_values() {
+            task.abort();
+        }
+    }
+}
+
+/// Lets the next task of a group begin, however the current one ends.
+struct BusyGuard<'a>(&'a Reconciler, PartitionId);
+
+impl Drop for BusyGuard<'_> {
+    fn drop(&mut self) {
+        self.0.busy.lock().remove(&self.1);
+    }
+}
+
+/// The Raft ids of all members, by name.
+fn raft_ids(placement: &Placement) -> BTreeMap<&NodeName, u64> {
+    placement.members.iter().map(|(name, member)| (name, member.raft_id)).collect()
 }
 
 /// Why the leadership has not been transferred to `to`, for the log.
@@ -397,10 +441,6 @@ fn is_removal_delivered(
         return true;
     }
     false
-}
-
-pub(super) fn name_by_id(placement: &Placement, id: u64) -> Option<NodeName> {
-    placement.members.iter().find(|(_, member)| member.raft_id == id).map(|(name, _)| name.clone())
 }
 
 fn observed(

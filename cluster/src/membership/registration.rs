@@ -4,12 +4,19 @@
 //! each other.
 
 use super::{
-    Controller, ControllerContext,
-    message::{JoinAccepted, JoinRejection, MembershipRequest, MembershipResponse},
+    address_book::AddressBook,
+    admin::Admin,
+    duplicates::DuplicateMonitor,
+    leader_client::LeaderClient,
+    local_node::LocalNode,
+    message::{JoinRejection, MembershipRequest, MembershipResponse},
+    placement_writer::PlacementWriter,
+    quorum_contact::Contact,
+    removal::Removal,
 };
 use crate::base::limits::{JOIN_BACKOFF_MS, LEADER_REQUEST_TIMEOUT_MS, REDISCOVER_AFTER_MS};
 use futures::{StreamExt, stream::FuturesUnordered};
-use rollcall_presence::{JoiningNode, PROTOCOL_VERSION, Placement, PlacementCommand};
+use rollcall_presence::{JoiningNode, PROTOCOL_VERSION, Placement, PlacementCommand, ZoneName};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout};
 
@@ -23,19 +30,48 @@ enum AnnounceOutcome {
     Pending,
 }
 
-impl Controller {
+/// The settings with which this node bootstraps a cluster.
+#[derive(Clone, Copy)]
+pub(crate) struct NewCluster {
+    pub(crate) replication: u8,
+    /// Whether the cluster rejects clients until a restore is complete.
+    pub(crate) await_restore: bool,
+}
+
+/// Keeps this node's entry in the placement up to date.
+pub(super) struct Registration {
+    pub(super) node: Arc<LocalNode>,
+    pub(super) contact: Arc<Contact>,
+    pub(super) removal: Arc<Removal>,
+    pub(super) addresses: Arc<AddressBook>,
+    pub(super) writer: Arc<PlacementWriter>,
+    pub(super) client: Arc<LeaderClient>,
+    pub(super) admin: Arc<Admin>,
+    pub(super) duplicates: Arc<DuplicateMonitor>,
+    /// The addresses in `cluster.join`.
+    pub(super) join: Vec<String>,
+    pub(super) zone: Option<ZoneName>,
+    /// The cluster that this node bootstraps, if it does.
+    pub(super) new_cluster: Option<NewCluster>,
+}
+
+impl Registration {
     /// Registers this incarnation, and keeps it registered until the node is removed.
-    pub(crate) async fn register(self: Arc<Self>) {
-        let mut placement = self.placement();
+    pub(super) async fn run(self) {
+        let mut placement = self.node.placement();
         let mut pause_ms = JOIN_BACKOFF_MS.0;
         let mut last_contact = Instant::now();
         let mut is_address_known = false;
         loop {
             let now = placement.borrow_and_update().clone();
-            if self.context.bootstraps && !now.is_bootstrapped() {
-                self.bootstrap().await;
-            } else if !self.is_registered(&now) || last_contact.elapsed() > Duration::from_millis(REDISCOVER_AFTER_MS) {
-                if !is_address_known && self.exit_if_previous_address_is_in_use(&now).await {
+            if let Some(new_cluster) = self.new_cluster
+                && !now.is_bootstrapped()
+            {
+                self.bootstrap(new_cluster).await;
+            } else if !self.node.is_registered(&now)
+                || last_contact.elapsed() > Duration::from_millis(REDISCOVER_AFTER_MS)
+            {
+                if !is_address_known && self.duplicates.exit_if_previous_address_is_in_use(&now).await {
                     return;
                 }
                 match self.announce(pause_ms > JOIN_BACKOFF_MS.0).await {
@@ -46,10 +82,10 @@ impl Controller {
             } else {
                 pause_ms = JOIN_BACKOFF_MS.0;
                 self.register_zone(&now).await;
-                self.keep_leaving(&now).await;
+                self.admin.keep_leaving(&now).await;
                 // The incarnation is registered. Check again when the placement changes, or when no placement leader responds for too long.
                 let _ = timeout(Duration::from_millis(REDISCOVER_AFTER_MS / 2), placement.changed()).await;
-                if self.quorum_contact.borrow().confirmed && !self.is_behind() {
+                if self.contact.current().confirmed && !self.contact.is_behind() {
                     last_contact = Instant::now();
                 }
                 continue;
@@ -61,44 +97,36 @@ impl Controller {
 
     /// Records this node's zone in the placement, if it differs.
     async fn register_zone(&self, placement: &Placement) {
-        let zone = self.context.zone.clone();
-        if placement.zones.get(self.me()) == zone.as_ref() {
+        let zone = self.zone.clone();
+        if placement.zones.get(self.node.me()) == zone.as_ref() {
             return;
         }
-        let request = MembershipRequest::Propose(PlacementCommand::SetZone { name: self.me().clone(), zone });
-        let response = self.request_leader(&request, Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS)).await;
+        let request = MembershipRequest::Propose(PlacementCommand::SetZone { name: self.node.me().clone(), zone });
+        let response = self.client.request_leader(&request, Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS)).await;
         if !matches!(response, Ok(MembershipResponse::Done(Ok(_)))) {
             tracing::debug!(?response, "this node's zone is not recorded yet");
         }
     }
 
-    /// Whether the local placement is older than the one by which this node was last confirmed. That lasts if the placement leader joined
-    /// while this node was cut off: the two do not link until a third node introduces them.
-    pub(crate) fn is_behind(&self) -> bool {
-        let epoch = self.current_placement().epoch;
-        self.confirmed.borrow().is_some_and(|confirmed| confirmed.epoch > epoch)
-    }
-
-    async fn bootstrap(&self) {
-        if !self.leads_placement() {
-            let mut role = self.context.replica_set.placement_role_watch();
+    async fn bootstrap(&self, NewCluster { replication, await_restore }: NewCluster) {
+        if !self.node.leads_placement() {
+            let mut role = self.node.replica_set.placement_role_watch();
             let _ = timeout(Duration::from_millis(JOIN_BACKOFF_MS.1), role.changed()).await;
         }
-        if !self.leads_placement() {
+        if !self.node.leads_placement() {
             return;
         }
-        let ControllerContext { partitions, replication, await_restore, .. } = self.context;
-        let cluster_id = self.context.cluster_id.clone();
+        let (cluster_id, partitions) = (self.node.cluster_id.clone(), self.node.partitions);
         // A new cluster has no release to go back to.
-        let first = JoiningNode { protocol_version: PROTOCOL_VERSION, ..self.context.this_node.clone() };
+        let first = JoiningNode { protocol_version: PROTOCOL_VERSION, ..self.node.this_node.clone() };
         let command = if await_restore {
             PlacementCommand::BootstrapForRestore { cluster_id, partitions, replication, first }
         } else {
             PlacementCommand::Bootstrap { cluster_id, partitions, replication, first }
         };
-        match self.commit(command).await {
+        match self.writer.commit(command).await {
             MembershipResponse::Done(Ok(_)) => {
-                tracing::info!(cluster = self.context.cluster_id, "bootstrapped a new cluster")
+                tracing::info!(cluster = self.node.cluster_id, "bootstrapped a new cluster")
             }
             response => tracing::warn!(?response, "cluster bootstrap has not completed yet"),
         }
@@ -107,25 +135,25 @@ impl Controller {
     /// Announces this incarnation.
     async fn announce(&self, by_address: bool) -> AnnounceOutcome {
         let request = MembershipRequest::Announce {
-            cluster_id: self.context.cluster_id.clone(),
-            newcomer: self.context.this_node.clone(),
+            cluster_id: self.node.cluster_id.clone(),
+            newcomer: self.node.this_node.clone(),
         };
         let max_wait = Duration::from_millis(if by_address {
             LEADER_REQUEST_TIMEOUT_MS / 5
         } else {
             LEADER_REQUEST_TIMEOUT_MS / 2
         });
-        let mut response = self.request_leader(&request, max_wait).await.ok();
+        let mut response = self.client.request_leader(&request, max_wait).await.ok();
         if response.is_none() {
             response = self.request_by_address(&request).await;
         }
         match response {
             Some(MembershipResponse::Accepted(accepted)) => {
-                self.apply_join_accepted(&accepted);
+                self.addresses.apply_join_accepted(&accepted);
                 return AnnounceOutcome::Accepted;
             }
             Some(MembershipResponse::Rejected(JoinRejection::Removed)) => {
-                self.record_removal();
+                self.removal.record();
                 return AnnounceOutcome::Removed;
             }
             Some(MembershipResponse::Rejected(rejection)) => {
@@ -144,11 +172,11 @@ impl Controller {
     /// records this node's new address.
     async fn request_by_address(&self, request: &MembershipRequest) -> Option<MembershipResponse> {
         // Members that have moved count with their new addresses. The local placement learns of those only once this node is reached.
-        let members = self.context.extra_peers.members(&self.current_placement());
-        let known = members.iter().filter(|member| member.name != *self.me()).map(|member| member.peer.as_str());
-        let addresses: BTreeSet<&str> = known.chain(self.context.join.iter().map(String::as_str)).collect();
+        let members = self.addresses.members();
+        let known = members.iter().filter(|member| member.name != *self.node.me()).map(|member| member.peer.as_str());
+        let addresses: BTreeSet<&str> = known.chain(self.join.iter().map(String::as_str)).collect();
         let send = |address| async move {
-            let pending = self.context.link.join(address, request.sealed());
+            let pending = self.node.link().join(address, request.sealed());
             (address, timeout(Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS), pending).await)
         };
         let mut responses: FuturesUnordered<_> = addresses.into_iter().map(send).collect();
@@ -165,14 +193,5 @@ impl Controller {
             }
         }
         None
-    }
-
-    fn apply_join_accepted(&self, accepted: &JoinAccepted) {
-        let placement = self.current_placement();
-        for member in accepted.members.iter().filter(|member| member.name != *self.me()) {
-            self.context.extra_peers.has_moved(&placement, member);
-        }
-        self.context.extra_peers.introduce(&accepted.members);
-        self.update_peers();
     }
 }

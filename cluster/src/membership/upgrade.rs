@@ -3,67 +3,63 @@
 //! That ends the chance of a rollback, so it is proposed only while no member runs an earlier release.
 
 use super::{
-    AdminError, Controller,
-    message::{JoinRejection, MembershipResponse},
+    address_book::AddressBook,
+    admin::{Admin, AdminError},
+    local_node::LocalNode,
+    placement_writer::PlacementWriter,
     protocol_probe::{Compatibility, UPGRADE_PATH, compatibility, probe},
 };
-use crate::base::limits::{LEADER_REQUEST_TIMEOUT_MS, PLAN_EVERY_MS};
-use futures::future::join_all;
-use rollcall_presence::{
-    JoiningNode, NodeName, OLDEST_PEER_PROTOCOL, PROTOCOL_VERSION, Placement, PlacementCommand, PlacementRejection,
-    Release, TimedAction, TimedEntry,
+use crate::{
+    base::limits::{LEADER_REQUEST_TIMEOUT_MS, PLAN_EVERY_MS},
+    storage::writer::OnFatal,
 };
+use futures::future::join_all;
+use rollcall_presence::{NodeName, OLDEST_PEER_PROTOCOL, PROTOCOL_VERSION, Placement, PlacementCommand};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::{sleep, timeout};
 
 /// The newest protocol version of each member that responds.
 type RunningProtocols = BTreeMap<NodeName, u16>;
 
-impl Controller {
+/// Raises the protocol version.
+pub(crate) struct Upgrader {
+    pub(super) node: Arc<LocalNode>,
+    pub(super) addresses: Arc<AddressBook>,
+    pub(super) writer: Arc<PlacementWriter>,
+    pub(super) admin: Arc<Admin>,
+    pub(super) on_fatal: OnFatal,
+}
+
+impl Upgrader {
     /// Raises the cluster to this binary's protocol version, and returns the version in effect.
     pub(crate) async fn finalize(&self) -> Result<u16, AdminError> {
-        if self.current_placement().protocol_version < PROTOCOL_VERSION {
+        if self.node.current_placement().protocol_version < PROTOCOL_VERSION {
             let running = self.running_protocols().await;
-            let blockers = finalize_blockers(&self.current_placement(), &running);
+            let blockers = finalize_blockers(&self.node.current_placement(), &running);
             if !blockers.is_empty() {
                 let blockers = blockers.join("; ");
                 return Err(AdminError::Rejected(format!("cannot finalize the upgrade: {blockers}")));
             }
-            self.submit(PlacementCommand::RaiseProtocol { version: PROTOCOL_VERSION }).await?;
+            self.admin.submit(PlacementCommand::RaiseProtocol { version: PROTOCOL_VERSION }).await?;
         }
         // The caller's next request to this node may need the new version.
-        let mut placement = self.placement();
+        let mut placement = self.node.placement();
         let applied = placement.wait_for(|placement| placement.protocol_version >= PROTOCOL_VERSION);
         let _ = timeout(Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS), applied).await;
         Ok(PROTOCOL_VERSION)
     }
 
-    /// The leader's part of [`finalize`](Self::finalize). No node is admitted between its check and the commit.
-    pub(super) async fn commit_finalize(&self, version: u16) -> MembershipResponse {
-        let _guard = self.membership.write().await;
-        if !self.is_confirmed().await {
-            return MembershipResponse::NotLeader { leader: None };
-        }
-        let oldest = self.current_placement().members.values().map(|member| member.release().protocol).min();
-        match oldest.filter(|oldest| *oldest < version) {
-            Some(offered) => {
-                MembershipResponse::Done(Err(PlacementRejection::IncompatibleProtocol { ours: version, offered }))
-            }
-            None => self.raise_protocol(version).await,
-        }
-    }
-
     /// Brings a cluster that an old release has stored to the oldest supported version. That takes only a quorum. Terminates the
     /// process if a member still runs an earlier release in such a cluster.
     pub(super) async fn advance_old_cluster(self: Arc<Self>) {
-        let _ = self.placement().wait_for(|placement| placement.is_bootstrapped()).await;
-        while self.current_placement().protocol_version < OLDEST_PEER_PROTOCOL {
+        let _ = self.node.placement().wait_for(|placement| placement.is_bootstrapped()).await;
+        while self.node.current_placement().protocol_version < OLDEST_PEER_PROTOCOL {
             match self.running_protocols().await.into_iter().min_by_key(|(_, protocol)| *protocol) {
                 Some((name, ..PROTOCOL_VERSION)) if self.is_outdated(&name).await => {
-                    return (self.context.on_fatal)(&format!("{name} runs an earlier release: {UPGRADE_PATH}"));
+                    return (self.on_fatal)(&format!("{name} runs an earlier release: {UPGRADE_PATH}"));
                 }
-                Some((_, PROTOCOL_VERSION..)) if self.leads_placement() => {
-                    let response = self.raise_protocol(OLDEST_PEER_PROTOCOL).await;
+                Some((_, PROTOCOL_VERSION..)) if self.node.leads_placement() => {
+                    let response = self.writer.raise_protocol(OLDEST_PEER_PROTOCOL).await;
                     tracing::info!(?response, "advancing the cluster to protocol version {OLDEST_PEER_PROTOCOL}");
                 }
                 _ => {}
@@ -74,25 +70,20 @@ impl Controller {
 
     /// Asks the member, because this node's placement may only be behind.
     async fn is_outdated(&self, name: &NodeName) -> bool {
-        let (context, members) = (&self.context, self.context.extra_peers.members(&self.current_placement()));
+        let members = self.addresses.members();
         let Some(member) = members.iter().find(|member| member.name == *name) else { return false };
-        compatibility(&*context.link, &member.peer, Some(&context.cluster_id), context.partitions).await
+        compatibility(self.node.link(), &member.peer, Some(&self.node.cluster_id), self.node.partitions).await
             == Some(Compatibility::Outdated)
     }
 
-    async fn raise_protocol(&self, version: u16) -> MembershipResponse {
-        let action = TimedAction::Command(PlacementCommand::RaiseProtocol { version });
-        self.propose(TimedEntry { at: self.unix_ms(), action }.into()).await
-    }
-
     async fn running_protocols(&self) -> RunningProtocols {
-        let members = self.context.extra_peers.members(&self.current_placement());
-        let probes = members.into_iter().filter(|member| member.name != *self.me()).map(|member| async move {
-            let protocol = probe(&*self.context.link, &member.peer, Some(&self.context.cluster_id)).await?;
+        let members = self.addresses.members();
+        let probes = members.into_iter().filter(|member| member.name != *self.node.me()).map(|member| async move {
+            let protocol = probe(self.node.link(), &member.peer, Some(&self.node.cluster_id)).await?;
             Some((member.name, protocol))
         });
         let probes: Vec<_> = probes.collect();
-        join_all(probes).await.into_iter().flatten().chain([(self.me().clone(), PROTOCOL_VERSION)]).collect()
+        join_all(probes).await.into_iter().flatten().chain([(self.node.me().clone(), PROTOCOL_VERSION)]).collect()
     }
 }
 
@@ -109,27 +100,11 @@ fn finalize_blockers(placement: &Placement, running: &RunningProtocols) -> Vec<S
     blockers.collect()
 }
 
-/// The protocol version with which `node` is admitted to a cluster that runs `in_effect`, or else the response to it.
-pub(super) fn admitted_protocol(node: &JoiningNode, in_effect: u16) -> Result<u16, MembershipResponse> {
-    let supported = Release::from_label(&node.version, node.protocol_version).protocol;
-    if supported < OLDEST_PEER_PROTOCOL {
-        tracing::warn!(node = %node.name, "rejected a node: {UPGRADE_PATH}");
-        // Old releases cannot decode a new kind of rejection, but they print the text of this one.
-        let advice =
-            format!("this node is too old for the cluster: upgrade it to Rollcall {}", env!("CARGO_PKG_VERSION"));
-        return Err(MembershipResponse::Rejected(JoinRejection::Placement(PlacementRejection::BadAddress(advice))));
-    }
-    if in_effect < OLDEST_PEER_PROTOCOL && (in_effect + 2..=PROTOCOL_VERSION).contains(&node.protocol_version) {
-        return Err(MembershipResponse::Busy); // until the cluster has advanced
-    }
-    // A node that waits for `rollcall finalize` announces the previous version, also to a cluster that has left it.
-    Ok(node.protocol_version.max(in_effect.min(supported)))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rollcall_presence::{Applied, apply_placement, codec};
+    use crate::membership::leader_service::admitted_protocol;
+    use rollcall_presence::{Applied, JoiningNode, apply_placement, codec};
 
     fn node(raft_id: u64, version: &str, protocol_version: u16) -> JoiningNode {
         let (name, http, peer) = (NodeName::new(&format!("n{raft_id}")).unwrap(), "h:1".into(), "p:1".into());

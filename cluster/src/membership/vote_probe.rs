@@ -9,9 +9,8 @@
 //! it keeps: if one of them has died, the planner cancels the change once its lease has expired, and drops that one instead.
 
 use super::{
-    Controller,
+    local_node::{LocalNode, name_by_id},
     next_step::{DesiredGroup, ObservedGroup},
-    reconciler::name_by_id,
 };
 use crate::{base::limits::VOTE_PROBE_TIMEOUT_MS, protocol::messages::RaftRequest, replicas::proposer::Group};
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
@@ -20,45 +19,42 @@ use rollcall_presence::{Assignment, PartitionId};
 use std::{collections::BTreeSet, future::ready, time::Duration};
 use tokio::time::timeout;
 
-impl Controller {
-    /// Whether the group that this node leads may change to `voters`: all that gain a vote, and a majority, must respond now. If the
-    /// group shrinks, all must.
-    pub(super) async fn are_voters_ready(
-        &self,
-        id: PartitionId,
-        group: &Group,
-        voters: &BTreeSet<u64>,
-        desired: &DesiredGroup,
-        observed: &ObservedGroup,
-    ) -> bool {
-        // A half-done change depends on these voters already.
-        if observed.configs.contains(voters) {
-            return true;
-        }
-        // The group does not wait for a silent node that was a replica before.
-        let is_new = |node: &u64| {
-            !observed.configs.iter().any(|config| config.contains(node))
-                && (observed.responsive.contains(node) || !desired.existing.contains(node))
-        };
-        let (new, kept): (Vec<u64>, Vec<u64>) =
-            voters.iter().copied().filter(|node| *node != desired.me).partition(is_new);
-        if join_all(new.iter().map(|node| self.votes(id, group, *node))).await.contains(&false) {
-            return false;
-        }
-        let is_shrinking = self.current_placement().assignment(id).is_some_and(Assignment::is_shrinking);
-        let needed = if is_shrinking { voters.len() } else { voters.len() / 2 + 1 };
-        let missing = needed.saturating_sub(voters.len() - kept.len());
-        let probes: FuturesUnordered<_> = kept.iter().map(|node| self.votes(id, group, *node)).collect();
-        probes.filter(|votes| ready(*votes)).take(missing).count().await == missing
+/// Whether the group that this node leads may change to `voters`: all that gain a vote, and a majority, must respond now. If the
+/// group shrinks, all must.
+pub(super) async fn are_voters_ready(
+    local: &LocalNode,
+    id: PartitionId,
+    group: &Group,
+    voters: &BTreeSet<u64>,
+    desired: &DesiredGroup,
+    observed: &ObservedGroup,
+) -> bool {
+    // A half-done change depends on these voters already.
+    if observed.configs.contains(voters) {
+        return true;
     }
+    // The group does not wait for a silent node that was a replica before.
+    let is_new = |node: &u64| {
+        !observed.configs.iter().any(|config| config.contains(node))
+            && (observed.responsive.contains(node) || !desired.existing.contains(node))
+    };
+    let (new, kept): (Vec<u64>, Vec<u64>) = voters.iter().copied().filter(|node| *node != desired.me).partition(is_new);
+    if join_all(new.iter().map(|node| votes(local, id, group, *node))).await.contains(&false) {
+        return false;
+    }
+    let is_shrinking = local.current_placement().assignment(id).is_some_and(Assignment::is_shrinking);
+    let needed = if is_shrinking { voters.len() } else { voters.len() / 2 + 1 };
+    let missing = needed.saturating_sub(voters.len() - kept.len());
+    let probes: FuturesUnordered<_> = kept.iter().map(|node| votes(local, id, group, *node)).collect();
+    probes.filter(|votes| ready(*votes)).take(missing).count().await == missing
+}
 
-    /// Whether the node `raft_id` votes in the group. Does not change its state.
-    async fn votes(&self, id: PartitionId, group: &Group, raft_id: u64) -> bool {
-        let Some(name) = name_by_id(&self.current_placement(), raft_id) else { return false };
-        // The request repeats the vote that this node has already. It changes nothing; only whether a response comes matters.
-        let vote = group.metrics().borrow_watched().vote;
-        let probe = self.context.link.request(&name, id, RaftRequest::PreVote(VoteRequest::new(vote, None)));
-        let result = timeout(Duration::from_millis(VOTE_PROBE_TIMEOUT_MS), probe).await;
-        self.context.link.reaches(&name, raft_id) && matches!(result, Ok(Ok(_)))
-    }
+/// Whether the node `raft_id` votes in the group. Does not change its state.
+async fn votes(local: &LocalNode, id: PartitionId, group: &Group, raft_id: u64) -> bool {
+    let Some(name) = name_by_id(&local.current_placement(), raft_id) else { return false };
+    // The request repeats the vote that this node has already. It changes nothing; only whether a response comes matters.
+    let vote = group.metrics().borrow_watched().vote;
+    let probe = local.link().request(&name, id, RaftRequest::PreVote(VoteRequest::new(vote, None)));
+    let result = timeout(Duration::from_millis(VOTE_PROBE_TIMEOUT_MS), probe).await;
+    local.link().reaches(&name, raft_id) && matches!(result, Ok(Ok(_)))
 }

@@ -9,8 +9,7 @@ use crate::{
     },
     lifecycle::options::Options,
     membership::{
-        Controller, DuplicateSearch, JoinOutcome, JoinParams, WaitingNode, fenced_nodes::is_fenced, join,
-        verify_cluster,
+        DuplicateSearch, JoinOutcome, JoinParams, WaitingNode, fenced_nodes::is_fenced, join, verify_cluster,
     },
     state::{apply_placement::placement, shared_state::SharedState},
     storage::{data_dir, metadata::StoredIdentity, start_error::StartError, writer::Writer},
@@ -19,7 +18,7 @@ use crate::{
 use futures::future::try_join;
 use rollcall_presence::{JoiningNode, OLDEST_PEER_PROTOCOL, PROTOCOL_VERSION, Placement};
 use std::{net::SocketAddr, sync::Arc, time::Duration};
-use tokio::time::timeout;
+use tokio::{sync::watch, time::timeout};
 
 /// This node, as it announces itself to a cluster.
 pub(super) fn newcomer(options: &Options, identity: &StoredIdentity, addr: SocketAddr) -> JoiningNode {
@@ -146,12 +145,11 @@ async fn verify_membership(
 
 /// Records that the bootstrap is committed, so that it is never repeated: replicas that this node no longer keeps are kept by other nodes.
 pub(super) async fn record_bootstrap(
-    control: &Controller,
+    mut placement: watch::Receiver<Arc<Placement>>,
     writer: &Writer,
     identity: &StoredIdentity,
     options: &Options,
 ) -> Result<(), StartError> {
-    let mut placement = control.placement();
     let bootstrapped = placement.wait_for(|placement| placement.is_bootstrapped());
     if timeout(Duration::from_millis(BOOTSTRAP_TIMEOUT_MS), bootstrapped).await.is_err() {
         tracing::warn!("cluster bootstrap has not completed yet");

@@ -3,7 +3,8 @@
 //! A repair keeps no state of its own. Each call surveys all survivors and takes the next step that is missing: restart the placement
 //! group, fence the lost nodes, reassign partitions. So it can be interrupted at any point and repeated through any survivor.
 
-pub(crate) mod plan;
+pub(crate) mod driver;
+mod plan;
 
 use rollcall_presence::{NodeName, PartitionId};
 use thiserror::Error;

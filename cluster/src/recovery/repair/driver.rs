@@ -1,26 +1,30 @@
-//! Runs [a repair](crate::recovery::repair): surveys the survivors, takes the next step, and restarts the groups assigned to this node.
+//! Coordinates a repair: surveys the survivors, and takes the next step.
 
-use super::{
-    Controller,
-    message::{MembershipRequest, MembershipResponse},
-    survivor_report::{ReplicaState, SurvivorReport},
-};
+use super::{RepairError, RepairPlan, RepairStage, plan::Survey};
 use crate::{
-    base::{
-        group_ids::{PLACEMENT, name_of},
-        limits::{LEADER_REQUEST_TIMEOUT_MS, REPAIR_RESURVEY_MS, REPAIR_SURVEY_MS},
-        tasks::spawn_boxed,
+    base::limits::{LEADER_REQUEST_TIMEOUT_MS, REPAIR_RESURVEY_MS, REPAIR_SURVEY_MS},
+    membership::{
+        leader_client::LeaderClient,
+        local_node::LocalNode,
+        message::{MembershipRequest, MembershipResponse},
+        removal::Removal,
+        survivor::Survivor,
     },
-    protocol::types::Proposal,
-    recovery::repair::{RepairError, RepairPlan, RepairStage, plan::Survey},
-    replicas::forced_restart::ForcedRestart,
 };
 use futures::future::join_all;
-use rollcall_presence::{NodeName, PROTOCOL_WITH_REPAIR, PartitionId, Placement, PlacementCommand};
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use rollcall_presence::{NodeName, Placement, PlacementCommand};
+use std::{collections::BTreeMap, time::Duration};
 use tokio::time::{Instant, sleep};
 
-impl Controller {
+/// The coordinator of a repair. It keeps no state.
+pub(crate) struct RepairDriver<'a> {
+    pub(crate) node: &'a LocalNode,
+    pub(crate) removal: &'a Removal,
+    pub(crate) client: &'a LeaderClient,
+    pub(crate) survivor: &'a Survivor,
+}
+
+impl RepairDriver<'_> {
     /// Returns what a repair without the nodes `lost` still has to do. Unless `dry_run`, it also takes the next step.
     pub(crate) async fn repair(&self, lost: &[NodeName], dry_run: bool) -> Result<RepairPlan, RepairError> {
         let first = self.survey_with_retry(lost).await?;
@@ -60,6 +64,7 @@ impl Controller {
         };
         tracing::warn!(?command, "repairing the cluster");
         match self
+            .client
             .request_leader(&MembershipRequest::Propose(command), Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS))
             .await
         {
@@ -82,8 +87,8 @@ impl Controller {
     }
 
     async fn survey(&self, lost: &[NodeName]) -> Result<Survey, RepairError> {
-        let known = self.current_placement();
-        if self.is_removed() || !known.members.contains_key(self.me()) {
+        let known = self.node.current_placement();
+        if self.removal.is_removed() || !known.members.contains_key(self.node.me()) {
             return Err(RepairError::NotMember);
         }
         let pending = survivors(&known, lost).map(|node| async move {
@@ -101,7 +106,7 @@ impl Controller {
                 return Err(RepairError::Unknown(node.clone()));
             }
             let witness = reports.iter().find(|(_, report)| report.reaches.contains(node)).map(|(name, _)| name);
-            if let Some(witness) = witness.or((node == self.me()).then_some(node)) {
+            if let Some(witness) = witness.or((node == self.node.me()).then_some(node)) {
                 return Err(RepairError::StillResponding { lost: node.clone(), witness: witness.clone() });
             }
         }
@@ -113,57 +118,11 @@ impl Controller {
     }
 
     async fn request_survivor(&self, node: &NodeName, request: MembershipRequest) -> Option<MembershipResponse> {
-        if node == self.me() {
-            return self.handle_repair_request(request).await;
+        if node == self.node.me() {
+            return self.survivor.handle_repair_request(request).await;
         }
-        let response = self.context.link.control(node, request.sealed(), Duration::from_millis(REPAIR_SURVEY_MS)).await;
+        let response = self.node.link().control(node, request.sealed(), Duration::from_millis(REPAIR_SURVEY_MS)).await;
         MembershipResponse::opened(&response.ok()?)
-    }
-
-    /// Handles a request of the node that coordinates a repair, and responds with this node's report.
-    pub(super) async fn handle_repair_request(&self, request: MembershipRequest) -> Option<MembershipResponse> {
-        if let MembershipRequest::RestartPlacement { last_term, term, lost } = request {
-            // In the same write as the new membership, so that the restarted group never runs without the fence.
-            let fence = PlacementCommand::Fence { raft_ids: lost };
-            let first = Proposal::for_placement(fence, PROTOCOL_WITH_REPAIR, self.unix_ms());
-            self.force_restart(PLACEMENT, ForcedRestart { last_term_max: last_term, term, first }).await;
-        }
-        let placement = Placement::clone(&self.current_placement());
-        let held = self.context.replica_set.idle_replicas().await;
-        let reached = placement.members.iter().filter(|(name, member)| self.context.link.reaches(name, member.raft_id));
-        let reaches = reached.map(|(name, _)| name.clone()).collect();
-        let mut replicas = BTreeMap::new();
-        for (id, replica) in held {
-            replicas.insert(id, ReplicaState::of(&replica).ok()?);
-        }
-        replicas.retain(|_, state| state.last().is_some());
-        Some(MembershipResponse::Survey(Box::new(SurvivorReport { placement, reaches, replicas })))
-    }
-
-    /// Restarts the partitions whose repair `placement` assigns to this node.
-    pub(super) async fn restart_repaired(&self, placement: &Placement) {
-        // An older placement, read from disk or replayed from the log, may name repairs that finished long ago.
-        if !self.is_registered(placement) {
-            return;
-        }
-        let is_mine = |id: PartitionId| placement.assignment(id).is_some_and(|at| at.voters.contains(self.me()));
-        for (id, point) in placement.repairs.pending.iter().filter(|(id, _)| is_mine(**id)) {
-            let (last_term_max, first) = (point.term.saturating_sub(1), Proposal::RaiseVersions(point.revision));
-            self.force_restart(*id, ForcedRestart { last_term_max, term: point.term, first }).await;
-        }
-    }
-
-    async fn force_restart(&self, id: PartitionId, restart: ForcedRestart) {
-        let (replica_set, on_fatal) = (Arc::clone(&self.context.replica_set), Arc::clone(&self.context.on_fatal));
-        // In its own task, so that a caller that gives up cannot leave the replica stopped.
-        let restarted = spawn_boxed(async move {
-            if let Err(error) = replica_set.force_restart(id, restart).await {
-                on_fatal(&format!("the repair of {} failed: {error}; start the node again", name_of(id)));
-            }
-        });
-        if let Err(error) = restarted.await {
-            (self.context.on_fatal)(&format!("the repair of {} failed: {error}", name_of(id)));
-        }
     }
 }
 

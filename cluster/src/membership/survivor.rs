@@ -1,0 +1,72 @@
+//! This node's part in a repair: it reports its replicas, and restarts the groups that are assigned to it.
+
+use super::{
+    local_node::LocalNode,
+    message::{MembershipRequest, MembershipResponse},
+    survivor_report::{ReplicaState, SurvivorReport},
+};
+use crate::{
+    base::{
+        group_ids::{PLACEMENT, name_of},
+        tasks::spawn_boxed,
+    },
+    protocol::types::Proposal,
+    replicas::forced_restart::ForcedRestart,
+    storage::writer::OnFatal,
+};
+use rollcall_presence::{PROTOCOL_WITH_REPAIR, PartitionId, Placement, PlacementCommand};
+use std::{collections::BTreeMap, sync::Arc};
+
+/// This node as a survivor of a lost quorum.
+pub(crate) struct Survivor {
+    pub(super) node: Arc<LocalNode>,
+    pub(super) on_fatal: OnFatal,
+}
+
+impl Survivor {
+    /// Handles a request of the node that coordinates a repair, and responds with this node's report.
+    pub(crate) async fn handle_repair_request(&self, request: MembershipRequest) -> Option<MembershipResponse> {
+        if let MembershipRequest::RestartPlacement { last_term, term, lost } = request {
+            // In the same write as the new membership, so that the restarted group never runs without the fence.
+            let fence = PlacementCommand::Fence { raft_ids: lost };
+            let first = Proposal::for_placement(fence, PROTOCOL_WITH_REPAIR, self.node.unix_ms());
+            self.force_restart(PLACEMENT, ForcedRestart { last_term_max: last_term, term, first }).await;
+        }
+        let placement = Placement::clone(&self.node.current_placement());
+        let held = self.node.replica_set.idle_replicas().await;
+        let reached = placement.members.iter().filter(|(name, member)| self.node.link().reaches(name, member.raft_id));
+        let reaches = reached.map(|(name, _)| name.clone()).collect();
+        let mut replicas = BTreeMap::new();
+        for (id, replica) in held {
+            replicas.insert(id, ReplicaState::of(&replica).ok()?);
+        }
+        replicas.retain(|_, state| state.last().is_some());
+        Some(MembershipResponse::Survey(Box::new(SurvivorReport { placement, reaches, replicas })))
+    }
+
+    /// Restarts the partitions whose repair `placement` assigns to this node.
+    pub(super) async fn restart_repaired(&self, placement: &Placement) {
+        // An older placement, read from disk or replayed from the log, may name repairs that finished long ago.
+        if !self.node.is_registered(placement) {
+            return;
+        }
+        let is_mine = |id: PartitionId| placement.assignment(id).is_some_and(|at| at.voters.contains(self.node.me()));
+        for (id, point) in placement.repairs.pending.iter().filter(|(id, _)| is_mine(**id)) {
+            let (last_term_max, first) = (point.term.saturating_sub(1), Proposal::RaiseVersions(point.revision));
+            self.force_restart(*id, ForcedRestart { last_term_max, term: point.term, first }).await;
+        }
+    }
+
+    async fn force_restart(&self, id: PartitionId, restart: ForcedRestart) {
+        let (replica_set, on_fatal) = (Arc::clone(&self.node.replica_set), Arc::clone(&self.on_fatal));
+        // In its own task, so that a caller that gives up cannot leave the replica stopped.
+        let restarted = spawn_boxed(async move {
+            if let Err(error) = replica_set.force_restart(id, restart).await {
+                on_fatal(&format!("the repair of {} failed: {error}; start the node again", name_of(id)));
+            }
+        });
+        if let Err(error) = restarted.await {
+            (self.on_fatal)(&format!("the repair of {} failed: {error}", name_of(id)));
+        }
+    }
+}
