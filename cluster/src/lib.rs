@@ -3,6 +3,9 @@
 //! It relies on `presence` for the meaning of commands. It guarantees that an outcome is durable on a quorum before the caller gets it,
 //! that entries are applied once and in order, and that the next start reports any loss of acknowledged data.
 //!
+//! Each module is a layer, and uses only those below it. From the top: `lifecycle`, `recovery`, `membership`, `replicas`, `health`,
+//! `raft`, `transport`, `state`, `storage`, `protocol` and `base`. Start at [`Cluster`].
+//!
 //! Public functions return boxed futures. An `async fn` would be compiled again in every crate that awaits it, and openraft, tonic and
 //! sled with it.
 #![cfg_attr(not(test), deny(clippy::expect_used))]
@@ -19,24 +22,28 @@ mod state;
 mod storage;
 mod transport;
 
-pub use base::{atomic_file, injected};
+#[cfg(any(test, fuzzing))]
+pub use lifecycle::fuzzing;
+
 pub use base::{
+    atomic_file, injected,
     limits::DISK_AVAILABLE_MIN_PERCENT,
     panics::panic_text,
     pressure::Pressure,
-    tasks::spawn_boxed,
+    tasks::{OnFatal, spawn_boxed, spawn_critical, spawn_supervised},
     time::{
         instant::MachineClock,
         ticks::{aligned_interval, aligned_sleep},
+        wall_clock::WallClock,
     },
 };
-pub use health::capacity::MemoryUsage;
-pub use health::report::{HealthStats, NodeHealth, SlowCause, Slowness};
-#[cfg(any(test, fuzzing))]
-pub use lifecycle::fuzzing;
+pub use health::{
+    capacity::MemoryUsage,
+    report::{HealthStats, NodeHealth, SlowCause, Slowness},
+};
 pub use lifecycle::{
     cluster::Cluster,
-    options::{BeforeTransfer, Environment, LinkFactory, Options, WallClock},
+    options::{Environment, LinkFactory, Options},
     startup::{NodeIdentity, exit_process},
 };
 pub use membership::{AdminError, QuorumContact};
@@ -45,20 +52,18 @@ pub use raft::{
     observer::{NoObserver, Observer},
     snapshot_transfers::SnapshotCounts,
 };
-pub use recovery::scrub::CompactionAdvice;
-pub use recovery::{backup, compact, recover, repair};
-pub use replicas::partition::{NotLeader, Partition, PartitionReport, ReplicaReport};
-pub use replicas::proposer::{OnOutcome, ProposeError};
-pub use replicas::role::Role;
+pub use recovery::{backup, compact, recover, repair, scrub::CompactionAdvice};
 pub use replicas::{
-    maintenance::{spawn_critical, spawn_supervised},
+    partition::{NotLeader, Partition, PartitionReport, ReplicaReport},
+    proposer::{OnOutcome, ProposeError},
+    role::Role,
     stats::{ReplicaLag, ReplicationStats},
+    transfer::BeforeTransfer,
 };
-pub use state::read_error::NotHosted;
 pub use state::{
     change_log::{ChangesSince, UserChange},
     expired::Expired,
-    read_error::ReadError,
+    read_error::{NotHosted, ReadError},
     resident::budget::ResidentStats,
     stream::ChunkSource,
     subject::{Subject, Viewed},
@@ -72,7 +77,6 @@ pub use storage::{
     rewrite::AfterStep,
     space::{FileSystemSpace, database_bytes},
     start_error::StartError,
-    writer::OnFatal,
 };
 pub use transport::{
     Dial, KeepAlive, Peers, PeersError, PeersOptions, TlsPem,

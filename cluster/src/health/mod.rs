@@ -1,6 +1,6 @@
-//! Finds slow nodes. See docs/decisions/0034-leadership-follows-health.md.
+//! Finds slow nodes, and measures the pressure on memory and disks. See docs/decisions/0034-leadership-follows-health.md.
 //!
-//! Nothing here does I/O: `membership::health_probes` supplies the samples and carries the reports.
+//! Nothing here talks to peers: `membership::health_probes` and `membership::pressure_reports` carry the reports.
 
 pub(crate) mod capacity;
 pub(crate) mod detector;

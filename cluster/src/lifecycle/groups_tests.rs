@@ -67,7 +67,7 @@ fn disk_pace() -> DiskPace {
     Arc::new(|_| Ok(STEP))
 }
 
-/// A node with its store and its groups, but without the controller that manages them.
+/// A node with its store and its groups, but without the control plane that manages them.
 struct GroupNode {
     replica_set: Arc<ReplicaSet>,
     link: Arc<dyn PeerLink>,
@@ -125,7 +125,7 @@ impl GroupNode {
             // Without `pacing`, openraft sends the heartbeats.
             config: Arc::new(openraft::Config {
                 heartbeat_interval: options.heartbeat_ms,
-                ..Arc::unwrap_or_clone(replica_set::config(&options).unwrap())
+                ..Arc::unwrap_or_clone(replica_set::config(options.heartbeat_ms, options.election_ms).unwrap())
             }),
             policy: options.policy.clone(),
             resident: (1 << 20).into(),

@@ -1,15 +1,19 @@
 //! The settings of a node's cluster layer, and the parts of its environment that tests replace.
 
 use crate::{
-    base::time::instant::MachineClock,
-    storage::{disk::OpenDisk, paced::DiskPace, rewrite::AfterStep, start_error::StartError, writer::OnFatal},
+    base::{
+        limits::{DEFAULT_ELECTION_MS, DEFAULT_HEARTBEAT_MS, DEFAULT_WRITES_IN_FLIGHT},
+        tasks::OnFatal,
+        time::{instant::MachineClock, wall_clock::WallClock},
+    },
+    replicas::transfer::BeforeTransfer,
+    storage::{disk::OpenDisk, paced::DiskPace, rewrite::AfterStep, start_error::StartError},
     transport::{
         Dial, TlsPem,
         interface::{Peer, PeerHandler, PeerLink},
     },
 };
-use futures::future::BoxFuture;
-use rollcall_presence::{NodeName, PartitionId, Policy, ZoneName, limits::PARTITIONS_MAX};
+use rollcall_presence::{NodeName, Policy, ZoneName, limits::PARTITIONS_MAX};
 use std::{
     net::{Ipv4Addr, SocketAddr},
     path::PathBuf,
@@ -86,10 +90,10 @@ impl Options {
             data_dir,
             node,
             partitions: 32,
-            heartbeat_ms: 200,
-            election_ms: 600,
+            heartbeat_ms: DEFAULT_HEARTBEAT_MS,
+            election_ms: DEFAULT_ELECTION_MS,
             policy: watch::channel(Policy::default()).1,
-            writes_in_flight: 4_096,
+            writes_in_flight: DEFAULT_WRITES_IN_FLIGHT,
             cache_bytes: 32 * 1_024 * 1_024,
             resident_bytes: Some(1 << 30),
             memory_bytes: Some(0),
@@ -135,18 +139,6 @@ impl Options {
 
 /// Creates the links of a node from its identity and its peer handler.
 pub type LinkFactory = Box<dyn FnOnce(Peer, Arc<dyn PeerHandler>) -> Arc<dyn PeerLink> + Send>;
-
-/// Called before this node transfers the leadership of a partition. The transfer waits for it, for a limited time.
-pub type BeforeTransfer = Arc<dyn Fn(PartitionId, NodeName) -> BoxFuture<'static, ()> + Send + Sync>;
-
-/// The wall clock of this machine, ms since the epoch. It may be wrong, and may jump.
-pub type WallClock = Arc<dyn Fn() -> u64 + Send + Sync>;
-
-/// The system's wall clock, ms since the epoch.
-pub(crate) fn unix_ms() -> u64 {
-    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
-}
 
 /// Parts of the environment that tests and simulations replace. Each has a default.
 #[derive(Default)]

@@ -13,14 +13,15 @@ mod store;
 pub use fatal::exit_process;
 pub use identity::NodeIdentity;
 
-use super::options::{Environment, Options, WallClock, unix_ms};
+use super::options::{Environment, Options};
 use crate::{
     base::{
         group_ids::PLACEMENT,
-        tasks::spawn_boxed,
+        tasks::{OnFatal, spawn_boxed, spawn_critical},
         time::{
             clock_jumps::{ClockJumps, since_boot},
             cluster_time::ClusterTime,
+            wall_clock::{WallClock, unix_ms},
         },
     },
     membership::{
@@ -32,7 +33,7 @@ use crate::{
     replicas::{
         context::ReplicaContext,
         loader,
-        maintenance::{self, LogLimits, spawn_critical},
+        maintenance::{self, LogLimits},
         pacing::pace_groups,
         replica_set::{self, ReplicaSet},
         vote_promise,
@@ -43,7 +44,7 @@ use crate::{
         metadata::StoredIdentity,
         start_error::StartError,
         watched_disk::FailedRead,
-        writer::{OnFatal, Writer, close_store},
+        writer::{Writer, close_store},
     },
     transport::interface::{PeerLink, PresenceLane},
 };
@@ -81,14 +82,14 @@ pub(crate) async fn start(
     mut environment: Environment,
 ) -> Result<Started, StartError> {
     options.check()?;
-    let config = replica_set::config(&options)?;
+    let config = replica_set::config(options.heartbeat_ms, options.election_ms)?;
     let on_fatal = fatal_handler(&options, &mut environment);
     let mut store = open_store(&options, &mut environment, &on_fatal).await?;
     let (links, this_node) = connect(&options, &mut store, lane, &mut environment, &on_fatal).await?;
     let lowering = store_vote_promise(&store, &config, &options).await?;
     let Store { writer, disks, failed_read, lock, found, identity, is_first_start, scrubber, capacity } = store;
     let (health_sender, healthy) = watch::channel(true);
-    let logs = LogLimits::of(&environment);
+    let logs = LogLimits::new(environment.snapshot_entries, environment.retained_log_bytes);
     let (wall_clock, clocks) = clocks(environment.wall_clock);
     let cluster_time = Arc::new(ClusterTime::new(Arc::clone(&wall_clock)));
     let context = ReplicaContext {

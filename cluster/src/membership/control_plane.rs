@@ -27,11 +27,13 @@ use super::{
     upgrade::Upgrader,
 };
 use crate::{
-    base::random::random_u64,
+    base::{
+        random::random_u64,
+        tasks::{OnFatal, spawn_critical},
+        time::wall_clock::WallClock,
+    },
     health::detector::Detector,
-    lifecycle::options::{BeforeTransfer, WallClock},
-    replicas::{maintenance::spawn_critical, replica_set::ReplicaSet},
-    storage::writer::OnFatal,
+    replicas::{replica_set::ReplicaSet, transfer::BeforeTransfer},
 };
 use parking_lot::Mutex;
 use rollcall_presence::{JoiningNode, ZoneName};

@@ -15,8 +15,9 @@ use crate::{
     base::{
         group_ids::PLACEMENT,
         limits::{DUPLICATE_CHECK_MS, PREVIOUS_ADDRESS_PROBE_MS, STARTUP_PROBE_MS},
+        tasks::OnFatal,
     },
-    storage::{data_dir::mark_duplicate, start_error::StartError, writer::OnFatal},
+    storage::{data_dir::mark_duplicate, start_error::StartError},
     transport::interface::PeerLink,
 };
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};

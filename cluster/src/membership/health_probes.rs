@@ -5,13 +5,12 @@ use crate::{
     base::{
         group_ids::PLACEMENT,
         limits::{CATCHING_UP_MS, CLOCK_SKEW_MAX_MS, HEALTH_PROBE_INTERVAL, HEALTH_PROBE_TIMEOUT},
-        time::ticks::aligned_interval,
+        time::{ticks::aligned_interval, wall_clock::WallClock},
     },
     health::{
         detector::{Detector, LocalHealth},
         report::HealthReport,
     },
-    lifecycle::options::WallClock,
     transport::interface::LinkError,
 };
 use futures::{StreamExt, stream::FuturesUnordered};

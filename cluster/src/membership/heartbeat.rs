@@ -10,9 +10,9 @@ use super::{
     quorum_contact::{Confirmed, Contact},
     removal::Removal,
 };
-use crate::{
-    base::limits::{HEARTBEAT_INTERVAL_MS, HEARTBEAT_TIMEOUT_MS},
-    lifecycle::options::WallClock,
+use crate::base::{
+    limits::{HEARTBEAT_INTERVAL_MS, HEARTBEAT_TIMEOUT_MS},
+    time::wall_clock::WallClock,
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use parking_lot::Mutex;

@@ -15,9 +15,8 @@ use crate::{
     base::{
         group_ids::PLACEMENT,
         limits::{AWAKE_EVERY_MS, PLAN_EVERY_MS, SWEEP_MS},
-        time::ticks::aligned_interval,
+        time::{ticks::aligned_interval, wall_clock::WallClock},
     },
-    lifecycle::options::WallClock,
     replicas::role::Role,
     transport::interface::Peer,
 };

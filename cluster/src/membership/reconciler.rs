@@ -24,12 +24,11 @@ use crate::{
         time::ticks::aligned_interval,
     },
     health::detector::Detector,
-    lifecycle::options::BeforeTransfer,
     protocol::types::{GroupMember, TypeConfig},
     replicas::{
         proposer::Group,
         role::Role,
-        transfer::{is_responsive, matched, transfer},
+        transfer::{BeforeTransfer, is_responsive, matched, transfer},
     },
 };
 use futures::{StreamExt, stream::FuturesUnordered};

@@ -8,11 +8,10 @@ use super::{
 use crate::{
     base::{
         group_ids::{PLACEMENT, name_of},
-        tasks::spawn_boxed,
+        tasks::{OnFatal, spawn_boxed},
     },
     protocol::types::Proposal,
     replicas::forced_restart::ForcedRestart,
-    storage::writer::OnFatal,
 };
 use rollcall_presence::{PROTOCOL_WITH_REPAIR, PartitionId, Placement, PlacementCommand};
 use std::{collections::BTreeMap, sync::Arc};

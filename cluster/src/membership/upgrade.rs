@@ -9,9 +9,9 @@ use super::{
     placement_writer::PlacementWriter,
     protocol_probe::{Compatibility, UPGRADE_PATH, compatibility, probe},
 };
-use crate::{
-    base::limits::{LEADER_REQUEST_TIMEOUT_MS, PLAN_EVERY_MS},
-    storage::writer::OnFatal,
+use crate::base::{
+    limits::{LEADER_REQUEST_TIMEOUT_MS, PLAN_EVERY_MS},
+    tasks::OnFatal,
 };
 use futures::future::join_all;
 use rollcall_presence::{NodeName, OLDEST_PEER_PROTOCOL, PROTOCOL_VERSION, Placement, PlacementCommand};

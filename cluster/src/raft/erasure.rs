@@ -3,27 +3,8 @@
 //! It relies on learning of each deletion as it is applied, and of each purge. No deletion is forgotten before the log is purged past it.
 //! However many deletions there are, a log is erased at most once in each period. The caller supplies the time.
 
-use crate::protocol::types::{Proposal, RaftEntry};
-use openraft::EntryPayload;
-use rollcall_presence::{Intent, PROTOCOL_WITH_FULL_SWEEP, restrictions::RestrictionChange};
 use std::time::Duration;
 use tokio::time::Instant;
-
-/// Whether an entry deletes a user, or may remove what a deletion has left.
-#[must_use]
-pub(crate) fn deletes(entry: &RaftEntry) -> bool {
-    match &entry.payload {
-        EntryPayload::Normal(Proposal::Presence(entry)) => entry.commands.iter().any(|command| match command.intent {
-            Intent::DeleteUser
-            | Intent::DeleteInactive { .. }
-            | Intent::DropRemains
-            | Intent::Restrict(RestrictionChange::Unban) => true,
-            Intent::DropExpired => entry.protocol_version < PROTOCOL_WITH_FULL_SWEEP,
-            _ => false,
-        }),
-        _ => false,
-    }
-}
 
 /// Deletions past which the log has not been purged yet.
 #[derive(Debug, Default)]

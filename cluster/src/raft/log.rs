@@ -3,17 +3,14 @@
 //! Entries are readable from memory as soon as they are appended. The writer makes them durable. A vote is durable when
 //! `save_vote` returns, and no entry leaves memory before it can be read from disk.
 
-use super::{
-    erasure::{Erasure, deletes},
-    log_sizes::LogSizes,
-    writer_guard::WriterGuard,
-};
+use super::{erasure::Erasure, log_sizes::LogSizes, writer_guard::WriterGuard};
 use crate::{
     base::{
         limits::{LOG_READ_MAX_BYTES, RECENT_APPLIED_BYTES, RECENT_APPLIED_ENTRIES, RECENT_MAX_ENTRIES},
         off_worker::off_worker,
     },
     protocol::{
+        deletions::deletes,
         envelope,
         types::{LogId, RaftEntry, TypeConfig, Vote},
         wire::{self, StoredLogId, StoredVote},

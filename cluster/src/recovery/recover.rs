@@ -10,12 +10,15 @@ mod raise_versions;
 use crate::{
     base::{
         group_ids::{PLACEMENT, name_of},
-        limits::{BOOTSTRAP_TIMEOUT_MS, RECOVER_CACHE_BYTES},
+        limits::{
+            BOOTSTRAP_TIMEOUT_MS, DEFAULT_ELECTION_MS, DEFAULT_HEARTBEAT_MS, DEFAULT_WRITES_IN_FLIGHT,
+            RECOVER_CACHE_BYTES,
+        },
         off_worker::off_worker,
         random::random_cluster_id,
+        tasks::OnFatal,
         time::{clock_jumps::ClockJumps, cluster_time::ClusterTime},
     },
-    lifecycle::options::Options,
     protocol::{
         types::{GroupMember, LogId, Proposal, RaftEntry},
         wire,
@@ -37,13 +40,13 @@ use crate::{
         rewrite::Rewrite,
         start_error::StartError,
         work::{LastVote, LogWork, SealedEntry, completion},
-        writer::{OnFatal, Writer, close_store},
+        writer::{Writer, close_store},
     },
     transport::interface::NoPeers,
 };
 use futures::future::{BoxFuture, try_join_all};
 use openraft::{EntryPayload, entry::RaftEntry as _};
-use rollcall_presence::{NodeName, PartitionId, Placement, PlacementCommand};
+use rollcall_presence::{NodeName, PartitionId, Placement, PlacementCommand, Policy};
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
@@ -240,7 +243,6 @@ async fn rebuild_placement(data_dir: &Path, opened: OpenedDir, surviving: &Survi
     for (from, to) in dropped {
         delete_range(&writer, from, to).await.map_err(|_| disk_failed(data_dir))?;
     }
-    let options = Options::new(data_dir.to_owned(), identity.node.clone());
     let (_healthy, health) = watch::channel(true);
     let context = ReplicaContext {
         node: identity.node.clone(),
@@ -252,10 +254,10 @@ async fn rebuild_placement(data_dir: &Path, opened: OpenedDir, surviving: &Survi
         writer: Arc::clone(&writer),
         link: Arc::new(NoPeers),
         observer: Arc::new(NoObserver),
-        config: replica_set::config(&options)?,
-        policy: options.policy.clone(),
+        config: replica_set::config(DEFAULT_HEARTBEAT_MS, DEFAULT_ELECTION_MS)?,
+        policy: watch::channel(Policy::default()).1,
         resident: 0.into(),
-        writes_in_flight: options.writes_in_flight,
+        writes_in_flight: DEFAULT_WRITES_IN_FLIGHT,
         cluster_time: Arc::default(),
         health,
         capacity: Default::default(),
@@ -313,7 +315,10 @@ fn fatal() -> OnFatal {
 mod tests {
     use super::*;
     use crate::{
-        lifecycle::{cluster::Cluster, options::Environment},
+        lifecycle::{
+            cluster::Cluster,
+            options::{Environment, Options},
+        },
         protocol::wire::StoredVote,
         transport::interface::NoPresence,
     };

@@ -10,15 +10,15 @@ use crate::{
             SCRUB_ATTEMPTS, SCRUB_INTERVAL_MS, SCRUB_PAUSE_FACTOR, SCRUB_PAUSE_MAX_MS, SCRUB_REST_FACTOR,
             SCRUB_REST_POLLS_MAX, SNAPSHOT_CHUNK_BYTES,
         },
+        tasks::{OnFatal, spawn_critical},
     },
-    replicas::{maintenance::spawn_critical, partition::Partition},
+    replicas::partition::Partition,
     state::stream::StateStream,
     storage::{
         disk::{Disk, Disks},
         key,
         metadata::{Digest, StateHeader},
         space::{Extent, Measurement, RowTotals},
-        writer::OnFatal,
     },
 };
 use std::{io, path::PathBuf, sync::Arc, time::Duration};

@@ -1,34 +1,35 @@
 //! Background work next to the writes: watching the writer and the groups, taking snapshots of one group after the other, and purging logs
 //! behind them and where they hold data of a deleted user.
 
-use super::transfer::{is_responsive, matched};
+use super::{
+    lag::LagTracker,
+    proposer::Group,
+    replica::Replica,
+    replica_set::ReplicaSet,
+    retention::LogRetention,
+    transfer::{is_responsive, matched},
+};
 use crate::{
     base::{
         group_ids::name_of,
         limits::{
-            ERASE_STEP_MS, LOG_RETAINED_MAX_BYTES, RESTART_PAUSE_MS, SNAPSHOT_CHECK_MS, SNAPSHOT_LOG_MAX_BYTES,
-            SNAPSHOT_LOG_MAX_ENTRIES, STALL_CHECK_MS, STALL_FATAL_MS, STALL_YIELD_MS,
+            ERASE_STEP_MS, LOG_RETAINED_MAX_BYTES, SNAPSHOT_CHECK_MS, SNAPSHOT_LOG_MAX_BYTES, SNAPSHOT_LOG_MAX_ENTRIES,
+            STALL_CHECK_MS, STALL_FATAL_MS, STALL_YIELD_MS,
         },
-        panics::panic_text,
-        tasks::spawn_boxed,
+        tasks::OnFatal,
         time::ticks::aligned_interval,
     },
-    lifecycle::options::Environment,
     protocol::types::{LogId, TypeConfig},
-    replicas::{lag::LagTracker, proposer::Group, replica::Replica, replica_set::ReplicaSet, retention::LogRetention},
-    storage::{
-        watched_disk::FailedRead,
-        writer::{OnFatal, Writer},
-    },
+    storage::{watched_disk::FailedRead, writer::Writer},
 };
 use futures::{FutureExt, future::join_all};
 use openraft::{async_runtime::watch::WatchReceiver, errors::Fatal};
 use rollcall_presence::PartitionId;
-use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::watch,
-    task::{JoinHandle, unconstrained},
-    time::{Instant, sleep, timeout},
+    task::unconstrained,
+    time::{Instant, timeout},
 };
 
 /// How long a batch of the writer has waited for the disk. Pauses of the whole process are subtracted, since the disk does not cause them.
@@ -146,35 +147,6 @@ async fn transfer_leaderships(replica_set: &ReplicaSet) {
     join_all(all).await;
 }
 
-/// Runs a task that the node cannot work without. If it panics, the node exits.
-pub fn spawn_critical(
-    what: &'static str,
-    on_fatal: &OnFatal,
-    run: impl Future<Output = ()> + Send + 'static,
-) -> JoinHandle<()> {
-    let on_fatal = Arc::clone(on_fatal);
-    spawn_boxed(async move {
-        if let Err(panic) = AssertUnwindSafe(run).catch_unwind().await {
-            on_fatal(&format!("{what} panicked: {}", panic_text(&*panic)));
-        }
-    })
-}
-
-/// Runs a non-critical task. If it panics, the panic is logged, and the task starts again after a pause of 5 s.
-pub fn spawn_supervised<F>(what: &'static str, run: impl Fn() -> F + Send + 'static) -> JoinHandle<()>
-where
-    F: Future<Output = ()> + Send + 'static,
-{
-    spawn_boxed(async move {
-        loop {
-            let running = AssertUnwindSafe(run()).catch_unwind();
-            let Err(panic) = running.await else { return };
-            tracing::error!(what, panic = panic_text(&*panic), "a task panicked; restarting it after a delay");
-            sleep(Duration::from_millis(RESTART_PAUSE_MS)).await;
-        }
-    })
-}
-
 /// The limits of a node's logs.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LogLimits {
@@ -185,11 +157,11 @@ pub(crate) struct LogLimits {
 }
 
 impl LogLimits {
-    /// The defaults, except for those that `environment` replaces.
-    pub(crate) fn of(environment: &Environment) -> Self {
+    /// The defaults, except for the limits that are given.
+    pub(crate) fn new(snapshot_entries: Option<u64>, retained_bytes: Option<u64>) -> Self {
         Self {
-            snapshot_entries: environment.snapshot_entries.unwrap_or(SNAPSHOT_LOG_MAX_ENTRIES),
-            retained_bytes: environment.retained_log_bytes.unwrap_or(LOG_RETAINED_MAX_BYTES),
+            snapshot_entries: snapshot_entries.unwrap_or(SNAPSHOT_LOG_MAX_ENTRIES),
+            retained_bytes: retained_bytes.unwrap_or(LOG_RETAINED_MAX_BYTES),
         }
     }
 }
@@ -268,30 +240,6 @@ async fn erase_log(group: &Group, upto: u64) -> Result<(), Fatal<TypeConfig>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::atomic::{AtomicU64, Ordering};
-
-    #[tokio::test]
-    async fn the_node_ends_when_something_vital_panics_and_not_when_it_ends() {
-        let (says, mut said) = watch::channel(String::new());
-        let on_fatal: OnFatal = Arc::new(move |reason| drop(says.send_replace(reason.to_owned())));
-        spawn_critical("the first", &on_fatal, async {}).await.unwrap();
-        assert!(!said.has_changed().unwrap());
-        spawn_critical("the second", &on_fatal, async { panic!("planned") }).await.unwrap();
-        assert_eq!(*said.borrow_and_update(), "the second panicked: planned");
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn side_work_that_panics_starts_again_after_a_pause_until_it_ends() {
-        let (starts, began) = (Arc::new(AtomicU64::new(0)), Instant::now());
-        let counted = Arc::clone(&starts);
-        let restarted = spawn_supervised("the side work", move || {
-            let earlier = counted.fetch_add(1, Ordering::SeqCst);
-            async move { assert!(earlier == 2, "planned") }
-        });
-        restarted.await.unwrap();
-        assert_eq!(starts.load(Ordering::SeqCst), 3);
-        assert!(began.elapsed() >= Duration::from_millis(2 * RESTART_PAUSE_MS));
-    }
 
     #[test]
     fn a_disk_that_does_not_answer_is_told_from_a_process_that_was_paused() {

@@ -23,7 +23,6 @@ use crate::{
         limits::{self, PLACEMENT_WRITES_IN_FLIGHT, REPLICA_STOP_TIMEOUT_MS},
         tasks::spawn_boxed,
     },
-    lifecycle::options::Options,
     protocol::{
         messages::{RaftRequest, RaftResponse},
         types::{GroupMember, TypeConfig},
@@ -96,19 +95,19 @@ pub(crate) struct ReplicaSet {
 ///
 /// # Errors
 /// When the settings contradict each other.
-pub(crate) fn config(options: &Options) -> Result<Arc<Config>, StartError> {
+pub(crate) fn config(heartbeat_ms: u64, election_ms: u64) -> Result<Arc<Config>, StartError> {
     let config = Config {
         cluster_name: "rollcall".into(),
         // `pacing` sends the heartbeats. openraft uses this as their timeout, and discards later responses.
-        heartbeat_interval: options.heartbeat_ms * limits::HEARTBEAT_TIMEOUT_FACTOR,
-        election_timeout_min: options.election_ms,
-        election_timeout_max: options.election_ms * 2,
+        heartbeat_interval: heartbeat_ms * limits::HEARTBEAT_TIMEOUT_FACTOR,
+        election_timeout_min: election_ms,
+        election_timeout_max: election_ms * 2,
         // A leader that restarted and went on in its old term would look unchanged, although it has lost its sessions.
         enable_leader_restore: Some(false),
         enable_pre_vote: Some(true),
         // A leader without a quorum may still reach one voter whose vote the others need. That voter gives no vote while it receives a
         // leader's heartbeats, so the leader must be silent for a while. That matters in groups of more than three voters.
-        quorum_loss_probe_interval: Some(limits::QUIET_ELECTIONS * 2 * options.election_ms),
+        quorum_loss_probe_interval: Some(limits::QUIET_ELECTIONS * 2 * election_ms),
         // A replica can be dropped and opened again while its leader still sends to it. Without this setting the leader would panic. A
         // voter that loses its log would be dangerous, but there is none: only replicas that are no longer members are dropped, and a
         // store that lost data does not start.

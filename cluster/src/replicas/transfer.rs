@@ -9,13 +9,18 @@ use crate::{
     protocol::types::TypeConfig,
     replicas::{pacing::heartbeat_period, proposer::Group},
 };
+use futures::future::BoxFuture;
 use openraft::{
     async_runtime::{Instant as _, watch::WatchReceiver},
     metrics::RaftMetrics,
 };
-use std::time::Duration;
+use rollcall_presence::{NodeName, PartitionId};
+use std::{sync::Arc, time::Duration};
 use thiserror::Error;
 use tokio::time::Instant;
+
+/// Called before this node transfers the leadership of a partition. The transfer waits for it, for a limited time.
+pub type BeforeTransfer = Arc<dyn Fn(PartitionId, NodeName) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// Why a leadership transfer failed. Except for [`TimedOut`](Self::TimedOut), nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]

@@ -16,10 +16,10 @@ use super::{
 use crate::{
     base::group_ids::{PLACEMENT, name_of},
     protocol::{
+        deletions::deletes,
         envelope::{self, EnvelopeError},
         wire::{StoredLogId, StoredVote, open_entry},
     },
-    raft::erasure::deletes,
 };
 use rollcall_presence::{NodeName, PartitionId};
 use std::{collections::BTreeMap, io};

@@ -2,7 +2,7 @@
 //!
 //! Neither store reports what it loses in a recovery. So the rows must match their metadata rows, these the last batch, and the
 //! last batch the watermark. A store that has lost acknowledged data is rejected, with the reason and what to do. A start leaves most rows
-//! of large states to the [scrub](crate::recovery::scrub).
+//! of large states to the scrub.
 
 use super::{
     batch_writer::WriterState,

@@ -1,7 +1,6 @@
 //! Why a node does not start, and what the operator can do about it.
 
 use super::{disk, reserve};
-use crate::transport::PeersError;
 use rollcall_presence::NodeName;
 use std::{
     io,
@@ -22,9 +21,6 @@ const CORRUPTION_ADVICE: &str = "restore this directory from a backup, or move i
 /// changed.
 #[derive(Debug, Error)]
 pub enum StartError {
-    /// The links to other nodes cannot be set up.
-    #[error(transparent)]
-    Peers(#[from] PeersError),
     /// Another process uses the directory.
     #[error("{} is in use by another process; stop that process, or use a different --data-dir", .0.display())]
     InUse(PathBuf),

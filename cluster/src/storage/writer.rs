@@ -15,7 +15,7 @@ use super::{
 };
 use crate::base::{
     limits::{APPEND_QUEUE_MAX_BYTES, OVERLAY_MAX_BYTES, WATERMARK_LAG_MS},
-    tasks::spawn_boxed,
+    tasks::{OnFatal, spawn_boxed},
 };
 use parking_lot::Mutex;
 use std::{
@@ -26,9 +26,6 @@ use std::{
     time::Duration,
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
-
-/// Called with the reason when the process must exit.
-pub type OnFatal = Arc<dyn Fn(&str) + Send + Sync>;
 
 /// The handle to the writers.
 pub(crate) struct Writer {

@@ -1,6 +1,6 @@
 //! The links between nodes, used by the groups and by the layer above, and the interfaces of both sides.
 //!
-//! A link has separate lanes for Raft, for presence traffic and for snapshots. Delivery is not guaranteed beyond what [`LinkError`]
+//! A link has separate lanes for Raft, for presence traffic and for snapshots. Delivery is not guaranteed beyond what [`interface::LinkError`]
 //! says. Messages on the presence lane arrive in order and without a gap until the link is lost, and both sides learn of that loss.
 
 mod accept;

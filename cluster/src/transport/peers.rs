@@ -23,9 +23,8 @@ use super::{
     wire::{RaftLaneRequest, SnapshotDescriptor, decode_response},
 };
 use crate::{
+    base::tasks::{OnFatal, spawn_critical},
     protocol::messages::{RaftRequest, RaftResponse},
-    replicas::maintenance::spawn_critical,
-    storage::writer::OnFatal,
 };
 use bytes::Bytes;
 use futures::future::BoxFuture;

@@ -82,3 +82,10 @@ pub(crate) const RAFT_LAG_ENTRIES: u64 = 64;
 /// The timers of all groups are rounded up to multiples of this, ms, so that one wake-up serves them all. It is well below openraft's tick of
 /// 81 ms, so that no tick is skipped.
 pub(crate) const WAKE_GRID_MS: u64 = 20;
+
+/// Raft's heartbeat where no setting gives one, as in an offline recovery.
+pub(crate) const DEFAULT_HEARTBEAT_MS: u64 = 200;
+/// The shortest election timeout in that case: three heartbeats.
+pub(crate) const DEFAULT_ELECTION_MS: u64 = 600;
+/// The writes in flight in each partition in that case. More are rejected as busy.
+pub(crate) const DEFAULT_WRITES_IN_FLIGHT: usize = 4_096;

@@ -4,8 +4,8 @@
 //! no longer wait for it. Only the machine's other clocks show the gap; after a migration that may be the wall clock alone, once it is set.
 //! Every reading after a jump reflects it.
 
-use super::instant::MachineClock;
-use crate::{base::limits::CLOCK_JUMP_MS, lifecycle::options::WallClock};
+use super::{instant::MachineClock, wall_clock::WallClock};
+use crate::base::limits::CLOCK_JUMP_MS;
 use std::{
     sync::{
         Arc,

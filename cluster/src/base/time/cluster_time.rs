@@ -5,7 +5,7 @@
 //! by up to the latency of the request. After a jump of this node's wall clock against the monotonic one the current time is unknown until
 //! the next response, because the machine may have been suspended.
 
-use crate::lifecycle::options::{WallClock, unix_ms};
+use super::wall_clock::{WallClock, unix_ms};
 use parking_lot::Mutex;
 use rollcall_presence::{UnixMs, ledger::is_ahead};
 use std::{collections::VecDeque, sync::Arc, time::Duration};

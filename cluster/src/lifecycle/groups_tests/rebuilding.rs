@@ -4,7 +4,7 @@ use super::*;
 use crate::state::stream::ChunkSource;
 use futures::future::BoxFuture;
 
-/// Drops the replica on node `n` as the controller does: after the group has removed it.
+/// Drops the replica on node `n` as the control plane does: after the group has removed it.
 async fn remove_replica(three: &TestGroup, n: u64, rest: &[u64]) {
     three.nodes[&1].voters(P, rest).await;
     let group = three.nodes[&1].group();
@@ -209,7 +209,7 @@ async fn a_drop_that_was_interrupted_is_finished_by_the_next_start() {
     three.stop().await;
 }
 
-/// The controller removes a replica from its group before it drops it. If a learner is opened again without that, its leader must survive.
+/// The control plane removes a replica from its group before it drops it. If a learner is opened again without that, its leader must survive.
 #[tokio::test(start_paused = true)]
 async fn a_learner_whose_log_went_back_does_not_fell_its_leader() {
     let three = TestGroup::start().await;

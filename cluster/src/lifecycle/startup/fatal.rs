@@ -1,9 +1,9 @@
 //! What a node does after a fatal error: it requests a full check at the next start, and exits.
 
 use crate::{
-    base::limits::FATAL_MARKER_TIMEOUT_MS,
+    base::{limits::FATAL_MARKER_TIMEOUT_MS, tasks::OnFatal},
     lifecycle::options::{Environment, Options},
-    storage::{data_dir, disk, reserve, writer::OnFatal},
+    storage::{data_dir, disk, reserve},
 };
 use std::{
     sync::{Arc, mpsc},

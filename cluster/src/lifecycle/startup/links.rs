@@ -1,11 +1,12 @@
 //! Starts a node's links to its peers.
 
 use crate::{
+    base::tasks::OnFatal,
     lifecycle::{
         options::{Environment, Options},
         peer_handler::NodeHandler,
     },
-    storage::{metadata::StoredIdentity, start_error::StartError, writer::OnFatal},
+    storage::{metadata::StoredIdentity, start_error::StartError},
     transport::{
         Peers, PeersOptions,
         interface::{Peer, PeerHandler, PeerLink, PresenceLane},

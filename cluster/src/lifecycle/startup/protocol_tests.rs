@@ -2,11 +2,11 @@
 
 use super::*;
 use crate::{
+    base::tasks::OnFatal,
     lifecycle::{cluster::Cluster, options::Environment},
     membership::message::{JoinAccepted, JoinRejection, MembershipRequest, MembershipResponse},
     protocol::messages::{RaftRequest, RaftResponse},
     raft::observer::NoObserver,
-    storage::writer::OnFatal,
     transport::interface::{GroupSnapshot, GroupSnapshotResponse, LeaderVote, PeerHandler, PresenceLane},
 };
 use futures::future::{BoxFuture, ready};

@@ -5,9 +5,13 @@ use super::{
     protocol::reject_outdated_cluster,
 };
 use crate::{
-    base::limits::{COMPACTION_ADVICE_MIN_BYTES, COMPACTION_MIN_BYTES, SCRUB_POLL_MS, STARTUP_CHECK_BYTES},
+    base::{
+        limits::{COMPACTION_ADVICE_MIN_BYTES, COMPACTION_MIN_BYTES, SCRUB_POLL_MS, STARTUP_CHECK_BYTES},
+        tasks::OnFatal,
+        time::wall_clock::unix_ms,
+    },
     health::capacity::Capacity,
-    lifecycle::options::{Environment, Options, unix_ms},
+    lifecycle::options::{Environment, Options},
     raft::incoming_snapshot::delete_range,
     recovery::scrub::Scrubber,
     replicas::on_disk::StoredGroups,
@@ -25,7 +29,7 @@ use crate::{
         start_error::StartError,
         watched_disk::{FailedRead, WatchedDisk},
         work::{BulkWork, LogWork},
-        writer::{OnFatal, Writer},
+        writer::Writer,
     },
 };
 use std::{

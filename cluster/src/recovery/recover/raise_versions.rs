@@ -1,7 +1,7 @@
 //! The last step of a recovery: all remaining data gets versions above those that lost replicas may have published.
 
 use crate::{
-    base::{group_ids::PLACEMENT, limits::RECOVER_STEP_USERS},
+    base::{group_ids::PLACEMENT, limits::RECOVER_STEP_USERS, tasks::OnFatal},
     state::{
         republish::republish,
         shared_state::{SharedState, StepChanges},
@@ -12,7 +12,7 @@ use crate::{
         metadata::StateHeader,
         start_error::StartError,
         work::{LogWork, StateWork, completion},
-        writer::{OnFatal, Writer, close_store},
+        writer::{Writer, close_store},
     },
 };
 use futures::{TryStreamExt, stream};

@@ -1,12 +1,12 @@
 //! Test nodes that record what they receive, and a proxy that cuts their links.
 
 use crate::{
+    base::tasks::OnFatal,
     protocol::{
         messages::{RaftRequest, RaftResponse},
         types::{TypeConfig, Vote},
     },
     state::stream::ChunkSource,
-    storage::writer::OnFatal,
     transport::{
         Dial, KeepAlive, Peers, PeersOptions, TlsPem,
         interface::{
