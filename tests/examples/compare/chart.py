@@ -7,6 +7,7 @@ Usage: chart.py < docs/fan-out.txt > docs/fan-out.svg
 import re
 import sys
 from collections.abc import Iterator
+from typing import NamedTuple
 
 # The measurement's name in the benchmark's output, the panel's title, and which direction is better.
 PANELS = (
@@ -15,47 +16,69 @@ PANELS = (
     ("CPU time per delivery", "CPU time per delivery, µs", "lower"),
 )
 SERIES = (("Rollcall, each change synced to disk", "#2563eb"), ("Redis, without persistence", "#9ca3af"))
-MARGIN, LEFT, TOP, PANEL_WIDTH, ROW_HEIGHT, BAR_WIDTH, BAR_HEIGHT = 16, 140, 112, 230, 52, 150, 18
+MARGIN, LEFT, TOP, PANEL_WIDTH, ROW_HEIGHT, BAR_WIDTH, BAR_HEIGHT = 16, 140, 112, 250, 76, 125, 30
+# A result with its unit, and with its range if there were several rounds.
+CELL = r"([\d,.]+) \S+(?: \(([\d,.]+) to ([\d,.]+), n=(\d+)\))?"
 
 
-def read(output: str, measurement: str) -> dict[str, list[str]]:
-    """The values of Rollcall and Redis at each load, as printed."""
-    rows = re.findall(rf"\| {measurement}, ([\w/ ]+) \| ([\d,.]+) \S+ \| Redis: ([\d,.]+) ", output)
+class Result(NamedTuple):
+    """Numbers as printed. A single run has only the first."""
+
+    median: str
+    lowest: str
+    highest: str
+    rounds: str
+
+
+def read(output: str, measurement: str) -> dict[str, list[Result]]:
+    """The results of Rollcall and Redis at each load."""
+    rows = re.findall(rf"\| {measurement}, ([\w/ ]+) \| {CELL} \| Redis: {CELL} \|", output)
     if not rows or "Redis: not measured" in output:
         sys.exit(f"the input lacks results for {measurement}: install redis-server and run `just compare deliveries`")
-    return {load: values for load, *values in rows}
+    return {load: [Result(*values[:4]), Result(*values[4:])] for load, *values in rows}
 
 
 def number(value: str) -> float:
     return float(value.replace(",", ""))
 
 
-def text(x: float, y: float, content: str, weight: str = "normal") -> str:
-    return f'<text x="{x:.0f}" y="{y:.0f}" font-weight="{weight}">{content}</text>'
+def text(x: float, y: float, content: str, weight: str = "normal", size: int = 13) -> str:
+    return f'<text x="{x:.0f}" y="{y:.0f}" font-weight="{weight}" font-size="{size}">{content}</text>'
 
 
 def rect(x: float, y: float, width: float, height: float, color: str) -> str:
     return f'<rect x="{x}" y="{y}" width="{width:.1f}" height="{height}" fill="{color}"/>'
 
 
-def bars(x: int, rows: list[list[str]]) -> Iterator[str]:
+def bar(x: int, y: int, result: Result, scale: float, color: str) -> Iterator[str]:
+    yield rect(x, y, scale * number(result.median), BAR_HEIGHT - 4, color)
+    end = x + scale * number(result.highest or result.median)
+    yield text(end + 6, y + (12 if result.rounds else 18), result.median)
+    if result.rounds:
+        start = x + scale * number(result.lowest)
+        yield f'<path d="M{start:.1f} {y + 9}v8m0 -4H{end:.1f}m0 -4v8" stroke="#111827" fill="none"/>'
+        yield text(end + 6, y + 24, f"{result.lowest} to {result.highest}", size=10)
+
+
+def bars(x: int, rows: list[list[Result]]) -> Iterator[str]:
     """The bars of one panel, on a linear scale from zero."""
-    largest = max(number(value) for values in rows for value in values) or 1
-    for row, values in enumerate(rows):
-        for series, value in enumerate(values):
-            y, width = TOP + row * ROW_HEIGHT + series * BAR_HEIGHT, BAR_WIDTH * number(value) / largest
-            yield rect(x, y, width, BAR_HEIGHT - 2, SERIES[series][1])
-            yield text(x + width + 6, y + 13, value)
+    largest = max(number(result.highest or result.median) for results in rows for result in results) or 1
+    for row, results in enumerate(rows):
+        for series, result in enumerate(results):
+            y = TOP + row * ROW_HEIGHT + series * BAR_HEIGHT
+            yield from bar(x, y, result, BAR_WIDTH / largest, SERIES[series][1])
 
 
 def chart(output: str) -> Iterator[str]:
-    loads = list(read(output, PANELS[0][0]))
+    loads = read(output, PANELS[0][0])
+    rounds = next(iter(loads.values()))[0].rounds
+    method = f"median and range of {rounds} runs" if rounds else "a single run"
     width, height = LEFT + len(PANELS) * PANEL_WIDTH, TOP + len(loads) * ROW_HEIGHT
     size = f'width="{width}" height="{height}" viewBox="0 0 {width} {height}"'
-    yield f'<svg xmlns="http://www.w3.org/2000/svg" {size} font-family="sans-serif" font-size="13" fill="#1f2937">'
+    yield f'<svg xmlns="http://www.w3.org/2000/svg" {size} font-family="sans-serif" fill="#1f2937">'
     # An opaque background keeps the text readable on dark pages.
     yield rect(0, 0, width, height, "white")
-    yield text(MARGIN, 24, "Fan-out on one node", "bold")
+    yield text(MARGIN, 24, f"Fan-out on one node: {method}", "bold")
     for series, (name, color) in enumerate(SERIES):
         x = MARGIN + series * 300
         yield rect(x, 37, 12, 12, color)

@@ -39,7 +39,7 @@ struct Options {
     /// Nodes of `connects`. With more than one, it measures only the storm, and no reference
     #[arg(long, default_value_t = 1)]
     connect_nodes: usize,
-    /// Repetitions of each measurement, alternating with its reference; the table shows medians
+    /// Repetitions of each measurement, alternating with its reference; the table shows medians with their range
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     /// How long each measurement takes

@@ -15,6 +15,8 @@ pub(super) async fn measure(plan: &Plan, table: &mut Table) {
     verdict.must_be_faultless();
     let mut all: Vec<f64> = waits.iter().flatten().map(Duration::as_secs_f64).collect();
     all.sort_by(f64::total_cmp);
+    let best = Figure { what: what("minimum"), unit: "s", beside: "" };
+    table.ours(&best, all.first().copied().unwrap_or_default());
     table.ours(&half, all.get(all.len() / 2).copied().unwrap_or_default());
     table.ours(&worst, all.last().copied().unwrap_or_default());
 }

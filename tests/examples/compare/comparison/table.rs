@@ -81,9 +81,10 @@ impl fmt::Display for Table {
         writeln!(f, "| measurement | Rollcall | reference | ratio |\n|---|---|---|---|")?;
         for row in &self.rows {
             let (unit, beside) = (row.figure.unit, row.figure.beside);
-            let ours = row.value().map_or_else(String::new, |value| format!("{} {unit}", rounded(value)));
+            let ours =
+                row.value().map_or_else(String::new, |value| format!("{} {unit}{}", rounded(value), range(&row.ours)));
             let theirs = match row.reference() {
-                Some(value) => format!("{beside}: {} {unit}", rounded(value)),
+                Some(value) => format!("{beside}: {} {unit}{}", rounded(value), range(&row.theirs)),
                 None if beside.is_empty() => String::new(),
                 None => format!("{beside}: not measured"),
             };
@@ -106,6 +107,14 @@ pub(super) fn median(values: &[f64]) -> Option<f64> {
     sorted.get(middle).copied()
 }
 
+/// What follows the median of several values, such as ` (37.0 to 340, n=9)`. Empty for a single value.
+pub(super) fn range(values: &[f64]) -> String {
+    let mut sorted = values.to_vec();
+    sorted.sort_by(f64::total_cmp);
+    let [lowest, .., highest] = sorted[..] else { return String::new() };
+    format!(" ({} to {}, n={})", rounded(lowest), rounded(highest), values.len())
+}
+
 /// A number with as many places as matter, and commas between thousands.
 pub(super) fn rounded(value: f64) -> String {
     if value < 100.0 {
@@ -120,4 +129,19 @@ pub(super) fn rounded(value: f64) -> String {
         text.push(digit);
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn several_rounds_are_shown_as_their_median_and_range() {
+        let (mut table, figure) = (Table::default(), Figure { what: "p99".into(), unit: "ms", beside: "Redis" });
+        [340.0, 37.0, 60.0].into_iter().for_each(|value| table.ours(&figure, value));
+        table.theirs(&figure, 20.0);
+        assert!(table.to_string().contains("| 60.0 ms (37.0 to 340, n=3) | Redis: 20.0 ms | 3.00 × |"), "{table}");
+        table.theirs(&figure, 10.0);
+        assert!(table.to_string().contains("| Redis: 15.0 ms (10.0 to 20.0, n=2) |"), "{table}");
+    }
 }

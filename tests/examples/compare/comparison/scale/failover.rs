@@ -1,7 +1,7 @@
 //! Failover with many watches: `kill -9` of a node that holds a third of the sockets, as writers and the other clients see it.
 
 use super::{
-    super::{Plan, table::median},
+    super::Plan,
     cluster::{LOG_FILTER, NODES, ScaleCluster, time_until},
     graph::{Graph, OBSERVERS},
     results::{Results, Target},
@@ -54,7 +54,7 @@ pub(in super::super) async fn measure(plan: &Plan, results: &mut Results) {
     for (at, (what, _, unit, target)) in kills[0].iter().enumerate() {
         let values: Vec<f64> = kills.iter().map(|outcomes| outcomes[at].1).collect();
         let name = format!("{watches} watches, {} kills: {what}", kills.len());
-        results.add(format!("{name}, median"), median(&values), unit, *target);
+        results.add_median(format!("{name}, median"), &values, unit, *target);
         results.add(format!("{name}, maximum"), values.into_iter().reduce(f64::max), unit, *target);
     }
 }

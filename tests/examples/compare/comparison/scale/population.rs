@@ -106,11 +106,11 @@ async fn write_rates(cluster: &ScaleCluster<'_>, few: usize, on_empty: Option<f6
         of_few.extend(write_rate(cluster, few, rate_seconds).await);
         of_all.extend(write_rate(cluster, users, rate_seconds).await);
     }
+    results.add_median(format!("writes, {few} of the {users} users"), &of_few, "/s", Target::None);
+    results.add_median(format!("writes, all {users} users"), &of_all, "/s", Target::None);
     let (of_few, of_all) = (median(&of_few), median(&of_all));
     let reference = of_few.zip(on_empty).map(|(one, other)| one.max(other));
     let ratio = |rate: Option<f64>| rate.zip(reference).map(|(rate, reference)| rate / reference);
-    results.add(format!("writes, {few} of the {users} users"), of_few, "/s", Target::None);
-    results.add(format!("writes, all {users} users"), of_all, "/s", Target::None);
     results.add(format!("writes, all users against the faster rate with {few}"), ratio(of_all), "×", AtLeast(0.8));
     let fifth = users / 5;
     if fifth > few {

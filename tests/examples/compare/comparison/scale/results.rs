@@ -1,6 +1,6 @@
 //! The results of the scale scenario beside their targets. Each is printed as soon as it is known.
 
-use super::super::table::rounded;
+use super::super::table::{median, range, rounded};
 use std::{fmt, time::Duration};
 
 /// What a result should be.
@@ -17,6 +17,8 @@ pub(crate) struct Measurement {
     pub(crate) what: String,
     /// `None` if the deadline passed or a command failed.
     pub(crate) value: Option<f64>,
+    /// The range of the values, if `value` is their median.
+    range: String,
     unit: &'static str,
     target: Target,
 }
@@ -29,7 +31,11 @@ pub(crate) struct Results {
 
 impl Results {
     pub(super) fn add(&mut self, what: impl Into<String>, value: Option<f64>, unit: &'static str, target: Target) {
-        let row = Measurement { what: what.into(), value, unit, target };
+        self.add_median(what, value.as_slice(), unit, target);
+    }
+
+    pub(super) fn add_median(&mut self, what: impl Into<String>, values: &[f64], unit: &'static str, target: Target) {
+        let row = Measurement { what: what.into(), value: median(values), range: range(values), unit, target };
         eprintln!("{row}");
         self.rows.push(row);
     }
@@ -56,7 +62,7 @@ impl fmt::Display for Measurement {
             (_, None) => "",
         };
         let measured = self.value.map_or_else(|| "timed out or failed".into(), amount);
-        write!(f, "| {} | {measured} | {target} | {verdict} |", self.what)
+        write!(f, "| {} | {measured}{} | {target} | {verdict} |", self.what, self.range)
     }
 }
 
@@ -73,7 +79,9 @@ mod tests {
 
     #[test]
     fn a_result_that_is_missing_or_beyond_its_target_is_missed() {
-        let row = |value, target| Measurement { what: "x".into(), value, unit: "s", target }.to_string();
+        let row = |value, target| {
+            Measurement { what: "x".into(), value, range: String::new(), unit: "s", target }.to_string()
+        };
         assert!(row(Some(2.0), Target::AtMost(2.0)).ends_with("| met |"));
         for (value, target) in
             [(Some(2.1), Target::AtMost(2.0)), (Some(0.7), Target::AtLeast(0.8)), (None, Target::None)]

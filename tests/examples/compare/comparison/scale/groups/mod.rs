@@ -6,7 +6,7 @@ mod onboarding;
 mod workload;
 
 use super::{
-    super::{Plan, table::median},
+    super::Plan,
     GroupPart,
     cluster::{ScaleCluster, time_until},
     results::{
@@ -131,7 +131,7 @@ async fn count(plan: &Plan, members: usize, results: &mut Results) {
     }
     let times: Vec<f64> = times.into_iter().collect::<Option<_>>().unwrap_or_default();
     let what = format!("{name}: all counts are right after {step} changes");
-    results.add(format!("{what}, median"), median(&times), "s", AtMost(2.0));
+    results.add_median(format!("{what}, median"), &times, "s", AtMost(2.0));
     results.add(format!("{what}, maximum"), times.into_iter().reduce(f64::max), "s", AtMost(2.0));
     clients.report_failures(&name, results);
 }
