@@ -112,16 +112,20 @@ async fn import(cluster: &ScaleCluster<'_>, users: usize) {
         .await;
 }
 
-/// How many of the users have exactly one change in their history since a time, and to `offline`.
-pub(super) async fn offline_once(cluster: &ScaleCluster<'_>, users: &Range<usize>, since_ms: u64) -> usize {
+/// How many of the users have exactly one change in their history since a time, and to `status`.
+pub(super) async fn changed_once(
+    cluster: &ScaleCluster<'_>,
+    users: &Range<usize>,
+    since_ms: u64,
+    status: &str,
+) -> usize {
+    let status = format!("{status:?}");
     let (nodes, count) = (&cluster.running, Cell::new(0));
     let token = nodes.token("reader", "service");
     let read =
         |n: usize| request("GET", &format!("/v1/users/{}/history?from={since_ms}", id(users.start + n)), &token, "");
     let check = |_, body: &str| {
-        count.update(|count| {
-            count + usize::from(body.matches(r#""reason""#).count() == 1 && body.contains(r#""offline""#))
-        })
+        count.update(|count| count + usize::from(body.matches(r#""reason""#).count() == 1 && body.contains(&status)))
     };
     let connections = (users.len() / 2_000).clamp(4, 64);
     Bulk { name: "histories", nodes, requests: users.len(), connections, depth: 16 }.run(read, check).await;

@@ -183,6 +183,8 @@ impl FriendOptions {
 enum GatewayPhase {
     /// No changes for --seconds
     Rest,
+    /// The quiet hours of all stored users start in the same minute
+    QuietHours,
     /// Status changes for --steady-seconds
     Changes,
     /// A gateway dies, and returns once its users are offline

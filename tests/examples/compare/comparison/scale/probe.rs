@@ -37,6 +37,7 @@ struct Waits {
     /// When the unacknowledged write began.
     pending: Option<Instant>,
     longest: Duration,
+    acknowledged: usize,
     /// When the latest successful attempt was sent.
     last_success: Option<Instant>,
     mark: Option<Instant>,
@@ -101,6 +102,11 @@ impl Probe {
             std::mem::take(&mut waits.longest).max(waits.pending.map_or(Duration::ZERO, |since| since.elapsed()))
         };
         self.partitions.iter().map(take).max().unwrap_or_default()
+    }
+
+    /// The number of acknowledged writes.
+    pub(super) fn acknowledged(&self) -> usize {
+        self.partitions.iter().map(|waits| lock(waits).acknowledged).sum()
     }
 
     /// Starts to measure when writes resume that are sent after `moment`.
@@ -171,6 +177,7 @@ impl Writer {
             let predates_mark = {
                 let mut waits = lock(&waits);
                 (waits.pending, waits.last_success) = (None, Some(sent));
+                waits.acknowledged += 1;
                 waits.longest = waits.longest.max(started.elapsed());
                 if waits.mark.is_some_and(|mark| sent > mark) {
                     waits.resumed.get_or_insert_with(Instant::now);

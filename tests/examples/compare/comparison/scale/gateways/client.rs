@@ -10,7 +10,7 @@ use rollcall_tests::{Roll, now_ms};
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
 use std::{
-    collections::{HashMap, VecDeque},
+    collections::{HashMap, HashSet, VecDeque},
     ops::Range,
     sync::{
         Arc, Mutex,
@@ -40,6 +40,8 @@ pub(super) struct Seen {
     pub(super) sample_step: usize,
     /// For each of them, the version of each friend, or `None` if it is stale.
     pub(super) samples: Mutex<HashMap<usize, HashMap<String, Option<u64>>>>,
+    /// Each sampled watcher with each friend that it holds as `dnd`.
+    pub(super) sampled_dnd: Mutex<HashSet<(usize, usize)>>,
     /// The stale presences that they have received.
     pub(super) stale: AtomicUsize,
     pub(super) changes_sent: AtomicUsize,
@@ -206,6 +208,12 @@ impl Gateway {
             for watcher in sampled() {
                 lock(samples).entry(*watcher).or_default().insert(user.to_string(), (!stale).then_some(version));
                 self.seen.stale.fetch_add(stale.into(), Relaxed);
+                let (mut dnd, watch) = (lock(&self.seen.sampled_dnd), (*watcher, user_of(&user)));
+                if status == Status::Dnd {
+                    dnd.insert(watch);
+                } else {
+                    dnd.remove(&watch);
+                }
             }
         }
     }

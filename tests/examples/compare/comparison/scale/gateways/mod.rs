@@ -1,15 +1,17 @@
-//! Users online on gateways, each watching 44 friends: at rest, with changes, and when a gateway or nodes die.
+//! Users online on gateways, each watching 44 friends: at rest, as quiet hours start, with changes, and when a gateway or nodes die.
 
 mod client;
+mod quiet_hours;
 mod quorum;
 
 use super::{
     super::Plan,
     GatewayPhase,
     cluster::{ScaleCluster, Usage, time_until},
-    friends::{CONTACTS, offline_once, start_cluster},
+    friends::{CONTACTS, changed_once, start_cluster},
     memory::Baseline,
     pipeline::with_progress,
+    probe::Probe,
     results::{
         Results,
         Target::{self, AtLeast, AtMost},
@@ -65,6 +67,12 @@ pub(in super::super) async fn measure(plan: &Plan, results: &mut Results) {
     let first = run.open().await;
     if run.has(GatewayPhase::Rest) {
         run.rest().await;
+    }
+    // Before the changes, whose manual status `away` would hide it.
+    if run.has(GatewayPhase::QuietHours) {
+        run.cluster.start_probe(plan.scale.partitions);
+        run.start_quiet_hours().await;
+        run.cluster.probe = Probe::default();
     }
     if run.has(GatewayPhase::Changes) {
         for per_s in &options.gateway_changes_per_s {
@@ -222,7 +230,7 @@ impl Run<'_> {
             AtMost(GRACE.as_secs_f64() + 90.0),
         );
         self.cluster.end_phase(phase, name, [AtMost(2.0), Target::None], self.results).await;
-        let once = offline_once(&self.cluster, &gone, started_ms).await;
+        let once = changed_once(&self.cluster, &gone, started_ms, "offline").await;
         self.add_count(&format!("{name}: offline exactly once"), once, AtLeast(gone.len() as f64));
         self.start_gateway(0);
         self.until_ready(Instant::now()).await.expect("the streams did not open");

@@ -13,7 +13,7 @@ use super::{
     super::Plan,
     ClientKind, RetryPolicy, StormKind,
     cluster::{POLL_INTERVAL, ScaleCluster, time_until},
-    friends::{CONTACTS, offline_once, start_cluster},
+    friends::{CONTACTS, changed_once, start_cluster},
     memory::Baseline,
     pipeline::{PROGRESS_INTERVAL, with_progress},
     probe::{Connection, Probe},
@@ -257,7 +257,7 @@ impl Run<'_> {
             self.cluster.end_phase(phase, &name, [write_target, target(0.0)], self.results).await;
         }
         back?;
-        let once = offline_once(&self.cluster, &gone, started_ms).await;
+        let once = changed_once(&self.cluster, &gone, started_ms, "offline").await;
         self.add_count(&name, "of those who never return, offline exactly once", once, AtLeast(gone.len() as f64));
         let seen = counts.shown_offline.range(gone).count();
         self.add_count(&name, "of those who never return, seen offline by a friend", seen, Target::None);
