@@ -1,0 +1,248 @@
+//! Starts and ends of quiet hours through failovers, restarts, restores and upgrades. The tests move the nodes' clocks instead of waiting.
+
+#![allow(clippy::expect_used, reason = "a test fails by panicking")]
+
+use crate::backup::{at, back_up};
+use futures::future::join_all;
+use rollcall_tests::{
+    Client, Cut, FORMING_MAX, MINUTE_MS, Piped, Server, TestCluster, daily_schedule, eventually, now_ms, this_minute,
+};
+use serde_json::{Value, json};
+use std::{fs, os::unix::fs::PermissionsExt as _, path::Path, time::Duration};
+
+/// Longer than any test, in milliseconds.
+const SESSION_TTL_MS: u64 = 3_600_000;
+
+/// `N` times, of which the first has just passed. No test lasts until the next, and tokens outlast them all.
+fn times<const N: usize>() -> [u64; N] {
+    let now = this_minute();
+    std::array::from_fn(|step| now + step as u64 * 15 * MINUTE_MS)
+}
+
+/// A cluster in which all users have the same home.
+async fn start(nodes: usize) -> TestCluster {
+    let plan = TestCluster::plan(nodes).with(|settings| {
+        (settings.cluster.partitions, settings.presence.session_ttl_ms) = (1, SESSION_TTL_MS);
+    });
+    plan.start().await
+}
+
+fn set_clocks(cluster: &TestCluster, unix_ms: u64) {
+    let ahead = Duration::from_millis(unix_ms - now_ms());
+    (0..cluster.names().len()).for_each(|node| cluster.set_clock(node, ahead));
+}
+
+/// A request for the user's own data, which is retried during an election.
+async fn call(user: &Client, method: &str, part: &str, body: Option<Value>) -> Value {
+    let path = format!("/v1/users/me/{part}");
+    let send = async || user.try_send(method, &path, &[], body.as_ref()).await.ok().filter(|reply| reply.status != 503);
+    let reply = eventually(&path, send).await;
+    assert!(reply.status < 300, "{method} {path}: {reply:?}");
+    reply.json()
+}
+
+async fn schedule(user: &Client, periods: &[(u64, u64)]) -> Value {
+    call(user, "PUT", "dnd/schedule", Some(daily_schedule(periods))).await
+}
+
+async fn connect(user: &Client) {
+    call(user, "POST", "sessions", None).await;
+}
+
+/// Waits for the statuses of the history from a time on, oldest first. Fails if there are others.
+async fn expect_history(user: &Client, from: u64, expected: &[&str]) {
+    let entries = eventually(&format!("the history of {} is {expected:?}", user.id), async || {
+        let page = call(user, "GET", &format!("history?from={from}"), None).await;
+        page["entries"].as_array().filter(|entries| entries.len() >= expected.len()).cloned()
+    })
+    .await;
+    let statuses = Vec::from_iter(entries.iter().rev().map(|entry| entry["status"].clone()));
+    assert_eq!(statuses, expected, "{}: {entries:?}", user.id);
+}
+
+async fn commits(cluster: &TestCluster) -> u64 {
+    let of_node = async |node| {
+        let metrics = cluster.admin(node).get("/metrics").await.body;
+        let value = metrics.lines().find_map(|line| line.strip_prefix("rollcall_commits_total ")?.parse::<u64>().ok());
+        value.expect("the metric")
+    };
+    join_all((0..cluster.names().len()).map(of_node)).await.into_iter().sum()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transition_is_published_for_a_connected_user_and_writes_nothing_for_the_others() {
+    const OFFLINE: u64 = 20;
+    let (cluster, [now, first_end, from, to]) = (start(3).await, times());
+    let [alice, late] = ["alice", "late"].map(|id| cluster.client(0, id, "user"));
+    let offline = Vec::from_iter((0..OFFLINE).map(|n| cluster.client(0, &format!("absent-{n}"), "user")));
+    // Each had a session, and so a timer.
+    join_all(offline.iter().map(async |user| {
+        schedule(user, &[(from, to)]).await;
+        user.close(&user.open("web", "active").await).await;
+    }))
+    .await;
+    schedule(&late, &[(from, to)]).await;
+    schedule(&alice, &[(now, first_end), (from, to)]).await;
+    call(&alice, "DELETE", "dnd", None).await;
+    connect(&alice).await;
+    let service = cluster.client(1, "the-service", "service");
+    let mut watcher = service.connect("session=false&watch=none").await;
+    watcher.watch(json!(["alice"])).await;
+    let before = commits(&cluster).await;
+
+    for (time, status) in [(from, "dnd"), (to, "online")] {
+        set_clocks(&cluster, time);
+        watcher.until_status("alice", status).await;
+        let activity = service.post("/v1/activity/query", json!({"users": ["absent-0"]})).await.must(200);
+        assert_eq!(activity["activities"][0]["dnd"], time == from, "{activity}");
+        if time == from {
+            connect(&late).await;
+        }
+    }
+    expect_history(&late, 0, &["dnd", "online"]).await;
+    expect_history(&offline[0], 0, &["online", "offline"]).await;
+    assert_eq!(alice.reasons().await, ["connected", "dnd_changed", "dnd_changed"]);
+    let written = commits(&cluster).await - before;
+    assert!((1..OFFLINE).contains(&written), "{written} commits");
+    drop(watcher);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transition_during_a_failover_happens_once() {
+    let (cluster, [_, from, to]) = (start(3).await, times());
+    let alice = |node: usize| cluster.client(node % 3, "alice", "user");
+    schedule(&alice(0), &[(from, to)]).await;
+    connect(&alice(0)).await;
+    for (time, history) in [(from, &["online", "dnd"][..]), (to, &["online", "dnd", "online"])] {
+        let home = cluster.home_of(0, "alice").await;
+        cluster.cut_off(home, Cut::Silent);
+        set_clocks(&cluster, time);
+        expect_history(&alice(home + 1), 0, history).await;
+        cluster.links.heal();
+        cluster.await_formed(FORMING_MAX).await;
+        expect_history(&alice(home), 0, history).await;
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transition_during_a_full_restart_happens_once() {
+    let (mut cluster, [_, from, within, to]) = (start(3).await, times());
+    let [alice, snoozed, hidden] = ["alice", "snoozed", "hidden"].map(|id| cluster.client(0, id, "user"));
+    schedule(&alice, &[(from, to)]).await;
+    // These two expire between `from` and `within`.
+    call(&snoozed, "PUT", "dnd/snooze", Some(json!({"expires_in_s": 1_500}))).await;
+    hidden.set_status(json!({"status": "away", "text": "On leave", "show_offline": true, "expires_in_s": 1_500})).await;
+    hidden.set_status(json!({"status": "invisible"})).await;
+    join_all([&alice, &snoozed].map(connect)).await;
+    for (time, of_alice, of_snoozed, text) in [
+        (from, &["online", "dnd"][..], &["dnd"][..], Some("On leave")),
+        (within, &["online", "dnd"], &["dnd", "online"], None),
+        (to, &["online", "dnd", "online"], &["dnd", "online"], None),
+    ] {
+        cluster.restart_all(Duration::from_millis(time - now_ms())).await;
+        expect_history(&snoozed, 0, of_snoozed).await;
+        expect_history(&alice, 0, of_alice).await;
+        let has_text = async || (call(&hidden, "GET", "presence", None).await["text"].as_str() == text).then_some(());
+        eventually(&format!("the text is {text:?}"), has_text).await;
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_keeps_everything_and_later_transitions_happen_once() {
+    let (cluster, [now, end, from, to]) = (start(3).await, times());
+    let old = Server::launch().set("cluster.partitions", 1).start();
+    let ids = ["quiet", "ended", "connected", "snoozed", "hidden"];
+    let [quiet, ended, connected, snoozed, hidden] = ids.map(|id| old.client(id, "user"));
+    for user in [&quiet, &ended, &connected] {
+        connect(user).await;
+        schedule(user, &[(now, end), (from, to)]).await;
+    }
+    call(&ended, "DELETE", "dnd", None).await;
+    call(&snoozed, "PUT", "dnd/snooze", Some(json!({"expires_in_s": 7_200}))).await;
+    for user in [&snoozed, &hidden] {
+        user.set_status(json!({"status": "online", "text": "On leave", "show_offline": true})).await;
+    }
+    hidden.set_status(json!({"status": "invisible", "text": "private", "show_offline": true})).await;
+    back_up(&old, "users.backup");
+
+    let [quiet, ended, connected, snoozed, hidden] = ids.map(|id| cluster.client(0, id, "user"));
+    connect(&connected).await;
+    let admin = cluster.admin(0);
+    let line = format!("restore users.backup --overwrite --url http://{} --token {}", admin.address, admin.token);
+    let mut restore = Piped::start(&old.directory, &Vec::from_iter(line.split(' ')), &[]);
+    assert!(restore.finish().success(), "{}", restore.output);
+    for user in [&quiet, &ended, &connected, &snoozed] {
+        assert_eq!(call(user, "GET", "dnd", None).await, call(&old.client(&user.id, "user"), "GET", "dnd", None).await);
+    }
+    for user in [&snoozed, &hidden] {
+        assert_eq!(user.sees("me").await["text"], "On leave", "{}", user.id);
+    }
+    let is_quiet = async || (connected.sees("me").await["status"] == "dnd").then_some(());
+    eventually("the restored schedule applies to the session that was open", is_quiet).await;
+    let restored = now_ms();
+    join_all([&quiet, &ended].map(connect)).await;
+    for (time, history) in [(end, &["online"][..]), (from, &["online", "dnd"])] {
+        set_clocks(&cluster, time);
+        join_all([&quiet, &connected].map(|user| expect_history(user, end, history))).await;
+    }
+    expect_history(&quiet, restored, &["dnd", "online", "dnd"]).await;
+    expect_history(&ended, restored, &["online", "dnd"]).await;
+    cluster.stop().await;
+}
+
+#[tokio::test]
+async fn explain_names_quiet_hours_and_a_snooze() {
+    let (server, [now, end]) = (Server::launch().set("cluster.partitions", 1).start(), times());
+    let [alice, bob] = ["alice", "bob"].map(|id| server.client(id, "user"));
+    alice.adds(&bob).await;
+    connect(&alice).await;
+    let explain = |wanted: &[&str]| {
+        let (code, printed) = at(&server, &["explain", "bob", "alice"]);
+        assert!(code == Some(0) && wanted.iter().all(|text| printed.contains(text)), "no {wanted:?}: {printed}");
+    };
+    schedule(&alice, &[(now, end)]).await;
+    explain(&["quiet hours", "UTC"]);
+    call(&alice, "DELETE", "dnd/schedule", None).await;
+    call(&alice, "PUT", "dnd/snooze", Some(json!({"expires_in_s": 600}))).await;
+    explain(&["snooze"]);
+}
+
+#[tokio::test]
+async fn the_new_writes_are_rejected_until_the_upgrade_is_finalized() {
+    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("compat/775c0741/data");
+    let protect_keys = |data: &Path| {
+        for key in ["auth.key", "cluster.key"] {
+            fs::set_permissions(data.join(key), fs::Permissions::from_mode(0o600)).expect("a key");
+        }
+    };
+    let server =
+        Server::launch().set("cluster.auto_finalize", false).start_on_copy(&data, protect_keys).expect("a node");
+    let [alice] = server.people(["alice"]);
+    let writes = [
+        ("dnd/snooze", json!({"expires_in_s": 600})),
+        ("dnd/schedule", daily_schedule(&[(0, 0)])),
+        ("status", json!({"status": "online", "text": "On leave", "show_offline": true})),
+    ];
+    let mut socket = alice.connect("setting=true").await;
+    let before = alice.set_status(json!({"status": "online", "text": "here", "show_offline": false})).await;
+    for (part, body) in writes.clone() {
+        let detail = alice.put(&format!("/v1/users/me/{part}"), body).await.problem(503, "unavailable");
+        assert!(detail.contains("upgrade"), "{part}: {detail}");
+    }
+    let rejected = socket.ask(json!({"type": "status", "status": "away", "show_offline": true})).await;
+    assert_eq!(rejected["code"], "unavailable", "{rejected}");
+    assert_eq!(call(&alice, "GET", "status", None).await, before);
+    let (code, printed) = at(&server, &["explain", "bob", &alice.id]);
+    assert_eq!(code, Some(0), "{printed}");
+
+    let finalize = async || server.admin().send("POST", "/v1/cluster/finalize", &[], None).await.status;
+    eventually("the upgrade is finalized", async || (finalize().await == 200).then_some(())).await;
+    for (part, body) in writes {
+        call(&alice, "PUT", part, Some(body)).await;
+    }
+    socket.until(|frame| frame["dnd"]["active"] == true).await;
+    assert_eq!(alice.sees("me").await["status"], "dnd");
+}
