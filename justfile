@@ -27,7 +27,7 @@ advisories:
 test:
     .ci/run test
 
-# Run the simulation's extended tests, or the seeds that the arguments select: docs/reliability.md
+# Run the simulation's extended tests, or the seeds that the arguments select: docs/fault-testing.md
 simulate *args:
     EXTENDED_TESTS=1 cargo test --workspace --test simulation -- {{args}}
 

@@ -1,7 +1,7 @@
 //! Two chaos runs that take a minute or two each. One injects nine kinds of faults on three nodes, the other cuts the power of all nodes
 //! ten times.
 //!
-//! Faults that the host cannot inject are printed as not run. `docs/reliability.md` describes longer runs.
+//! Faults that the host cannot inject are printed as not run. `docs/fault-testing.md` describes longer runs.
 
 #![allow(clippy::expect_used, clippy::print_stdout, reason = "a test fails by panicking, and prints what it measured")]
 

@@ -3,7 +3,7 @@
 //! Everything in the crate `cluster` is real: the log, the state machine, proposals, leases, the placement, and the opening of the store.
 //! A run of [whole nodes](nodes) adds the crate `node`.
 //!
-//! Each run has its own process and draws everything from its seed. `docs/reliability.md` explains how to repeat a seed, and
+//! Each run has its own process and draws everything from its seed. `docs/fault-testing.md` explains how to repeat a seed, and
 //! `docs/decisions/0011-simulation.md` what is not simulated.
 //!
 //! A seed is only valid for the code that it was run with. Changes here, or to the use of random numbers in those crates, give it another
