@@ -149,6 +149,21 @@ impl TestCluster {
         result
     }
 
+    /// Stops all nodes, sets their clocks `ahead`, and starts them again.
+    ///
+    /// # Panics
+    /// If the cluster does not form.
+    pub async fn restart_all(&mut self, ahead: Duration) {
+        futures::future::join_all(self.nodes.drain(..).map(RunningNode::stop)).await;
+        let starting = self.launches.iter().enumerate().map(|(at, (settings, dial))| {
+            self.set_clock(at, ahead);
+            start_node(settings.clone(), dial.clone(), self.clocks[at].clone())
+        });
+        let started = futures::future::try_join_all(starting).await;
+        self.nodes = started.unwrap_or_else(|e| panic!("a node did not start again: {e}"));
+        self.await_formed(FORMING_MAX).await;
+    }
+
     /// A client of the node at `at`, with a token of these claims.
     #[must_use]
     pub fn holder(&self, at: usize, claims: &Claims) -> Client {

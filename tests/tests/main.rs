@@ -44,6 +44,7 @@ mod planted_rooms;
 mod playground;
 mod private_files;
 mod program;
+mod quiet_hours;
 mod races;
 mod rate_limits;
 mod raw_requests;
