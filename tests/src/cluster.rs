@@ -366,7 +366,7 @@ impl ProcessCluster {
         StatusAnswer::until(&self.admin(at), FORMING_MAX, what, wanted).await
     }
 
-    /// Waits until every running node reports that the running nodes have [formed](ClusterStatus::formed) a cluster.
+    /// Waits until every running node reports that the running nodes have [formed](StatusAnswer::formed_after_faults) a cluster.
     ///
     /// # Panics
     /// If this does not happen within `deadline`; prints what is missing, and what the nodes have logged about it.
@@ -375,7 +375,9 @@ impl ProcessCluster {
         let members: Vec<&str> = running.iter().map(|at| self.name(*at)).collect();
         let admins: Vec<Client> = running.iter().map(|at| self.admin(*at)).collect();
         let _explain = OnPanic(|| running.iter().for_each(|at| self.print_forming_log(*at)));
-        StatusAnswer::until_formed(&admins, &members, deadline).await;
+        let disturbed = self.nodes.iter().filter(|node| node.server.is_disturbed.load(Ordering::Relaxed));
+        let disturbed: Vec<&str> = disturbed.map(|node| node.name.as_str()).collect();
+        StatusAnswer::until_formed(&admins, &members, &disturbed, deadline).await;
     }
 
     /// Prints the last log lines of the node at `at` that can explain why the cluster does not form. The whole logs follow when the nodes

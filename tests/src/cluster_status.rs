@@ -16,6 +16,8 @@ use std::{
 
 /// The fewest replicas that a partition has if there are enough nodes.
 const REPLICATION: usize = 3;
+/// The pause between two checks of a forming cluster. Each status makes every node report, which takes CPU time from other tests.
+const FORMING_PAUSE: Duration = Duration::from_millis(60);
 
 /// One answer, as JSON.
 #[derive(Debug, Clone)]
@@ -44,16 +46,16 @@ impl StatusAnswer {
         .await
     }
 
-    /// Waits until each of these nodes reports that `members` have [formed](Self::formed) a cluster.
+    /// Waits until each of these nodes reports that `members` have [formed](Self::formed_after_faults) a cluster.
     ///
     /// # Panics
     /// If this does not happen within `deadline`. The message says what is missing, since when, and what each node reports.
-    pub async fn until_formed(admins: &[Client], members: &[&str], deadline: Duration) {
+    pub async fn until_formed(admins: &[Client], members: &[&str], disturbed: &[&str], deadline: Duration) {
         let (mut missing, mut since) = (String::new(), Instant::now());
         let formed = looked_for(deadline, async || {
             for admin in admins {
                 let formed = match Self::ask(admin).await {
-                    Some(status) => status.formed(members),
+                    Some(status) => status.formed_after_faults(members, disturbed),
                     None => Err("no status".into()),
                 };
                 if let Err(why) = formed {
@@ -61,6 +63,7 @@ impl StatusAnswer {
                     if now_missing != missing {
                         (missing, since) = (now_missing, Instant::now());
                     }
+                    tokio::time::sleep(FORMING_PAUSE).await;
                     return None;
                 }
             }
@@ -102,7 +105,12 @@ impl StatusAnswer {
     /// Whether a node avoids leadership because it is or was slow.
     #[must_use]
     pub fn has_slow_node(&self) -> bool {
-        self.warnings("slow_node").chain(self.warnings("node_recovering")).next().is_some()
+        self.slow_nodes().next().is_some()
+    }
+
+    fn slow_nodes(&self) -> impl Iterator<Item = &str> {
+        let warnings = self.warnings("slow_node").chain(self.warnings("node_recovering"));
+        warnings.filter_map(|warning| warning["nodes"].as_array()).flatten().filter_map(Value::as_str)
     }
 
     /// The sum of the terms of all partitions, if each has a leader. Every election and every leadership transfer raises it.
@@ -175,11 +183,22 @@ impl StatusAnswer {
     }
 
     /// Whether the cluster has reached its final shape: every partition is healthy and has all its replicas on `members` (one or two if there
-    /// are fewer than three nodes), leaders are spread evenly unless a node is slow, and no replica is being moved.
+    /// are fewer than three nodes), leaders are spread evenly, no node counts as slow, and no replica is being moved.
     ///
     /// # Errors
     /// What is missing.
     pub fn formed(&self, members: &[&str]) -> Result<(), String> {
+        self.formed_after_faults(members, &[])
+    }
+
+    /// Like [`formed`](Self::formed), but the nodes that the test has `disturbed` may count as slow, and then need not lead.
+    ///
+    /// # Errors
+    /// What is missing.
+    pub fn formed_after_faults(&self, members: &[&str], disturbed: &[&str]) -> Result<(), String> {
+        if let Some(name) = self.slow_nodes().find(|name| !disturbed.contains(name)) {
+            return Err(format!("{name} counts as slow, although the test has not disturbed it"));
+        }
         for name in members {
             if self.state(name) != "up" {
                 return Err(format!("{name} is {:?}", self.state(name)));
@@ -201,20 +220,19 @@ impl StatusAnswer {
         if self.0["moves"].as_array().is_none_or(|moves| !moves.is_empty()) {
             return Err(format!("moves: {}", self.0["moves"]));
         }
-        if !self.has_slow_node() {
-            self.even(members)?;
-        }
+        self.even(members)?;
         if self.healthy() { Ok(()) } else { Err("the cluster is not healthy".into()) }
     }
 
-    /// Checks that the number of partitions each member leads differs from the average by at most one.
+    /// Checks that the number of partitions each member leads differs from the average by at most one. Any other member may
+    /// take the share of a slow one.
     fn even(&self, members: &[&str]) -> Result<(), String> {
         let led = self.led();
         let partitions = self.partitions().len();
-        for name in members {
-            let count = led.get(*name).copied().unwrap_or(0);
+        for name in members.iter().filter(|name| !self.slow_nodes().any(|slow| slow == **name)) {
             // |count - partitions / members| <= 1, without fractions.
-            if (count * members.len()).abs_diff(partitions) > members.len() {
+            let scaled = led.get(*name).copied().unwrap_or(0) * members.len();
+            if scaled.abs_diff(partitions) > members.len() && (scaled < partitions || !self.has_slow_node()) {
                 return Err(format!("leaders are not even: {led:?}"));
             }
         }
@@ -245,6 +263,22 @@ mod tests {
     #[test]
     fn an_even_cluster_of_three_is_formed() {
         assert_eq!(verdict(cluster(&["n1", "n1", "n1", "n2", "n2", "n2", "n3", "n3"])), Ok(()));
+    }
+
+    #[test]
+    fn only_a_disturbed_node_may_be_slow_and_the_others_still_lead() {
+        let is_formed = |code: &str, leaders: [&str; 2], disturbed: &[&str]| {
+            let mut cluster = cluster(&leaders.repeat(4));
+            cluster["warnings"] = json!([{"code": code, "nodes": ["n3"]}]);
+            StatusAnswer(cluster).formed_after_faults(&["n1", "n2", "n3"], disturbed).is_ok()
+        };
+        for code in ["slow_node", "node_recovering"] {
+            assert!(is_formed(code, ["n1", "n2"], &["n3"]));
+            assert!(!is_formed(code, ["n1", "n2"], &[]));
+            assert!(!is_formed(code, ["n1", "n2"], &["n2"]));
+            assert!(!is_formed(code, ["n1", "n1"], &["n3"]));
+        }
+        assert!(!is_formed("another", ["n1", "n2"], &["n3"]));
     }
 
     #[test]

@@ -82,7 +82,7 @@ impl TestPlan {
             started.into_iter().map(|n| n.unwrap_or_else(|e| panic!("a node did not start: {e}"))).collect();
         let roll = Roll::new(nodes.iter().map(|n| n.http().to_owned()).collect(), &secret);
         let cluster = TestCluster { links, roll, nodes, launches, clocks, _directory: directory, _turn: turn };
-        cluster.await_formed(FORMING_MAX).await;
+        cluster.until_formed(false, FORMING_MAX).await;
         cluster
     }
 }
@@ -215,15 +215,19 @@ impl TestCluster {
         self.client(at, "the-admin", "admin")
     }
 
-    /// Waits until every node reports that the cluster is formed.
+    /// Waits until every node reports that the cluster is formed again after faults. A cut link disturbs both of its ends.
     ///
     /// # Panics
     /// If this does not happen within `deadline`.
     pub async fn await_formed(&self, deadline: Duration) {
+        self.until_formed(true, deadline).await;
+    }
+
+    async fn until_formed(&self, is_disturbed: bool, deadline: Duration) {
         let admins: Vec<Client> = (0..self.nodes.len()).map(|at| self.admin(at)).collect();
         let names = self.names();
         let members: Vec<&str> = names.iter().map(String::as_str).collect();
-        StatusAnswer::until_formed(&admins, &members, deadline).await;
+        StatusAnswer::until_formed(&admins, &members, if is_disturbed { &members } else { &[] }, deadline).await;
     }
 
     /// The place of the home of `user`, as the node at `via` knows it.

@@ -18,7 +18,7 @@ use std::{
     net::TcpStream,
     path::{Path, PathBuf},
     process::{Child, ExitStatus, Stdio},
-    sync::atomic::{AtomicU64, Ordering},
+    sync::atomic::{AtomicBool, AtomicU64, Ordering},
     thread,
 };
 
@@ -175,6 +175,8 @@ pub struct Server {
     /// The `host:port` for clients.
     pub address: String,
     secret: String,
+    /// Whether the test has ever paused or stopped it.
+    pub(crate) is_disturbed: AtomicBool,
 }
 
 impl Server {
@@ -189,7 +191,16 @@ impl Server {
         rollcall_node::admin::open_files::raise();
         let address = launch.fixed.as_ref().map_or_else(String::new, |[http, _]| http.clone());
         let reaper = Reaper::new(&directory);
-        Self { launch, data, directory, reaper, running: None, address, secret: String::new() }
+        Self {
+            launch,
+            data,
+            directory,
+            reaper,
+            running: None,
+            address,
+            secret: String::new(),
+            is_disturbed: false.into(),
+        }
     }
 
     fn run(&mut self, http: &str) -> Result<(), FailedStart> {
@@ -300,6 +311,7 @@ impl Server {
     /// Kills the node without warning.
     pub fn kill9(&mut self) {
         if let Some((mut child, _)) = self.running.take() {
+            self.is_disturbed.store(true, Ordering::Relaxed);
             child.kill().ok();
             child.wait().ok();
             self.reaper.watch(None);

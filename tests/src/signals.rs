@@ -1,10 +1,12 @@
 //! Signals to a running node.
 
 use crate::{program::signal, server::Server};
+use std::sync::atomic::Ordering;
 
 impl Server {
     /// Asks the node to stop, with SIGTERM, without waiting for its end.
     pub fn ask_to_stop(&self) {
+        self.is_disturbed.store(true, Ordering::Relaxed);
         signal("TERM", self.process());
     }
 
@@ -15,6 +17,7 @@ impl Server {
 
     /// Pauses the process with SIGSTOP.
     pub fn pause(&self) {
+        self.is_disturbed.store(true, Ordering::Relaxed);
         signal("STOP", self.process());
     }
 

@@ -8,7 +8,10 @@ use rollcall_tests::{
     Delivered, FORMING_MAX, Load, LoadPlan, ProcessCluster, Roll, Socket, befriend, eventually_within,
 };
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
 use tokio::{sync::Barrier, time::interval};
 
 /// The grace of connections: long enough to resume on a slow machine, short enough to wait for.
@@ -38,17 +41,22 @@ async fn a_killed_node_under_load_costs_no_acknowledged_write_and_no_false_death
     assert_eq!(verdict.first_sent_after(killed).len(), verdict.users, "every user writes again");
 }
 
-/// Reads presences of `user` until one has this status. Returns all of them.
+/// Reads frames until `user` has this status. Returns the presences in them, also those of other users.
 async fn shown_until(socket: &mut Socket, user: &str, status: &str) -> Vec<Value> {
     let mut shown = Vec::new();
     loop {
         let Delivered::Frame(frame) = socket.next().await else { panic!("the connection ended") };
-        let of_user = frame["presences"].as_array().into_iter().flatten().filter(|p| p["user"] == user);
-        shown.extend(of_user.cloned());
-        if shown.last().is_some_and(|p| p["status"] == status) {
+        shown.extend(frame["presences"].as_array().into_iter().flatten().cloned());
+        if socket.held(user).is_some_and(|p| p["status"] == status && p["stale"] == false) {
             return shown;
         }
     }
+}
+
+/// How often `user` was shown to go offline. A presence is repeated with the same version when only `stale` changes.
+fn offlines(shown: &[Value], user: &str) -> usize {
+    let offline = shown.iter().filter(|p| p["user"] == user && p["status"] == "offline");
+    offline.map(|p| p["version"].as_u64()).collect::<BTreeSet<_>>().len()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -77,22 +85,23 @@ async fn who_does_not_come_back_from_a_killed_node_is_shown_offline_exactly_once
     .await;
     assert_eq!(resumed.welcome["resumed"], true, "{}", resumed.welcome);
     assert_eq!(resumed.session(), returning.session());
+    let mut shown = Vec::new();
     for friend in &mut friends {
-        let shown = shown_until(friend, &gone.id, "offline").await;
-        let deaths = shown.iter().filter(|p| p["status"] == "offline").count();
-        assert_eq!(deaths, 1, "{shown:?}");
+        shown.push(shown_until(friend, &gone.id, "offline").await);
     }
     cluster.restart(2);
     cluster.await_formed(FORMING_MAX).await;
-    for (at, friend) in friends.iter_mut().enumerate() {
-        for frame in friend.fence().await {
-            let again = frame["presences"].as_array().into_iter().flatten().filter(|p| p["user"] == gone.id.as_str());
-            assert_eq!(again.filter(|p| p["stale"] == false && p["version"] != friend.version(&gone.id)).count(), 0);
-        }
-        let held = friend.held(&back.id).expect("held").clone();
-        assert_eq!(held["status"], "online", "never offline: {held}");
-        assert_eq!(cluster.elsewhere(&gone, at).reasons().await, ["connected", "node_lost"]);
-        assert_eq!(cluster.elsewhere(&back, at).reasons().await, ["connected"]);
+    // Whatever the restart has caused arrives before these changes.
+    let _again = cluster.elsewhere(&gone, 0).connect("watch=none&device=web").await;
+    for (friend, shown) in friends.iter_mut().zip(&mut shown) {
+        shown.extend(shown_until(friend, &gone.id, "online").await);
+    }
+    cluster.elsewhere(&back, 0).set_status(json!({"status": "dnd"})).await;
+    for (at, (friend, shown)) in friends.iter_mut().zip(&mut shown).enumerate() {
+        shown.extend(shown_until(friend, &back.id, "dnd").await);
+        assert_eq!((offlines(shown, &gone.id), offlines(shown, &back.id)), (1, 0), "{shown:?}");
+        assert_eq!(cluster.elsewhere(&gone, at).reasons().await, ["connected", "node_lost", "connected"]);
+        assert_eq!(cluster.elsewhere(&back, at).reasons().await, ["connected", "status_set"]);
     }
 }
 

@@ -196,11 +196,15 @@ impl ClusterMembers {
             self.serves(at).await.map_err(|why| format!("after {after} {why}"))?;
         }
         let members: Vec<&str> = self.members.iter().map(|at| self.cluster.name(*at)).collect();
+        let had_fault = |name: &&str| {
+            self.recorder.look(|history| history.faults.iter().flat_map(|fault| &fault.nodes).any(|node| node == name))
+        };
+        let disturbed: Vec<&str> = members.iter().copied().filter(had_fault).collect();
         let missing = RefCell::new(String::new());
         let found = looked_for(WHOLE_MAX, async || {
             for at in &self.members {
                 let formed = match self.cluster.status(*at).await {
-                    Some(status) => status.formed(&members),
+                    Some(status) => status.formed_after_faults(&members, &disturbed),
                     None => Err("nothing".into()),
                 };
                 if let Err(why) = formed {

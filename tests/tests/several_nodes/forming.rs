@@ -57,7 +57,7 @@ async fn a_fourth_node_joins_under_load_and_takes_its_share() {
     let status = cluster.status(fourth).await.expect("a status");
     let name = cluster.name(fourth);
     assert!(status.held().get(name) >= Some(&SHARE_OF_FOUR), "{:?}", status.held());
-    assert!(status.led().get(name) >= Some(&1) || status.has_slow_node(), "{:?}", status.led());
+    assert!(status.led().get(name) >= Some(&1), "{:?}", status.led());
     load.more(200).await;
     let verdict = load.settle().await;
     verdict.must_be_faultless();
