@@ -13,12 +13,15 @@ use std::{
         atomic::{AtomicU64, Ordering},
     },
     thread,
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    time::{Duration, Instant},
 };
 
-/// A run takes a few seconds. After this time it is stuck.
+/// A run takes a few seconds. It is stuck once it has used this much CPU time, or none for this long. A run at a low priority
+/// may take any time on the clock.
 const RUN_MAX: Duration = Duration::from_secs(120);
-const POLL_INTERVAL: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The unit of CPU times in `/proc`.
+const CPU_TICK: Duration = Duration::from_millis(10);
 
 /// What is simulated with a seed.
 #[derive(Clone, Copy)]
@@ -64,10 +67,11 @@ pub(crate) fn regression_seeds(scope: Scope) -> io::Result<Vec<u64>> {
         .collect()
 }
 
-/// The first of the fresh seeds, taken from the clock.
+/// The first of the fresh seeds: the first eight hex digits of the current commit, or 1 without git.
 pub(crate) fn seed_base() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    since.as_millis() as u64
+    let head = Command::new("git").args(["-C", env!("CARGO_MANIFEST_DIR"), "rev-parse", "HEAD"]).output();
+    let head = head.ok().and_then(|output| String::from_utf8(output.stdout).ok());
+    head.and_then(|head| u64::from_str_radix(head.get(..8)?, 16).ok()).unwrap_or(1)
 }
 
 /// The command that repeats one seed.
@@ -149,12 +153,15 @@ pub(crate) fn run_in_subprocess(executable: &Path, seed: u64, variant: Variant<'
         let mut output_text = String::new();
         output.read_to_string(&mut output_text).map(|_| output_text)
     });
-    let began = Instant::now();
+    let (mut used, mut used_at) = (Duration::ZERO, Instant::now());
     let status = loop {
         if let Some(status) = child.try_wait()? {
             break Some(status);
         }
-        if began.elapsed() > RUN_MAX {
+        if let Some(now_used) = cpu_time(child.id()).filter(|now_used| *now_used > used) {
+            (used, used_at) = (now_used, Instant::now());
+        }
+        if used.max(used_at.elapsed()) > RUN_MAX {
             child.kill()?;
             child.wait()?;
             break None;
@@ -164,8 +171,14 @@ pub(crate) fn run_in_subprocess(executable: &Path, seed: u64, variant: Variant<'
     let output_text = reading.join().map_err(|_| io::Error::other("the output reader panicked"))??;
     match status {
         Some(status) => Ok((status.success(), output_text)),
-        None => Ok((false, format!("{output_text}\ntimed out after {} s", RUN_MAX.as_secs()))),
+        None => Ok((false, format!("{output_text}\nstuck after {used:?} of CPU time"))),
     }
+}
+
+fn cpu_time(process: u32) -> Option<Duration> {
+    let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
+    let user_and_system = stat.rsplit_once(')')?.1.split_whitespace().skip(11).take(2);
+    user_and_system.map(|ticks| Some(CPU_TICK * ticks.parse::<u32>().ok()?)).sum()
 }
 
 /// Creates a directory for one run in this process.

@@ -4,9 +4,9 @@
 
 use super::{
     batch::{Variant, batch, regression_seeds, replay_command, run_in_subprocess, seed_base, temp_dir},
-    history, nodes,
+    bugs, history, nodes,
     run::run_here,
-    world::{Scope, has_five_replicas, has_gateways, has_groups, has_room_webhook},
+    world::{Scope, has_five_replicas, has_gateways},
 };
 use rollcall_node::base::injected_bugs;
 use std::{path::PathBuf, process::ExitCode, time::Instant};
@@ -132,62 +132,6 @@ fn one(args: &Args, seed: u64) -> Result<bool, String> {
     Ok(report.violations.is_empty())
 }
 
-/// An injected bug, the checks that may catch it, and the number of seeds within which one of them must.
-type Expectation = (&'static str, &'static [&'static str], u64);
-
-const NODE_BUGS: [Expectation; injected_bugs::ALL.len()] = [
-    ("ttl-not-restarted-at-takeover", &["no-false-offline"], 50),
-    ("re-announce-dropped", &["watchers-converge"], 50),
-    ("late-frame-after-revoke", &["no-revived-view"], 50),
-    ("attachment-number-ignored", &["no-false-offline"], 50),
-    ("leaving-untold", &["room-lists"], 50),
-    ("rooms-not-announced", &["members-stay", "room-lists"], 50),
-    ("dead-stay-in-rooms", &["room-lists"], 50),
-    ("resume-ignores-lists", &["no-revived-view"], 50),
-    ("group-kept-after-leaving", &["subject-revocation"], WHOLE_NODE_SEEDS),
-    ("group-lease-ignored", &["viewer-revocation"], 200),
-    ("group-list-only-adds", &["rosters-converge"], WHOLE_NODE_SEEDS),
-    ("exits-not-held", &["no-false-exit"], WHOLE_NODE_SEEDS),
-    ("stored-occupants-ignored", &["no-lost-exit"], WHOLE_NODE_SEEDS),
-    ("grace-does-not-pause", &["no-false-offline"], WHOLE_NODE_SEEDS),
-    ("grace-never-continues", &["no-ghosts"], WHOLE_NODE_SEEDS),
-    ("tracked-user-not-updated", &["invisible-members"], WHOLE_NODE_SEEDS),
-    ("stream-sees-all", &["no-revived-view"], 50),
-    ("replaced-gateway-ends-sessions", &["no-false-offline"], 50),
-    ("gateways-not-awaited", &["no-false-exit"], 400),
-    ("node-losses-ignored", &["fresh-room-reads"], 50),
-];
-
-/// Seeds that are tried first, for bugs that few seeds expose. They only save time.
-const LIKELY_SEEDS: [(&str, u64); 9] = [
-    ("repair-from-any-replica", 33),
-    ("resume-ignores-lists", 16),
-    ("group-kept-after-leaving", 8),
-    ("group-lease-ignored", 9),
-    ("group-list-only-adds", 13),
-    ("exits-not-held", 22),
-    ("stored-occupants-ignored", 20),
-    ("gateways-not-awaited", 84),
-    ("node-losses-ignored", 12),
-];
-
-const CONSENSUS_BUGS: [Expectation; rollcall_cluster::injected::ALL.len()] = [
-    ("no-sync-data", &["starts-again", "acknowledged-is-kept"], 100),
-    ("purge-before-checkpoint", &["starts-again"], 100),
-    ("no-term-fence", &["one-home"], 100),
-    ("lease-reads-while-paused", &["linearizable"], 100),
-    ("version-reset-at-takeover", &["versions-rise"], 100),
-    ("lease-by-own-timeout", &["linearizable"], 100),
-    ("promise-assumed", &["linearizable"], 100),
-    ("promise-forgotten-at-restart", &["linearizable"], 100),
-    ("repair-from-any-replica", &["repair-keeps-survivors-data"], 200),
-    ("repair-of-every-group", &["repair-spares-quorums"], 200),
-    ("repair-keeps-versions", &["repair-raises-versions"], 200),
-    ("fence-never-checked", &["lost-stay-fenced"], 200),
-    ("preferred-leader-ignored", &["leaders-balanced"], 100),
-    ("retry-storm", &["backlog-sent-once"], 200),
-];
-
 /// A test's name, whether it needs a debug build, and the function that returns whether it passes.
 type Test = (&'static str, bool, fn() -> Result<bool, String>);
 
@@ -201,10 +145,10 @@ const QUICK_TESTS: &[Test] = &[
 const TESTS: &[Test] = &[
     ("kept_and_fresh_seeds_break_no_promise", false, || run_seeds(&Args::default())),
     ("a_seed_gives_the_same_run_in_another_process", false, || is_deterministic(seed_base(), Scope::Consensus)),
-    ("every_planted_fault_is_caught", true, || are_caught(&CONSENSUS_BUGS, Scope::Consensus)),
+    ("every_planted_fault_is_caught", true, || bugs::are_caught(Scope::Consensus)),
     ("whole_nodes_violate_no_invariant", false, || run_seeds(&Args { scope: Scope::WholeNodes, ..Args::default() })),
     ("whole_nodes_give_the_same_run_in_another_process", false, || is_deterministic(seed_base(), Scope::WholeNodes)),
-    ("whole_nodes_expose_every_planted_fault", true, || are_caught(&NODE_BUGS, Scope::WholeNodes)),
+    ("whole_nodes_expose_every_planted_fault", true, || bugs::are_caught(Scope::WholeNodes)),
 ];
 
 /// Runs the seeds that the command line selects, or else the tests. Their output has the form of cargo's own tests.
@@ -234,11 +178,12 @@ pub(crate) fn main() -> ExitCode {
             ignored += 1;
             continue;
         }
+        let began = Instant::now();
         let succeeded = test().unwrap_or_else(|reason| {
             println!("{reason}");
             false
         });
-        println!("test {name} ... {}", if succeeded { "ok" } else { "FAILED" });
+        println!("test {name} ... {} <{:.3}s>", if succeeded { "ok" } else { "FAILED" }, began.elapsed().as_secs_f64());
         if succeeded { passed += 1 } else { failed += 1 }
     }
     let verdict = if failed == 0 { "ok" } else { "FAILED" };
@@ -266,41 +211,6 @@ fn is_deterministic(seed: u64, scope: Scope) -> Result<bool, String> {
         println!("seed {seed} is not deterministic:\n{}\n{}", first.1, second.1);
     }
     Ok(first == second)
-}
-
-fn are_caught(bugs: &[Expectation], scope: Scope) -> Result<bool, String> {
-    bugs.iter().try_fold(true, |all, bug| Ok(is_caught(bug, scope)? && all))
-}
-
-/// Whether an injected bug is caught by one of its checks.
-fn is_caught((bug, checks, seeds_max): &Expectation, scope: Scope) -> Result<bool, String> {
-    let program = std::env::current_exe().map_err(|error| error.to_string())?;
-    // Only a seed with a repair can catch a bug in the repair, and likewise for groups and for room webhooks.
-    let needs_repair = bug.starts_with("repair-") || bug.starts_with("fence-");
-    let seeds = (1..=*seeds_max).filter(|seed| !needs_repair || super::repairs::is_drawn(*seed));
-    let seeds = seeds.filter(|seed| *bug != "retry-storm" || super::slow_node::is_drawn(*seed));
-    let needs_webhook = checks.iter().all(|check| check.ends_with("-exit"));
-    let seeds = seeds.filter(|seed| !needs_webhook || has_room_webhook(*seed));
-    let seeds = seeds.filter(|seed| !bug.contains("gateway") || has_gateways(*seed));
-    let seeds = seeds.filter(|seed| *bug != "node-losses-ignored" || super::world::has_room_reads(*seed));
-    let mut seeds: Vec<u64> = seeds.filter(|seed| !bug.starts_with("group-") || has_groups(*seed)).collect();
-    seeds.sort_by_key(|seed| !LIKELY_SEEDS.contains(&(*bug, *seed)));
-    let check_in =
-        |output: &str| checks.iter().find(|check| output.lines().any(|line| line.starts_with(&format!("{check}: "))));
-    let mut seeds = &seeds[..];
-    // A bug may violate other invariants in earlier seeds.
-    while !seeds.is_empty() {
-        let done = batch(&program, seeds, Variant { scope, bug: Some(bug) }, 1).map_err(|error| error.to_string())?;
-        if let Some((seed, check)) =
-            done.failed.iter().filter_map(|(seed, output)| Some((seed, check_in(output)?))).min()
-        {
-            println!("{bug}: caught by {check} with seed {seed}");
-            return Ok(true);
-        }
-        seeds = &seeds[done.run as usize..];
-    }
-    println!("{bug}: not caught by {checks:?} within {seeds_max} seeds");
-    Ok(false)
 }
 
 fn many(args: &Args, seeds: &[u64]) -> Result<bool, String> {

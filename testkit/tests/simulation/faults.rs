@@ -23,6 +23,9 @@ const PAUSE_MS: std::ops::Range<u64> = 500..4_000;
 /// leave a partition's time in the future until that is corrected.
 const SKEWS_MS: [i64; 3] = [3_000, -3_000, 3_600_000];
 
+/// How long clients work before and after the only fault of a run, so that they have joined their rooms, and have resumed.
+const AROUND_OUTAGE: Duration = Duration::from_secs(8);
+
 /// The bandwidth of half of the slow links.
 const THIN_BYTES_PER_S: u64 = 32_000;
 
@@ -101,6 +104,12 @@ const CRASH_POINTS: [CrashPoint; 5] = [
 
 /// Injects a few faults and waits until all are over and every node has been started again. Returns how many faults took effect.
 pub(crate) async fn inject(world: &Arc<World>) -> u64 {
+    if world.is_outage {
+        sleep(AROUND_OUTAGE).await;
+        let took_effect = one(world, 0, Fault::PowerCutOfAll, Duration::from_millis(world.rng.within(LASTS_MS))).await;
+        sleep(AROUND_OUTAGE).await;
+        return took_effect.into();
+    }
     let count = world.rng.within(3..7);
     let mut under_way = Vec::new();
     for number in 0..count {

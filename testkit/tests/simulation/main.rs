@@ -11,6 +11,7 @@
 #![allow(clippy::print_stdout, reason = "the simulation prints its results")]
 
 mod batch;
+mod bugs;
 mod checker;
 mod cli;
 mod clients;

@@ -70,6 +70,8 @@ pub(crate) struct World {
     pub(crate) nodes_at_first: u64,
     /// Whether the only faults of this run are cuts of single links and a dead node.
     pub(crate) cuts_links: bool,
+    /// Whether this is one of [`OUTAGE_SEEDS`].
+    pub(crate) is_outage: bool,
     /// Whether partitions have five replicas, from the start or after a change.
     pub(crate) has_five_replicas: bool,
     /// The setting `cluster.replication`.
@@ -107,6 +109,14 @@ pub(crate) struct World {
 
 /// The most nodes that a cluster has after others join. With five replicas it has one more, so that replicas can move.
 const NODES_MAX: usize = 5;
+
+/// Seeds that have one power cut of all nodes instead of random faults. After it, every gateway is slow to join its rooms again.
+pub(crate) const OUTAGE_SEEDS: std::ops::Range<u64> = 1_000_000..1_001_000;
+
+/// Whether a seed cuts single links. Few do: these runs take ten times as long, since they have more nodes for a longer time.
+pub(crate) fn cuts_links(seed: u64) -> bool {
+    seed % 8 == 2
+}
 
 /// Whether a seed of whole nodes has groups. Seeds alternate in blocks of eight, because the remainder selects other variations. The
 /// others draw no random number for groups, and keep the views that only contacts and blocks decide.
@@ -157,8 +167,7 @@ fn copy_files(from: &Path, to: &Path) {
 impl World {
     pub(crate) fn new(seed: u64, scope: Scope, root: &Path, seen: RunRecord) -> Arc<Self> {
         let rng = Arc::new(SeededRng::new(seed));
-        // Only one seed in eight cuts single links. These runs take ten times as long, since they have more nodes for a longer time.
-        let cuts_links = seed % 8 == 2;
+        let cuts_links = cuts_links(seed);
         let has_gateways = scope == Scope::WholeNodes && has_gateways(seed);
         let loses_quorums = has_gateways && seed.is_multiple_of(3);
         let nodes_at_first = match cuts_links {
@@ -180,6 +189,7 @@ impl World {
             partitions,
             nodes_at_first,
             cuts_links,
+            is_outage: OUTAGE_SEEDS.contains(&seed),
             has_five_replicas,
             replication_at_first,
             suspends: seed.is_multiple_of(8),

@@ -26,7 +26,7 @@ const SOCKET_REJOIN_MS: Range<u64> = 1_000..GRACE_MS;
 /// When a gateway or a socket that has just resumed begins to join its rooms again, µs.
 pub(super) fn draw_rejoin(workload: &Workload, is_gateway: bool) -> u64 {
     let world = &workload.world;
-    if workload.is_quiet() || !world.rng.percent(SLOW_PERCENT) {
+    if workload.is_quiet() || !(world.is_outage || world.rng.percent(SLOW_PERCENT)) {
         return 0;
     }
     workload.count("slow_rejoins");

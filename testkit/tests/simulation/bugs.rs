@@ -1,0 +1,118 @@
+//! Tests the checks: each injected bug must be caught by the check that guards against it.
+//!
+//! Which seed exposes a bug changes with the code, so each test run searches for one. If a search takes many runs, give the bug seeds
+//! with the situation that it needs, as [`OUTAGE_SEEDS`] do.
+
+use super::{
+    batch::{Variant, replay_command, run_in_subprocess},
+    lock, repairs, slow_node,
+    world::{
+        OUTAGE_SEEDS, Scope, cuts_links, has_five_replicas, has_gateways, has_groups, has_room_reads, has_room_webhook,
+    },
+};
+use rollcall_node::base::injected_bugs;
+use std::{io, sync::Mutex, thread};
+
+/// How many seeds are tried for a bug. One that every tenth seed exposes is missed in one of 37,000 searches.
+const RUNS_MAX: usize = 100;
+
+/// An injected bug, and the checks that may catch it.
+type Expectation = (&'static str, &'static [&'static str]);
+
+const NODE_BUGS: [Expectation; injected_bugs::ALL.len()] = [
+    ("ttl-not-restarted-at-takeover", &["no-false-offline"]),
+    ("re-announce-dropped", &["watchers-converge"]),
+    ("late-frame-after-revoke", &["no-revived-view"]),
+    ("attachment-number-ignored", &["no-false-offline"]),
+    ("leaving-untold", &["room-lists"]),
+    ("rooms-not-announced", &["members-stay", "room-lists"]),
+    ("dead-stay-in-rooms", &["room-lists"]),
+    ("resume-ignores-lists", &["no-revived-view"]),
+    ("group-kept-after-leaving", &["subject-revocation"]),
+    ("group-lease-ignored", &["viewer-revocation"]),
+    ("group-list-only-adds", &["rosters-converge"]),
+    ("exits-not-held", &["no-false-exit"]),
+    ("stored-occupants-ignored", &["no-lost-exit"]),
+    ("grace-does-not-pause", &["no-false-offline"]),
+    ("grace-never-continues", &["no-ghosts"]),
+    ("tracked-user-not-updated", &["invisible-members"]),
+    ("stream-sees-all", &["no-revived-view"]),
+    ("replaced-gateway-ends-sessions", &["no-false-offline"]),
+    ("gateways-not-awaited", &["no-false-exit"]),
+    ("node-losses-ignored", &["fresh-room-reads"]),
+];
+
+const CONSENSUS_BUGS: [Expectation; rollcall_cluster::injected::ALL.len()] = [
+    ("no-sync-data", &["starts-again", "acknowledged-is-kept"]),
+    ("purge-before-checkpoint", &["starts-again"]),
+    ("no-term-fence", &["one-home"]),
+    ("lease-reads-while-paused", &["linearizable"]),
+    ("version-reset-at-takeover", &["versions-rise"]),
+    ("lease-by-own-timeout", &["linearizable"]),
+    ("promise-assumed", &["linearizable"]),
+    ("promise-forgotten-at-restart", &["linearizable"]),
+    ("repair-from-any-replica", &["repair-keeps-survivors-data"]),
+    ("repair-of-every-group", &["repair-spares-quorums"]),
+    ("repair-keeps-versions", &["repair-raises-versions"]),
+    ("fence-never-checked", &["lost-stay-fenced"]),
+    ("preferred-leader-ignored", &["leaders-balanced"]),
+    ("retry-storm", &["backlog-sent-once"]),
+];
+
+/// Whether all bugs of this scope are caught. Each core searches for one at a time, since the first seed is often enough.
+pub(crate) fn are_caught(scope: Scope) -> Result<bool, String> {
+    let bugs: &[Expectation] = if scope == Scope::WholeNodes { &NODE_BUGS } else { &CONSENSUS_BUGS };
+    let (left, results) = (Mutex::new(bugs.iter()), Mutex::new(Vec::new()));
+    let next = || lock(&left).next();
+    thread::scope(|threads| {
+        for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
+            threads.spawn(|| {
+                while let Some(bug) = next() {
+                    let result = is_caught(bug, scope).map_err(|error| error.to_string());
+                    lock(&results).push(result);
+                }
+            });
+        }
+    });
+    lock(&results).drain(..).try_fold(true, |all, result| Ok(result? && all))
+}
+
+fn is_caught(expectation @ (bug, checks): &Expectation, scope: Scope) -> io::Result<bool> {
+    let program = std::env::current_exe()?;
+    for (runs, seed) in (1..).zip(candidates(expectation)) {
+        let (_, output) = run_in_subprocess(&program, seed, Variant { scope, bug: Some(bug) })?;
+        let has_failed = |check: &&&str| output.lines().any(|line| line.starts_with(&format!("{check}: ")));
+        let Some(check) = checks.iter().find(has_failed) else { continue };
+        // No other test runs these seeds.
+        let control = Variant { scope, bug: None };
+        if OUTAGE_SEEDS.contains(&seed) && !run_in_subprocess(&program, seed, control)?.0 {
+            println!("{bug}: seed {seed} also fails without it; replay: {}", replay_command(seed, control));
+            return Ok(false);
+        }
+        println!("{bug}: caught by {check} with seed {seed}, in run {runs}");
+        return Ok(true);
+    }
+    println!("{bug}: not caught by {checks:?} in {RUNS_MAX} runs");
+    Ok(false)
+}
+
+/// The seeds that can expose a bug.
+fn candidates((bug, checks): &Expectation) -> Vec<u64> {
+    let can_expose: fn(u64) -> bool = match *bug {
+        "retry-storm" => slow_node::is_drawn,
+        "node-losses-ignored" => has_room_reads,
+        _ if bug.starts_with("repair-") || bug.starts_with("fence-") => repairs::is_drawn,
+        _ if bug.starts_with("group-") => has_groups,
+        _ if bug.contains("gateway") || bug.starts_with("stream-") => has_gateways,
+        _ => |_| true,
+    };
+    if checks.iter().all(|check| check.ends_with("-exit")) {
+        let seeds =
+            OUTAGE_SEEDS.filter(|seed| has_room_webhook(*seed) && !has_five_replicas(*seed) && !cuts_links(*seed));
+        return seeds.filter(|seed| can_expose(*seed)).take(RUNS_MAX).collect();
+    }
+    let mut seeds: Vec<u64> = (1..).filter(|seed| can_expose(*seed)).take(RUNS_MAX).collect();
+    // Seeds that cut links take ten times as long.
+    seeds.sort_by_key(|seed| if cuts_links(*seed) { seed * 10 } else { *seed });
+    seeds
+}
