@@ -6,10 +6,8 @@ use crate::bench::{
     test_cluster::{TestCluster, node},
 };
 use rollcall_presence::PartitionId;
-use std::{
-    sync::atomic::Ordering,
-    time::{Duration, Instant},
-};
+use std::time::Duration;
+use tokio::time::Instant;
 
 async fn three(partitions: u16) -> TestCluster {
     let several = TestCluster::new(partitions);
@@ -18,7 +16,7 @@ async fn three(partitions: u16) -> TestCluster {
     several
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_killed_node_is_declared_dead_its_partitions_are_led_on_and_it_takes_its_share_again() {
     let several = three(8).await;
     for user in 0..20 {
@@ -58,7 +56,7 @@ async fn a_whole_cluster_restarts_with_all_it_had() {
     several.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_is_cut_off_says_that_it_is_and_is_back_after_the_cut() {
     let several = three(4).await;
     let quorum_contact = several.get(3).quorum_contact();
@@ -77,7 +75,7 @@ async fn a_node_that_is_cut_off_says_that_it_is_and_is_back_after_the_cut() {
     several.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_placement_leader_that_reaches_one_other_gives_way_to_those_who_reach_one_another() {
     let several = TestCluster::new(4);
     tokio::join!(several.start(1), several.start(2), several.start(3), several.start(4), several.start(5));
@@ -112,7 +110,7 @@ async fn a_placement_leader_that_reaches_one_other_gives_way_to_those_who_reach_
     several.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_home_whose_clock_has_leapt_reads_by_no_lease_until_a_quorum_confirms_it() {
     let several = three(1).await;
     let (home, _) = several.home(PartitionId(0)).unwrap();
@@ -121,14 +119,14 @@ async fn a_home_whose_clock_has_leapt_reads_by_no_lease_until_a_quorum_confirms_
     confirms().await.unwrap().unwrap();
     several.network.isolate(&home.identity().node);
     // This looks as if the machine had been suspended: by the monotonic clock, the lease is still valid.
-    several.clock_jump_ms.fetch_add(60_000, Ordering::SeqCst);
+    (1..=3).for_each(|n| several.set_clock(n, Duration::from_secs(60)));
     assert!(!matches!(confirms().await, Ok(Ok(_))), "nobody could confirm it");
     several.network.heal_all();
     several.settled(3, 3, 0).await;
     several.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn one_broken_link_makes_nobody_dead() {
     let several = three(4).await;
     let leader = several.get(1).placement_leader().unwrap();
@@ -146,7 +144,7 @@ async fn one_broken_link_makes_nobody_dead() {
     several.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_rolling_restart_loses_nothing_and_moves_no_replica() {
     let several = three(8).await;
     for user in 0..20 {
@@ -164,7 +162,7 @@ async fn a_rolling_restart_loses_nothing_and_moves_no_replica() {
     several.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_is_gone_for_too_long_is_replaced_by_a_fourth() {
     let mut several = TestCluster::new(4);
     several.replace_after_ms = 1_000;

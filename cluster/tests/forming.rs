@@ -3,9 +3,9 @@
 
 use crate::bench::{self, test_cluster::TestCluster};
 use rollcall_presence::PartitionId;
-use std::time::Instant;
+use tokio::time::Instant;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_second_node_follows_and_with_a_third_everything_has_three_voters_and_leaders_are_even() {
     let several = TestCluster::new(8);
     several.start(1).await;
@@ -25,7 +25,7 @@ async fn a_second_node_follows_and_with_a_third_everything_has_three_voters_and_
     several.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn three_that_start_at_once_form_one_cluster() {
     let several = TestCluster::new(8);
     let begun = Instant::now();

@@ -19,7 +19,7 @@ async fn rejected(several: &TestCluster, n: u64, change: impl FnOnce(&mut Option
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn who_is_not_let_in_is_told_why_and_what_to_do() {
     let several = TestCluster::new(4);
     several.start(1).await;
@@ -48,7 +48,7 @@ async fn who_is_not_let_in_is_told_why_and_what_to_do() {
     several.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_new_node_is_not_bound_to_the_settings_that_were_rejected() {
     let several = TestCluster::new(4);
     several.start(1).await;
@@ -63,7 +63,7 @@ async fn a_new_node_is_not_bound_to_the_settings_that_were_rejected() {
     several.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_never_learned_of_its_admission_joins_as_the_same_member() {
     let several = TestCluster::new(4);
     several.start(1).await;
@@ -83,7 +83,7 @@ async fn a_node_that_never_learned_of_its_admission_joins_as_the_same_member() {
     several.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn nobody_is_let_in_where_an_address_leads_to_no_other_machine() {
     let several = TestCluster::new(4);
     // The node listens on every address, and has no advertised address.
@@ -108,7 +108,7 @@ async fn nobody_is_let_in_where_an_address_leads_to_no_other_machine() {
     several.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_joins_never_founds_and_gives_up_in_time() {
     let several = TestCluster::new(4);
     let error = rejected(&several, 2, |_| {}, b"key").await;
@@ -143,7 +143,7 @@ async fn nodes_that_start_alike_become_one_cluster_and_found_no_second_one() {
     several.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_restarted_node_keeps_its_identity_and_is_a_new_generation() {
     let several = TestCluster::new(4);
     tokio::join!(several.start(1), several.start(2), several.start(3));
@@ -160,7 +160,7 @@ async fn a_restarted_node_keeps_its_identity_and_is_a_new_generation() {
     several.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn any_member_leads_a_newcomer_to_the_placement_leader() {
     let several = TestCluster::new(4);
     tokio::join!(several.start(1), several.start(2));

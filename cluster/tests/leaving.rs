@@ -29,7 +29,7 @@ async fn assert_of_no_use(several: &TestCluster, n: u64) {
     assert!(matches!(remains, Err(StartError::Removed(_))));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_drained_node_leads_nothing_and_keeps_its_replicas() {
     let several = several_of(3).await;
     several.get(3).drain(&node(1)).await.unwrap();
@@ -42,7 +42,7 @@ async fn a_drained_node_leads_nothing_and_keeps_its_replicas() {
     several.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_removed_node_is_rebuilt_elsewhere_forgotten_and_stops_serving() {
     let several = several_of(4).await;
     several.get(4).remove(&node(1)).await.unwrap();
@@ -62,7 +62,7 @@ async fn a_removed_node_is_rebuilt_elsewhere_forgotten_and_stops_serving() {
     several.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn of_two_nodes_either_can_be_removed_and_the_last_cannot() {
     let several = TestCluster::new(4);
     several.start(1).await;
@@ -81,7 +81,7 @@ async fn of_two_nodes_either_can_be_removed_and_the_last_cannot() {
     several.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_was_removed_while_it_was_away_is_told_at_its_next_start() {
     let several = several_of(4).await;
     several.kill(4).await;
@@ -104,7 +104,7 @@ async fn a_node_that_was_removed_while_it_was_away_is_told_at_its_next_start() {
     several.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn of_two_nodes_one_can_leave_and_the_other_leads_all_it_can() {
     let several = TestCluster::new(4);
     several.start(1).await;
@@ -129,7 +129,7 @@ async fn of_two_nodes_one_can_leave_and_the_other_leads_all_it_can() {
 }
 
 /// A node stops its Raft groups when it learns that it was removed. By then, no other node may need them.
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn who_votes_alone_on_the_placement_is_not_forgotten_before_another_one_does() {
     let several = TestCluster::new(4);
     let alone = Options { replication: 1, ..several.options(1, &[]) };

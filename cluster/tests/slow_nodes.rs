@@ -2,7 +2,7 @@
 
 use crate::bench::{
     put_status,
-    test_cluster::{TestCluster, address, node},
+    test_cluster::{TestCluster, node},
     user,
 };
 use rollcall_cluster::{BatchPhase, Cluster, Environment, NoObserver, NoPresence, Options, SlowCause, Slowness};
@@ -33,7 +33,7 @@ impl Stage {
     }
 
     async fn with_nodes(count: u16, change: fn(&mut Options)) -> Self {
-        let (mut cluster, sync_ms, began) = (TestCluster::new(count), Arc::<AtomicU64>::default(), Instant::now());
+        let (mut cluster, sync_ms) = (TestCluster::new(count), Arc::<AtomicU64>::default());
         cluster.network = Network::simulated(Arc::new(SeededRng::new(1)));
         for n in 1..=u64::from(count) {
             let mut options = cluster.options(n, if n == 1 { &[] } else { &[1] });
@@ -42,13 +42,11 @@ impl Stage {
             let sync_ms = Arc::clone(&sync_ms);
             let pace_ms = move |phase| if (n, phase) == (1, BatchPhase::Sync) { sync_ms.load(Relaxed) } else { 0 };
             let environment = Environment {
-                link: Some(cluster.network.link_factory(&address(n), &[])),
                 pace: Some(Arc::new(move |phase| Ok(Duration::from_millis(pace_ms(phase))))),
-                wall_clock: Some(Arc::new(move || 1_700_000_000_000 + began.elapsed().as_millis() as u64)),
-                ..Environment::default()
+                ..cluster.environment(n, &[])
             };
             let started = Cluster::start_with(options, Arc::new(NoObserver), Arc::new(NoPresence), environment).await;
-            cluster.nodes.lock().unwrap().insert(n, started.unwrap());
+            cluster.adopt(n, &started.unwrap());
         }
         let stage = Self { cluster, sync_ms };
         stage.run(15).await;

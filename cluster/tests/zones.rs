@@ -26,7 +26,7 @@ async fn until_spread(several: &TestCluster) {
     several.until_placement_voters(5).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn every_zone_of_three_is_lost_in_turn_and_all_users_write_on() {
     let several = TestCluster::new(8);
     for n in 1..=6 {

@@ -1,10 +1,20 @@
-//! Test helpers: several nodes of one cluster in one process, linked by the in-memory network or by sockets.
-#![allow(dead_code, unreachable_pub, reason = "each test file uses a part of it")]
+//! Several nodes of one cluster in one process, linked by the in-memory network or by sockets.
+//!
+//! In a test with `start_paused = true`, they run in virtual time: see [`crate::time`]. Sockets need real time.
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use super::{DEADLINE, until};
-use rollcall_cluster::{Cluster, Dial, Environment, NoObserver, NoPresence, Options, Role, StartError, WallClock};
-use rollcall_presence::{Command, Intent, MemberState, NodeName, PartitionId, Placement, UserId, partition_of};
-use rollcall_testkit::{network::Network, proxy::Links};
+use crate::{
+    network::Network,
+    proxy::Links,
+    time::{self, DEADLINE, until},
+};
+use rollcall_cluster::{
+    BatchPhase, Cluster, Dial, DiskPace, Environment, NoObserver, NoPresence, Options, Role, StartError, WallClock,
+};
+use rollcall_presence::{
+    Activity, Command, Device, Intent, MemberState, NodeName, PartitionId, Placement, SessionId, SessionKind, UserId,
+    partition_of,
+};
 use std::{
     collections::BTreeMap,
     sync::{
@@ -13,45 +23,70 @@ use std::{
     },
     time::Duration,
 };
+use tokio::time::Instant;
 
+/// The numbers of nodes are below this.
+const NUMBERS: usize = 8;
+
+/// The name of node `n`.
 pub fn node(n: u64) -> NodeName {
     NodeName::new(&format!("n{n}")).unwrap()
 }
 
+/// The address of node `n` in the in-memory network.
 pub fn address(n: u64) -> String {
     format!("n{n}:7701")
 }
 
-fn unix_ms() -> u64 {
-    u64::try_from(std::time::UNIX_EPOCH.elapsed().unwrap().as_millis()).unwrap()
+/// Opens the HTTP session with this number.
+pub fn open_session(n: u64) -> Intent {
+    Intent::OpenSession {
+        session: SessionId::new(&format!("session{n}")).unwrap(),
+        device: Device::new("web").unwrap(),
+        activity: Activity::Active,
+        kind: SessionKind::Http,
+        held_by: None,
+        resume_hash: None,
+    }
 }
 
 /// The nodes by number. Node 1 bootstraps the cluster.
 pub struct TestCluster {
+    /// Links the nodes, unless sockets do.
     pub network: Arc<Network>,
+    /// Has a data directory for each node.
     pub dir: tempfile::TempDir,
+    /// The number of partitions.
     pub partitions: u16,
+    /// The running nodes.
     pub nodes: Mutex<BTreeMap<u64, Arc<Cluster>>>,
+    /// See [`Options`].
     pub replace_after_ms: u64,
+    /// See [`Options`].
     pub erase_within_s: u64,
+    /// See [`Environment`].
     pub snapshot_entries: Option<u64>,
+    /// See [`Environment`].
     pub retained_log_bytes: Option<u64>,
     /// The proxies that nodes dial, if they are linked by sockets and a test shapes their links.
     pub proxies: Option<Links>,
-    pub clock: AtomicU64,
-    /// How far the wall clocks of all nodes have jumped forward, ms.
-    pub clock_jump_ms: Arc<AtomicU64>,
+    /// The time of the next command.
+    clock: AtomicU64,
+    /// The correct time.
+    pub wall_clock: WallClock,
+    /// How far the wall clock of each node is ahead, ms.
+    ahead_ms: Arc<[AtomicU64; NUMBERS]>,
     /// The ports that the nodes listen on, if they are linked by sockets. Each stays bound without listening: a node can still
     /// listen there, but the kernel gives the port to no other test while the node is stopped.
     ports: Option<Vec<tokio::net::TcpSocket>>,
 }
 
 impl TestCluster {
+    /// A cluster without running nodes.
     pub fn new(partitions: u16) -> Self {
-        let _ = tracing_subscriber::fmt()
-            .with_env_filter(tracing_subscriber::EnvFilter::from_default_env())
-            .with_test_writer()
-            .try_init();
+        if let Ok(filter) = tracing_subscriber::EnvFilter::try_from_default_env() {
+            let _ = tracing_subscriber::fmt().with_env_filter(filter).with_test_writer().try_init();
+        }
         Self {
             network: Network::new(),
             dir: tempfile::tempdir().unwrap(),
@@ -63,7 +98,8 @@ impl TestCluster {
             retained_log_bytes: None,
             proxies: None,
             clock: AtomicU64::new(1_700_000_000_000),
-            clock_jump_ms: Arc::default(),
+            wall_clock: time::wall_clock(),
+            ahead_ms: Arc::default(),
             ports: None,
         }
     }
@@ -76,15 +112,17 @@ impl TestCluster {
             socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
             socket
         };
-        Self { ports: Some((0..8).map(reserve).collect()), ..Self::new(partitions) }
+        Self { ports: Some((0..NUMBERS).map(reserve).collect()), ..Self::new(partitions) }
     }
 
-    fn address_of(&self, n: u64) -> String {
+    /// Where the other nodes reach node `n`.
+    pub fn address_of(&self, n: u64) -> String {
         self.ports
             .as_ref()
             .map_or_else(|| address(n), |ports| ports[usize::try_from(n).unwrap()].local_addr().unwrap().to_string())
     }
 
+    /// The options of node `n`, which joins through the nodes in `join`.
     pub fn options(&self, n: u64, join: &[u64]) -> Options {
         let mut options = Options::new(self.dir.path().join(format!("n{n}")), node(n));
         options.partitions = self.partitions;
@@ -108,24 +146,44 @@ impl TestCluster {
         options
     }
 
-    pub async fn try_start(&self, n: u64, options: Options, key: &[u8]) -> Result<Arc<Cluster>, StartError> {
-        let link = self.ports.is_none().then(|| self.network.link_factory(&address(n), key));
-        let clock_jump_ms = Arc::clone(&self.clock_jump_ms);
-        let wall_clock: WallClock = Arc::new(move || unix_ms() + clock_jump_ms.load(Ordering::SeqCst));
+    /// The links, the clock and the disk of node `n`, for a test that starts it itself. `key` is its cluster key.
+    pub fn environment(&self, n: u64, key: &[u8]) -> Environment {
+        let (clock, ahead_ms) = (Arc::clone(&self.wall_clock), Arc::clone(&self.ahead_ms));
         let dial = self.proxies.clone().map(|proxies| -> Dial {
             Arc::new(move |to: &NodeName, address: &str| proxies.dial(node(n).as_str(), to.as_str(), address))
         });
-        let environment = Environment {
+        // A sync takes some time, or a loop of writes would keep virtual time from advancing.
+        let pace: DiskPace = Arc::new(|phase| Ok(Duration::from_millis((phase == BatchPhase::Sync).into())));
+        Environment {
             dial,
-            link,
-            wall_clock: Some(wall_clock),
+            link: self.ports.is_none().then(|| self.network.link_factory(&address(n), key)),
+            pace: time::is_virtual().then_some(pace),
+            wall_clock: Some(Arc::new(move || clock() + ahead_ms[n as usize].load(Ordering::SeqCst))),
             snapshot_entries: self.snapshot_entries,
             retained_log_bytes: self.retained_log_bytes,
             ..Environment::default()
-        };
-        let options = Options { cluster_keys: vec![key.to_vec()], ..options };
+        }
+    }
+
+    /// Sets the wall clock of node `n` ahead. Its timers are not affected.
+    pub fn set_clock(&self, n: u64, ahead: Duration) {
+        self.ahead_ms[n as usize].store(ahead.as_millis().try_into().unwrap(), Ordering::SeqCst);
+    }
+
+    /// Adds a node that the test has started itself.
+    pub fn adopt(&self, n: u64, cluster: &Arc<Cluster>) {
+        self.nodes.lock().unwrap().insert(n, Arc::clone(cluster));
+    }
+
+    /// Starts node `n` with these options and this cluster key.
+    ///
+    /// # Errors
+    /// Why it did not start.
+    pub async fn try_start(&self, n: u64, options: Options, key: &[u8]) -> Result<Arc<Cluster>, StartError> {
+        let (options, environment) =
+            (Options { cluster_keys: vec![key.to_vec()], ..options }, self.environment(n, key));
         let cluster = Cluster::start_with(options, Arc::new(NoObserver), Arc::new(NoPresence), environment).await?;
-        self.nodes.lock().unwrap().insert(n, Arc::clone(&cluster));
+        self.adopt(n, &cluster);
         Ok(cluster)
     }
 
@@ -135,10 +193,12 @@ impl TestCluster {
         self.try_start(n, self.options(n, join), b"key").await.unwrap()
     }
 
+    /// The running node `n`.
     pub fn get(&self, n: u64) -> Arc<Cluster> {
         Arc::clone(&self.nodes.lock().unwrap()[&n])
     }
 
+    /// All running nodes.
     pub fn running(&self) -> Vec<Arc<Cluster>> {
         self.nodes.lock().unwrap().values().cloned().collect()
     }
@@ -149,11 +209,13 @@ impl TestCluster {
         self.stop(n).await;
     }
 
+    /// Stops a node.
     pub async fn stop(&self, n: u64) {
         let gone = self.nodes.lock().unwrap().remove(&n).unwrap();
         gone.stop().await;
     }
 
+    /// Stops all nodes.
     pub async fn stop_all(&self) {
         let all: Vec<u64> = self.nodes.lock().unwrap().keys().copied().collect();
         for n in all {
@@ -209,13 +271,13 @@ impl TestCluster {
 
     /// Waits until [`TestCluster::pending_changes`] lists nothing.
     pub async fn settled(&self, up: usize, voters: usize, learners: usize) {
-        let deadline = std::time::Instant::now() + DEADLINE;
+        let deadline = Instant::now() + DEADLINE;
         loop {
             let wrong = self.pending_changes(up, voters, learners);
             if wrong.is_empty() {
                 return;
             }
-            assert!(std::time::Instant::now() < deadline, "not in time: {wrong:#?}");
+            assert!(Instant::now() < deadline, "not in time: {wrong:#?}");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
@@ -223,7 +285,7 @@ impl TestCluster {
     /// Waits until the placement group has `voters`. It grows independently of the partitions, and tolerates fewer failures until then.
     pub async fn until_placement_voters(&self, voters: usize) {
         let has_grown = || self.running().iter().all(|cluster| cluster.placement_voter_count() == Some(voters));
-        super::until("the placement group has its voters", has_grown).await;
+        until("the placement group has its voters", has_grown).await;
     }
 
     /// How many partitions each running node leads.
@@ -241,13 +303,13 @@ impl TestCluster {
     /// Opens a session for `user` at its home, and retries until it is acknowledged.
     pub async fn write(&self, user: u64) {
         let name = UserId::new(&format!("user{user}")).unwrap();
-        self.propose(&name, super::open_session(user)).await;
+        self.propose(&name, open_session(user)).await;
     }
 
     /// Proposes `intent` at the home of `name`, and retries until it is acknowledged.
     pub async fn propose(&self, name: &UserId, intent: Intent) {
         let id = partition_of(name, self.partitions);
-        let deadline = std::time::Instant::now() + DEADLINE;
+        let deadline = Instant::now() + DEADLINE;
         loop {
             for cluster in self.running() {
                 let role = cluster.partition(id).role().borrow().clone();
@@ -260,7 +322,7 @@ impl TestCluster {
                     return;
                 }
             }
-            assert!(std::time::Instant::now() < deadline, "{name} could not write");
+            assert!(Instant::now() < deadline, "{name} could not write");
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }

@@ -1,11 +1,14 @@
-//! Support for the tests of several crates: an in-memory network, TCP proxies, a faulty disk, seeded random numbers, and skip reports.
+//! Support for the tests of several crates: an in-memory cluster and network, virtual time, TCP proxies, a faulty disk, seeded random
+//! numbers, and skip reports.
 //!
 //! The deterministic simulation in `tests/simulation/` is built on these.
 
 pub mod bottleneck;
+pub mod cluster;
 pub mod disk;
 pub mod network;
 pub mod proxy;
 pub mod reach;
 pub mod rng;
 pub mod skip;
+pub mod time;

@@ -1,4 +1,4 @@
-//! A cluster of real nodes in one process, whose links a test can cut.
+//! Nodes with their HTTP API on testkit's in-process cluster, whose links a test can cut, and whose clocks it can set.
 //!
 //! Clients reach the nodes as usual, on loopback addresses. Only the traffic between nodes goes through [`Links`]. The nodes end with
 //! [`TestCluster::stop`] or with the test's runtime, and dropping the cluster removes its directories.
@@ -9,21 +9,15 @@ use crate::{
     cluster_status::StatusAnswer,
     ports::free_address,
     roll::Roll,
-    token::{Claims, now_ms},
+    token::Claims,
 };
-use rollcall_cluster::{Dial, Environment, WallClock};
 use rollcall_config::Settings;
 use rollcall_node::process::serve::{self, RunningNode};
-use rollcall_testkit::proxy::{Cut, Links};
-use std::{
-    fs,
-    sync::{
-        Arc,
-        atomic::{AtomicI64, Ordering},
-    },
-    time::Duration,
+use rollcall_testkit::{
+    cluster::TestCluster as Hosts,
+    proxy::{Cut, Links},
 };
-use tempfile::TempDir;
+use std::{fs, time::Duration};
 use tokio::sync::SemaphorePermit;
 
 /// The number of partitions. It is small, since all nodes share the test's threads.
@@ -31,14 +25,9 @@ const PARTITIONS: u16 = 8;
 /// A part of the keys; each key repeats it four times.
 const KEY: &str = "0123456789abcdef";
 
-/// How far a node's clock is ahead, in milliseconds.
-type Ahead = Arc<AtomicI64>;
-
-/// Starts a node that connects to others through `dial` and whose clock may be wrong.
-async fn start_node(settings: Settings, dial: Dial, ahead: Ahead) -> Result<RunningNode, String> {
-    let wall_clock: WallClock = Arc::new(move || now_ms().saturating_add_signed(ahead.load(Ordering::Relaxed)));
-    let surroundings = Environment { dial: Some(dial), wall_clock: Some(wall_clock), ..Environment::default() };
-    serve::start_within(settings, surroundings).await.map_err(|e| e.to_string())
+async fn start_node(hosts: &Hosts, at: usize, settings: Settings) -> RunningNode {
+    let started = serve::start_within(settings, hosts.environment(at as u64 + 1, &[])).await;
+    started.unwrap_or_else(|error| panic!("n{} did not start: {error}", at + 1))
 }
 
 /// How to start the nodes.
@@ -61,45 +50,35 @@ impl TestPlan {
     /// If it does not form.
     pub async fn start(self) -> TestCluster {
         let turn = take_turn().await;
-        let directory = tempfile::Builder::new().prefix("rollcall-test-").tempdir().expect("a directory");
+        let (mut hosts, links) = (Hosts::over_sockets(PARTITIONS), Links::default());
+        hosts.proxies = Some(links.clone());
         let secret = KEY.repeat(4);
-        fs::write(directory.path().join("auth.key"), format!("{secret}\n")).expect("a key");
-        fs::write(directory.path().join("cluster.key"), format!("{}\n", KEY.repeat(4))).expect("a key");
-        let peers: Vec<String> = (0..self.nodes).map(|_| free_address()).collect();
-        let links = Links::default();
-        let clocks: Vec<Ahead> = peers.iter().map(|_| Ahead::default()).collect();
-        let mut launches = Vec::new();
-        let starting = (0..self.nodes).map(|at| {
-            let mut settings = settings(at, &peers, &directory);
-            (self.change)(&mut settings);
-            let (links, from) = (links.clone(), settings.node.name.clone());
-            let dial: Dial = Arc::new(move |to, address| links.dial(&from, to.as_str(), address));
-            launches.push((settings.clone(), dial.clone()));
-            start_node(settings, dial, clocks[at].clone())
-        });
-        let started = futures::future::join_all(starting).await;
-        let nodes: Vec<RunningNode> =
-            started.into_iter().map(|n| n.unwrap_or_else(|e| panic!("a node did not start: {e}"))).collect();
+        fs::write(hosts.dir.path().join("auth.key"), format!("{secret}\n")).expect("a key");
+        fs::write(hosts.dir.path().join("cluster.key"), format!("{}\n", KEY.repeat(4))).expect("a key");
+        let mut settings: Vec<Settings> = (0..self.nodes).map(|at| settings(at, self.nodes, &hosts)).collect();
+        settings.iter_mut().for_each(self.change);
+        let starting = (0..self.nodes).map(|at| start_node(&hosts, at, settings[at].clone()));
+        let nodes = futures::future::join_all(starting).await;
         let roll = Roll::new(nodes.iter().map(|n| n.http().to_owned()).collect(), &secret);
-        let cluster = TestCluster { links, roll, nodes, launches, clocks, _directory: directory, _turn: turn };
+        let cluster = TestCluster { links, roll, nodes, settings, hosts, _turn: turn };
         cluster.until_formed(false, FORMING_MAX).await;
         cluster
     }
 }
 
 /// The settings of one node. The first node founds the cluster; the others get the addresses of all nodes.
-fn settings(at: usize, peers: &[String], directory: &TempDir) -> Settings {
+fn settings(at: usize, nodes: usize, hosts: &Hosts) -> Settings {
     let mut settings = Settings::default();
     let name = format!("n{}", at + 1);
-    settings.node.data_dir = directory.path().join(&name);
+    settings.node.data_dir = hosts.dir.path().join(&name);
     settings.node.name = name;
     settings.http.listen = free_address();
-    settings.peer.listen = peers[at].clone();
-    settings.auth.key_file = Some(directory.path().join("auth.key"));
-    settings.cluster.key_file = Some(directory.path().join("cluster.key"));
+    settings.peer.listen = hosts.address_of(at as u64 + 1);
+    settings.auth.key_file = Some(hosts.dir.path().join("auth.key"));
+    settings.cluster.key_file = Some(hosts.dir.path().join("cluster.key"));
     settings.cluster.partitions = PARTITIONS;
     if at > 0 {
-        settings.cluster.join = peers.to_vec();
+        settings.cluster.join = (1..=nodes as u64).map(|n| hosts.address_of(n)).collect();
     }
     settings
 }
@@ -111,9 +90,8 @@ pub struct TestCluster {
     /// The addresses for clients.
     pub roll: Roll,
     nodes: Vec<RunningNode>,
-    launches: Vec<(Settings, Dial)>,
-    clocks: Vec<Ahead>,
-    _directory: TempDir,
+    settings: Vec<Settings>,
+    hosts: Hosts,
     _turn: SemaphorePermit<'static>,
 }
 
@@ -132,8 +110,7 @@ impl TestCluster {
 
     /// Sets the wall clock of the node at `at` ahead. Its timers are not affected.
     pub fn set_clock(&self, at: usize, ahead: Duration) {
-        let ahead_ms = i64::try_from(ahead.as_millis()).unwrap_or(i64::MAX);
-        self.clocks[at].store(ahead_ms, Ordering::Relaxed);
+        self.hosts.set_clock(at as u64 + 1, ahead);
     }
 
     /// Stops the node at `at`, calls `while_stopped` with its settings, and starts it again on the same addresses.
@@ -141,11 +118,10 @@ impl TestCluster {
     /// # Panics
     /// If it does not start.
     pub async fn restart<T>(&mut self, at: usize, while_stopped: impl FnOnce(&mut Settings) -> T) -> T {
-        let (settings, dial) = &mut self.launches[at];
+        let settings = &mut self.settings[at];
         self.nodes.remove(at).stop().await;
         let result = while_stopped(settings);
-        let started = start_node(settings.clone(), dial.clone(), self.clocks[at].clone()).await;
-        self.nodes.insert(at, started.unwrap_or_else(|e| panic!("the node did not start again: {e}")));
+        self.nodes.insert(at, start_node(&self.hosts, at, settings.clone()).await);
         result
     }
 

@@ -1,12 +1,14 @@
 //! Test helpers: a node with a few partitions in its own directory, and commands for it.
 #![allow(dead_code, reason = "each test file uses a part of it")]
 
-pub mod test_cluster;
+pub use rollcall_testkit::{
+    cluster::{self as test_cluster, open_session},
+    time::{DEADLINE, until},
+};
 
 use rollcall_cluster::{Cluster, Environment, NoPresence, Observer, Options, ProposeError, Role, StartError};
 use rollcall_presence::{
-    Activity, Command, Device, Intent, ListChanges, ListKind, ManualStatus, Meta, NodeName, Outcome, PartitionId,
-    SessionId, SessionKind, UserId, partition_of,
+    Command, Intent, ListChanges, ListKind, ManualStatus, Meta, NodeName, Outcome, PartitionId, UserId, partition_of,
 };
 use std::{
     path::Path,
@@ -14,25 +16,10 @@ use std::{
         Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
-    time::{Duration, Instant},
 };
-
-/// Longer than any wait should take, even on a busy machine.
-pub const DEADLINE: Duration = Duration::from_secs(30);
 
 pub fn user(n: u64) -> UserId {
     UserId::new(&format!("user{n}")).unwrap()
-}
-
-pub fn open_session(n: u64) -> Intent {
-    Intent::OpenSession {
-        session: SessionId::new(&format!("session{n}")).unwrap(),
-        device: Device::new("web").unwrap(),
-        activity: Activity::Active,
-        kind: SessionKind::Http,
-        held_by: None,
-        resume_hash: None,
-    }
 }
 
 pub fn put_status(n: u64) -> Intent {
@@ -166,15 +153,6 @@ impl TestNode {
             );
         }
         all
-    }
-}
-
-/// Waits until `condition` holds.
-pub async fn until(what: &str, condition: impl Fn() -> bool) {
-    let deadline = Instant::now() + DEADLINE;
-    while !condition() {
-        assert!(Instant::now() < deadline, "not in time: {what}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 

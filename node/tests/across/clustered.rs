@@ -2,15 +2,16 @@
 
 use super::{
     client::{Client, Services},
-    real::RealCluster,
+    real::WholeNodes,
     stage::{DEADLINE, node_name},
 };
 use rollcall_api::service::{GoodbyeReason, GroupScope, PresenceService};
 use rollcall_presence::{ListKind, Reason};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// Writes at node `at` until the write is acknowledged. Returns how long that took.
-async fn put_again(real: &RealCluster, at: usize, user: &rollcall_presence::UserId, text: &str) -> Duration {
+async fn put_again(real: &WholeNodes, at: usize, user: &rollcall_presence::UserId, text: &str) -> Duration {
     let began = Instant::now();
     let written = async {
         while real.write(at, user, super::client::status(text)).await.is_err() {
@@ -21,9 +22,9 @@ async fn put_again(real: &RealCluster, at: usize, user: &rollcall_presence::User
     began.elapsed()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn when_a_node_is_killed_its_users_are_written_again_and_only_who_does_not_come_back_is_shown_offline_once() {
-    let mut real = RealCluster::new().await;
+    let mut real = WholeNodes::new().await;
     let (alice, dave, bob) = (real.user_at(2, 0), real.user_at(2, 1), real.user_at(0, 0));
     for user in [&alice, &dave] {
         real.list(1, user, ListKind::Contacts, &[&bob], &[]).await;
@@ -49,9 +50,9 @@ async fn when_a_node_is_killed_its_users_are_written_again_and_only_who_does_not
     real.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_is_cut_off_acknowledges_nothing_says_stale_and_holds_what_the_homes_hold_once_it_is_back() {
-    let real = RealCluster::with_grace(15_000).await;
+    let real = WholeNodes::with_grace(15_000).await;
     let (alice, bob) = (real.user_at(2, 0), real.user_at(0, 0));
     real.list(0, &alice, ListKind::Contacts, &[&bob], &[]).await;
     let online = Client::connect(&real, 0, &alice).await;
@@ -59,7 +60,7 @@ async fn a_node_that_is_cut_off_acknowledges_nothing_says_stale_and_holds_what_t
     inside.watch(&[&alice]).await;
     outside.watch(&[&alice]).await;
     assert!(inside.sees(&alice, "status", "online") && outside.sees(&alice, "status", "online"));
-    real.board.isolate(&node_name(2));
+    real.cluster.network.isolate(&node_name(2));
     inside.until("stale", |c| c.sees(&alice, "stale", true)).await;
     assert!(real.write(2, &alice, super::client::status("never")).await.is_err(), "no majority, no acknowledgement");
     let viewer = rollcall_presence::Viewer { user: bob.clone(), service: false };
@@ -67,7 +68,7 @@ async fn a_node_that_is_cut_off_acknowledges_nothing_says_stale_and_holds_what_t
     assert!(seen[0].stale, "{seen:?}");
     put_again(&real, 1, &alice, "meanwhile").await;
     outside.until("the text", |c| c.sees(&alice, "text", "meanwhile")).await;
-    real.board.heal_all();
+    real.cluster.network.heal_all();
     let healed = Instant::now();
     inside.until("the text", |c| c.sees(&alice, "text", "meanwhile") && c.sees(&alice, "stale", false)).await;
     assert!(healed.elapsed() < Duration::from_secs(10), "{:?}", healed.elapsed());
@@ -76,9 +77,9 @@ async fn a_node_that_is_cut_off_acknowledges_nothing_says_stale_and_holds_what_t
     real.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_is_emptied_under_writes_and_nobody_sees_anything_but_the_goodbye() {
-    let real = RealCluster::new().await;
+    let real = WholeNodes::new().await;
     let (alice, bob) = (real.user_at(2, 0), real.user_at(0, 0));
     real.list(0, &alice, ListKind::Contacts, &[&bob], &[]).await;
     let mut online = Client::connect(&real, 2, &alice).await;
@@ -87,7 +88,7 @@ async fn a_node_is_emptied_under_writes_and_nobody_sees_anything_but_the_goodbye
     real.service(0).drain(&node_name(2)).await.unwrap();
     let mut longest = Duration::ZERO;
     let mut writes = 0_u64;
-    while real.nodes[2].as_ref().unwrap().assembled.node.homes.partitions().iter().any(|p| p.leader_term().is_some()) {
+    while real.cluster.led()[&node_name(2)] > 0 {
         writes += 1;
         longest = longest.max(put_again(&real, 1, &alice, &format!("write {writes}")).await);
     }
@@ -103,11 +104,11 @@ async fn a_node_is_emptied_under_writes_and_nobody_sees_anything_but_the_goodbye
     real.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn with_one_link_cut_in_one_direction_or_both_nobody_alive_is_shown_offline_and_requests_find_a_way_around() {
-    let real = RealCluster::new().await;
+    let real = WholeNodes::new().await;
     // The placement leader must reach all nodes. It declares a node dead if its leases do not arrive, even if other nodes still reach it.
-    assert_eq!(real.nodes[1].as_ref().unwrap().cluster.placement_leader(), Some(node_name(0)));
+    assert_eq!(real.cluster.get(2).placement_leader(), Some(node_name(0)));
     let (alice, bob) = (real.user_at(1, 0), real.user_at(0, 0));
     real.list(0, &alice, ListKind::Contacts, &[&bob], &[]).await;
     let online = Client::connect(&real, 2, &alice).await; // her home is across the link that is cut
@@ -119,7 +120,7 @@ async fn with_one_link_cut_in_one_direction_or_both_nobody_alive_is_shown_offlin
     }
     for (round, cuts) in [&[(1, 2)][..], &[(2, 1)], &[(1, 2), (2, 1)]].into_iter().enumerate() {
         for (from, to) in cuts {
-            real.board.cut(&node_name(*from), &node_name(*to));
+            real.cluster.network.cut(&node_name(*from), &node_name(*to));
         }
         // Longer than a grace period and a lease, so that a node would be declared dead by then.
         let until = Instant::now() + Duration::from_secs(9);
@@ -131,7 +132,7 @@ async fn with_one_link_cut_in_one_direction_or_both_nobody_alive_is_shown_offlin
             writes += 1;
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
-        real.board.heal_all();
+        real.cluster.network.heal_all();
         put_again(&real, 1, &alice, &format!("healed {round}")).await;
         let text = format!("healed {round}");
         for friend in &mut friends {
@@ -145,19 +146,19 @@ async fn with_one_link_cut_in_one_direction_or_both_nobody_alive_is_shown_offlin
     real.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn clients_whose_sessions_ended_while_their_node_was_taken_for_dead_are_asked_to_come_back() {
-    let real = RealCluster::new().await;
+    let real = WholeNodes::new().await;
     let bob = real.user_at(0, 0);
     let mut inside = Client::connect(&real, 2, &bob).await;
-    real.board.isolate(&node_name(2));
+    real.cluster.network.isolate(&node_name(2));
     let ended = async {
         while real.reasons(1, &bob).await != [Reason::Connected, Reason::NodeLost] {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
     tokio::time::timeout(DEADLINE, ended).await.unwrap();
-    real.board.heal_all();
+    real.cluster.network.heal_all();
     inside.until("goodbye", |c| c.goodbye == Some(GoodbyeReason::Isolated)).await;
     drop(inside);
     real.end().await;

@@ -41,7 +41,7 @@ async fn graces(stage: &Stage, count: usize) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn sessions_of_a_dead_node_end_once_after_their_grace() {
     let stage = Stage::new().await;
     let (alice, mut friend) = watched(&stage, 0).await;
@@ -60,7 +60,7 @@ async fn sessions_of_a_dead_node_end_once_after_their_grace() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_session_resumed_on_another_node_takes_no_harm_from_the_death_of_the_first() {
     let stage = Stage::new().await;
     let (alice, mut friend) = watched(&stage, 0).await;
@@ -81,7 +81,7 @@ async fn a_session_resumed_on_another_node_takes_no_harm_from_the_death_of_the_f
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_older_connection_hears_that_it_was_replaced_on_another_node() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
@@ -99,7 +99,7 @@ async fn an_older_connection_hears_that_it_was_replaced_on_another_node() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_session_that_ended_while_its_node_was_out_of_reach_is_not_revived() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
@@ -117,7 +117,7 @@ async fn a_session_that_ended_while_its_node_was_out_of_reach_is_not_revived() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn who_was_lost_with_a_node_that_was_taken_for_dead_comes_back_whatever_the_clocks_of_that_node_say() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
@@ -136,7 +136,7 @@ async fn who_was_lost_with_a_node_that_was_taken_for_dead_comes_back_whatever_th
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_connection_is_told_whether_its_session_was_lost_or_revoked_whatever_its_node_went_through() {
     let stage = Stage::new().await;
     let reported = async |nth, cause| {
@@ -155,7 +155,7 @@ async fn a_connection_is_told_whether_its_session_was_lost_or_revoked_whatever_i
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_user_who_was_deleted_while_a_node_was_taken_for_dead_is_not_told_to_come_back() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
@@ -171,7 +171,7 @@ async fn a_user_who_was_deleted_while_a_node_was_taken_for_dead_is_not_told_to_c
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_session_whose_live_node_does_not_know_it_ends_after_its_grace() {
     let stage = Stage::new().await;
     let (alice, mut friend) = watched(&stage, 0).await;
@@ -194,7 +194,7 @@ async fn a_session_whose_live_node_does_not_know_it_ends_after_its_grace() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_new_home_does_not_end_what_a_live_node_has_not_announced_yet() {
     let stage = Stage::new().await;
     let (alice, mut friend) = watched(&stage, 0).await;
@@ -213,7 +213,7 @@ async fn a_new_home_does_not_end_what_a_live_node_has_not_announced_yet() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_handed_over_session_gets_no_fresh_time_to_live_and_its_last_sign_of_life_is_kept() {
     let stage = Stage::with(|settings| {
         settings.presence.session_ttl_ms = 6_000;
@@ -243,7 +243,7 @@ async fn a_handed_over_session_gets_no_fresh_time_to_live_and_its_last_sign_of_l
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn replicas_know_when_sessions_were_last_heard() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
@@ -253,6 +253,7 @@ async fn replicas_know_when_sessions_were_last_heard() {
     let opened = stage.nodes[0].service.sessions(&alice).await.unwrap()[0].opened;
     let heard = async || stage.nodes[2].service.sessions(&alice).await.unwrap()[0].last_heartbeat;
     while heard().await <= opened {
+        tokio::time::sleep(std::time::Duration::from_millis(1)).await;
         stage.nodes[2].service.heartbeat(&alice, &session, Default::default(), None).await.unwrap();
     }
     let last = heard().await;
@@ -273,7 +274,7 @@ async fn replicas_know_when_sessions_were_last_heard() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_report_of_last_seen_times_reaches_the_other_replicas() {
     let stage = Stage::new().await;
     let (user, session) = (Stage::user_at(0, 0), SessionId::new("http").unwrap());
@@ -289,7 +290,7 @@ async fn a_report_of_last_seen_times_reaches_the_other_replicas() {
 async fn until_seen(home: &HomePartition, user: &UserId) {
     let known = async {
         while !home.last_seen(true).await.concat().iter().any(|seen| seen.user == *user) {
-            tokio::task::yield_now().await;
+            tokio::time::sleep(std::time::Duration::from_millis(1)).await;
         }
     };
     tokio::time::timeout(super::stage::DEADLINE, known).await.unwrap();
@@ -306,7 +307,7 @@ fn http(session: &SessionId) -> Intent {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_sign_of_life_counts_at_a_new_home_also_while_nothing_else_happens_to_its_user() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
@@ -326,7 +327,7 @@ async fn a_sign_of_life_counts_at_a_new_home_also_while_nothing_else_happens_to_
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_replica_forgets_when_a_session_was_heard_once_it_has_ended() {
     let stage = Stage::new().await;
     let (alice, session) = (Stage::user_at(0, 0), SessionId::new("http").unwrap());
@@ -347,7 +348,7 @@ async fn a_replica_forgets_when_a_session_was_heard_once_it_has_ended() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_is_not_empty_while_somebody_who_closes_waits_for_the_session_to_end() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
@@ -364,7 +365,7 @@ async fn a_node_is_not_empty_while_somebody_who_closes_waits_for_the_session_to_
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_actor_of_a_quiet_user_rests_and_the_session_goes_on() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);

@@ -28,7 +28,7 @@ async fn http_session(stage: &Stage) -> (UserId, SessionId) {
     (user, session)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn any_node_takes_any_request() {
     let stage = Stage::new().await;
     for home in 0..3 {
@@ -45,7 +45,7 @@ async fn any_node_takes_any_request() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_stale_hint_costs_a_hop_and_never_a_wrong_answer() {
     let stage = Stage::new().await;
     let user = Stage::user_at(0, 0);
@@ -57,7 +57,7 @@ async fn a_stale_hint_costs_a_hop_and_never_a_wrong_answer() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_finds_a_home_that_whom_it_asked_did_not_know() {
     let stage = Stage::new().await;
     let user = Stage::user_at(1, 0);
@@ -71,7 +71,7 @@ async fn a_node_finds_a_home_that_whom_it_asked_did_not_know() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_is_asked_nothing_finds_a_home_for_its_watchers() {
     let stage = Stage::new().await;
     let user = Stage::user_at(1, 0);
@@ -85,7 +85,7 @@ async fn a_node_that_is_asked_nothing_finds_a_home_for_its_watchers() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_request_waits_for_a_new_home_and_is_then_carried_out() {
     let stage = Stage::new().await;
     let user = Stage::user_at(0, 0);
@@ -102,7 +102,7 @@ async fn a_request_waits_for_a_new_home_and_is_then_carried_out() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn without_a_home_presences_are_stale_and_everything_else_is_refused() {
     let stage = Stage::new().await;
     let user = Stage::user_at(0, 0);
@@ -124,7 +124,7 @@ async fn without_a_home_presences_are_stale_and_everything_else_is_refused() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_read_waits_for_a_home_that_briefly_cannot_confirm_its_lease() {
     let stage = Stage::new().await;
     let user = Stage::user_at(0, 0);
@@ -137,7 +137,7 @@ async fn a_read_waits_for_a_home_that_briefly_cannot_confirm_its_lease() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_write_whose_answer_is_lost_is_not_sent_again() {
     let stage = Stage::new().await;
     let user = Stage::user_at(0, 0);
@@ -150,7 +150,7 @@ async fn a_write_whose_answer_is_lost_is_not_sent_again() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_home_that_cannot_confirm_itself_acknowledges_no_heartbeat() {
     let stage = Stage::new().await;
     let (user, session) = http_session(&stage).await;
@@ -161,7 +161,7 @@ async fn a_home_that_cannot_confirm_itself_acknowledges_no_heartbeat() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_heartbeat_undoes_a_change_in_flight_and_writes_nothing_without_one() {
     let stage = Stage::new().await;
     let (user, session) = http_session(&stage).await;

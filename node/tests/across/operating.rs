@@ -13,7 +13,7 @@ use rollcall_node::wire::peer::PeerRequest;
 use rollcall_presence::{ListKind, MemberPhase, MemberState, partition_of};
 use std::sync::atomic::Ordering;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_loses_the_cluster_says_stale_then_isolated_and_takes_clients_again_once_it_is_back() {
     let stage = Stage::new().await;
     let (alice, bob) = (Stage::user_at(0, 0), Stage::user_at(2, 0));
@@ -46,7 +46,7 @@ async fn a_node_that_loses_the_cluster_says_stale_then_isolated_and_takes_client
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_snapshot_that_waited_for_one_home_while_its_node_was_cut_off_marks_those_that_others_had_confirmed() {
     let stage = Stage::new().await;
     let [alice, bob, carol] = [0, 2, 1].map(|home| Stage::user_at(home, 0));
@@ -71,7 +71,7 @@ async fn a_snapshot_that_waited_for_one_home_while_its_node_was_cut_off_marks_th
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn clients_of_a_drained_node_go_elsewhere_without_an_event() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
@@ -90,7 +90,7 @@ async fn clients_of_a_drained_node_go_elsewhere_without_an_event() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_drain_that_is_canceled_midway_leaves_the_clients_connected() {
     let stage = Stage::new().await;
     let (alice, node) = (Stage::user_at(0, 0), &stage.nodes[2]);
@@ -112,7 +112,7 @@ async fn a_drain_that_is_canceled_midway_leaves_the_clients_connected() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_removed_node_takes_no_connections() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
@@ -133,7 +133,7 @@ async fn a_removed_node_takes_no_connections() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn every_node_shows_the_whole_cluster_and_null_for_what_it_cannot_confirm() {
     let stage = Stage::new().await;
     let user = Stage::user_at(0, 0);
@@ -172,7 +172,7 @@ async fn every_node_shows_the_whole_cluster_and_null_for_what_it_cannot_confirm(
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn details_and_history_cover_the_other_nodes() {
     let stage = Stage::new().await;
     let node = &stage.nodes[0];

@@ -40,7 +40,7 @@ async fn assert_fenced(stage: &Stage, replaced: &mut dyn Connection, room: &Room
     assert_eq!(until(stage, room, "served", |_| true).await.members, before.members);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_replaced_gateway_connection_changes_nothing_in_rooms() {
     let (stage, room) = stage(LONG_GRACE_MS, 1).await;
     let old = gateway(&stage, 2, None).await;
@@ -56,7 +56,7 @@ async fn a_replaced_gateway_connection_changes_nothing_in_rooms() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_socket_whose_node_has_missed_the_resume_changes_nothing_in_rooms() {
     let (stage, room) = stage(LONG_GRACE_MS, 1).await;
     let alice = Stage::user_at(0, 0);
@@ -70,7 +70,7 @@ async fn a_socket_whose_node_has_missed_the_resume_changes_nothing_in_rooms() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_returning_node_does_not_list_a_member_who_has_left_elsewhere() {
     let (stage, room) = stage(LONG_GRACE_MS, 1).await;
     let (alice, bob) = (Stage::user_at(0, 0), Stage::user_at(0, 1));
@@ -89,7 +89,7 @@ async fn a_returning_node_does_not_list_a_member_who_has_left_elsewhere() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_write_that_waits_for_its_partition_does_not_outlast_a_resume() {
     let (stage, room) = stage(LONG_GRACE_MS, 1).await;
     let (old, user) = (gateway(&stage, 2, None).await, Stage::user_at(0, 0));
@@ -109,7 +109,7 @@ async fn a_write_that_waits_for_its_partition_does_not_outlast_a_resume() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn synced_keeps_the_members_of_an_unavailable_partition_until_they_can_join() {
     let (stage, room) = stage(LONG_GRACE_MS, 1).await;
     let (old, waiting) = (gateway(&stage, 2, None).await, Stage::user_at(0, 0));

@@ -79,7 +79,7 @@ async fn follows_its_user(stage: &Stage, room: &RoomId, user: &UserId) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn changes_of_a_user_reach_the_member_of_a_lost_connection() {
     let (stage, room) = stage(LONG_GRACE_MS, 1).await;
     let alice = Stage::user_at(0, 0);
@@ -90,7 +90,7 @@ async fn changes_of_a_user_reach_the_member_of_a_lost_connection() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn changes_of_a_user_reach_the_member_of_a_dead_node() {
     for home in [1, 2] {
         let (stage, room) = stage(LONG_GRACE_MS, home).await;
@@ -109,7 +109,7 @@ async fn changes_of_a_user_reach_the_member_of_a_dead_node() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_session_that_resumes_on_another_node_is_in_the_room_once() {
     let (stage, room) = stage(LONG_GRACE_MS, 1).await;
     let alice = Stage::user_at(0, 0);
@@ -127,7 +127,7 @@ async fn a_session_that_resumes_on_another_node_is_in_the_room_once() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_member_that_resumed_on_the_home_keeps_its_grace_period_when_the_home_dies() {
     let (stage, room) = stage(LONG_GRACE_MS, 2).await;
     let alice = Stage::user_at(0, 0);
@@ -145,7 +145,7 @@ async fn a_member_that_resumed_on_the_home_keeps_its_grace_period_when_the_home_
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_room_is_stale_while_a_member_that_died_with_its_home_can_resume() {
     let (stage, room) = stage(1_000, 2).await;
     let alice = Stage::user_at(0, 0);
@@ -157,7 +157,7 @@ async fn a_room_is_stale_while_a_member_that_died_with_its_home_can_resume() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_room_stays_stale_if_a_late_announcement_lacks_a_session_that_has_yet_to_rejoin() {
     let (stage, room) = stage(LONG_GRACE_MS, 2).await;
     let (alice, bob) = (Stage::user_at(0, 0), Stage::user_at(0, 1));

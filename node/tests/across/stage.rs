@@ -4,7 +4,8 @@ use super::links::StagedLinks;
 use crate::alone::OnlyNode;
 use futures::future::BoxFuture;
 use rollcall_cluster::{
-    Cluster, NotHosted, NotLeader, Observer, Options, Partition, PartitionReport, Peer, ProposeError, Role, View,
+    Cluster, NoPresence, NotHosted, NotLeader, Observer, Options, Partition, PartitionReport, Peer, ProposeError, Role,
+    View, WallClock,
     backup::{BackupPage, BackupReader, ReadBackupError},
 };
 use rollcall_config::Settings;
@@ -18,13 +19,13 @@ use rollcall_node::{
         lane::LaneServer,
         service::NodeService,
     },
-    time::clock::{Clock, SystemClock},
+    time::clock::Clock,
 };
 use rollcall_presence::{
     Assignment, Command, Member, MemberState, NodeInstance, NodeName, Outcome, PartitionId, Placement, UnixMs, UserId,
     partition_of,
 };
-use rollcall_testkit::network::Network;
+use rollcall_testkit::{cluster::TestCluster, network::Network, time};
 use std::{
     collections::BTreeMap,
     sync::{
@@ -33,9 +34,9 @@ use std::{
     },
     time::Duration,
 };
-use tokio::sync::watch;
+use tokio::{sync::watch, time::Instant};
 
-pub const DEADLINE: Duration = Duration::from_secs(30);
+pub const DEADLINE: Duration = time::DEADLINE;
 pub const PARTITIONS: u16 = 6;
 
 pub fn node_name(index: usize) -> NodeName {
@@ -147,22 +148,33 @@ impl RaftGroup for SharedGroup {
     }
 }
 
-/// The machine's clock. A test can make it skip some time, or break it.
-#[derive(Default)]
+/// The runtime's clock. A test can make it skip some time, or break it.
 pub struct NodeClock {
-    clock: SystemClock,
+    wall: WallClock,
+    began: Instant,
     pub missed_ms: AtomicU64,
     pub is_broken: AtomicBool,
 }
 
+impl NodeClock {
+    pub fn new(cluster: &TestCluster) -> Arc<Self> {
+        Arc::new(Self {
+            wall: cluster.wall_clock.clone(),
+            began: Instant::now(),
+            missed_ms: 0.into(),
+            is_broken: false.into(),
+        })
+    }
+}
+
 impl Clock for NodeClock {
     fn unix_ms(&self) -> u64 {
-        self.clock.unix_ms()
+        (self.wall)()
     }
 
     fn monotonic_ms(&self) -> u64 {
         assert!(!self.is_broken.load(Ordering::Relaxed), "planned");
-        self.clock.monotonic_ms() + self.missed_ms.load(Ordering::Relaxed)
+        self.began.elapsed().as_millis() as u64 + self.missed_ms.load(Ordering::Relaxed)
     }
 }
 
@@ -191,9 +203,9 @@ pub struct Stage {
     pub net: Arc<Network>,
     pub placement: watch::Sender<Arc<Placement>>,
     pub nodes: Vec<StagedNode>,
-    cluster: Arc<Cluster>,
+    /// Has one node, on another network.
+    store: TestCluster,
     term: AtomicU64,
-    _folder: tempfile::TempDir,
 }
 
 impl Stage {
@@ -203,13 +215,12 @@ impl Stage {
     }
 
     pub async fn with(change: impl FnOnce(&mut Settings)) -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let options = Options {
-            partitions: PARTITIONS,
-            ..Options::new(folder.path().join("data"), NodeName::new("store").unwrap())
-        };
+        let store = TestCluster::new(PARTITIONS);
         let fanouts: Vec<Arc<Fanout>> = (0..3).map(|_| Arc::default()).collect();
-        let cluster = Cluster::start(options, Arc::new(AllFanouts(fanouts.clone()))).await.unwrap();
+        let (observer, environment) = (Arc::new(AllFanouts(fanouts.clone())), store.environment(1, &[]));
+        let options = Options { heartbeat_ms: 200, election_ms: 600, ..store.options(1, &[]) };
+        let cluster = Cluster::start_with(options, observer, Arc::new(NoPresence), environment).await.unwrap();
+        store.adopt(1, &cluster);
         let mut settings = Settings::default();
         settings.presence.grace_ms = 1_000;
         change(&mut settings);
@@ -228,13 +239,11 @@ impl Stage {
         let placement = watch::Sender::new(Arc::new(placement));
         let mut nodes = Vec::new();
         for (index, fanout) in fanouts.into_iter().enumerate() {
-            nodes.push(node(index, fanout, &cluster, &net, &placement, &settings).await);
+            nodes.push(node(index, fanout, &store, &net, &placement, &settings).await);
         }
-        let stage = Self { net, placement, nodes, cluster, term: AtomicU64::new(10), _folder: folder };
+        let stage = Self { net, placement, nodes, store, term: AtomicU64::new(10) };
+        stage.store.all_led().await;
         for p in 0..PARTITIONS {
-            let mut role = stage.cluster.partition(PartitionId(p)).role();
-            let home = role.wait_for(|role| matches!(role, Role::Leader { .. }));
-            drop(tokio::time::timeout(DEADLINE, home).await.unwrap().unwrap());
             stage.make_home(PartitionId(p), usize::from(p) % 3);
         }
         stage.until("everything is announced", || stage.nodes.iter().all(|n| n.assembled.home_sync.is_settled())).await;
@@ -293,12 +302,7 @@ impl Stage {
     }
 
     pub async fn until(&self, what: &str, condition: impl Fn() -> bool) {
-        let met = async {
-            while !condition() {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-        };
-        assert!(tokio::time::timeout(DEADLINE, met).await.is_ok(), "never: {what}");
+        time::until(what, condition).await;
     }
 
     /// The `nth` user whose home is node `index`.
@@ -311,7 +315,7 @@ impl Stage {
         for node in &self.nodes {
             node.assembled.stop();
         }
-        self.cluster.stop().await;
+        self.store.stop_all().await;
     }
 }
 
@@ -331,7 +335,7 @@ fn member() -> Member {
 async fn node(
     index: usize,
     fanout: Arc<Fanout>,
-    cluster: &Cluster,
+    store: &TestCluster,
     net: &Arc<Network>,
     placement: &watch::Sender<Arc<Placement>>,
     settings: &Settings,
@@ -340,7 +344,7 @@ async fn node(
     let groups: Vec<Arc<SharedGroup>> = (0..PARTITIONS)
         .map(|p| {
             Arc::new(SharedGroup {
-                inner: cluster.partition(PartitionId(p)).clone(),
+                inner: store.get(1).partition(PartitionId(p)).clone(),
                 role: watch::Sender::new(Role::Follower { leader: None }),
                 held: AtomicBool::new(true),
                 confirms: AtomicBool::new(true),
@@ -367,7 +371,7 @@ async fn node(
         deaths,
         sent: Mutex::default(),
     });
-    let (clock, fatal) = (Arc::<NodeClock>::default(), Arc::<Mutex<Vec<String>>>::default());
+    let (clock, fatal) = (NodeClock::new(store), Arc::<Mutex<Vec<String>>>::default());
     let reasons = fatal.clone();
     let assembled = AssembledNode::new(NodeParts {
         instance: instance.clone(),
