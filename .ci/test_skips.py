@@ -1,4 +1,4 @@
-"""Tests that CI fails when a test did not run."""
+"""Tests that CI fails when a test did not run, and that it records the times of those that did."""
 
 import shutil
 import subprocess
@@ -8,13 +8,14 @@ import unittest
 from pathlib import Path
 
 from skips import forbidden_skips
+from times import times
 
 
 def run_stage(stage: str, cargo_output: str = "") -> subprocess.CompletedProcess[str]:
     """Runs a stage without Chromium or a package manager, and with a `cargo` that only prints."""
     with tempfile.TemporaryDirectory() as directory:
         tools = Path(directory)
-        for name in ("awk", "bash", "dirname", "mkdir", "tee"):
+        for name in ("awk", "bash", "dirname", "head", "mkdir", "tee"):
             (tools / name).symlink_to(shutil.which(name) or name)
         (tools / "python3").symlink_to(sys.executable)
         for name in ("cargo", "rustc"):
@@ -62,6 +63,19 @@ class Skips(unittest.TestCase):
         result = run_stage("browser")
         assert result.returncode == 1, result.stdout
         assert "install Chromium" in result.stdout, result.stdout
+
+
+class Times(unittest.TestCase):
+    def test_each_time_belongs_to_its_test_and_binary(self) -> None:
+        log = """
+            Running tests/main.rs (target/debug/deps/nodes-41d8)
+            test a::skipped ... ignored, slow
+            test a::quick ... ok <0.010s>
+            Running tests/main.rs (target/debug/deps/parts-bca6)
+            test b::slow ... listening
+            FAILED <12.500s>
+        """
+        assert times(log) == [(12.5, "parts", "b::slow"), (0.01, "nodes", "a::quick")]
 
 
 if __name__ == "__main__":
