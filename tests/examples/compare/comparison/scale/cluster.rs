@@ -308,10 +308,9 @@ impl<'a> ScaleCluster<'a> {
         let mut previous: Option<StatusAnswer> = None;
         let is_settled = async || {
             let status = StatusAnswer::ask(&admin).await;
-            let settled = status
-                .as_ref()
-                .zip(previous.as_ref())
-                .is_some_and(|(status, previous)| status.formed(&members).is_ok() && has_applied(status, previous));
+            let settled = status.as_ref().zip(previous.as_ref()).is_some_and(|(status, previous)| {
+                status.formed_after_faults(&members, &members).is_ok() && has_applied(status, previous)
+            });
             previous = status;
             settled
         };
