@@ -7,8 +7,9 @@
 
 use super::{
     limits::{
-        DEADLINE_MS, FAILOVER_MS, HELD_RESUMES_MAX, ISOLATED_WAIT_MS, OVERLOAD_OPENINGS_MIN, OVERLOAD_WAIT_MS,
-        PROMPT_REJECTIONS_MAX, SESSION_TURN_WAIT_MS, SUBSCRIBE_TURN_WAIT_MS, SUBSCRIBE_TURNS, TURN_STALL_MS,
+        BATCH_TURNS_MAX, BATCH_WAITERS_MIN, DEADLINE_MS, FAILOVER_MS, HELD_RESUMES_MAX, ISOLATED_WAIT_MS,
+        OVERLOAD_OPENINGS_MIN, OVERLOAD_WAIT_MS, PROMPT_REJECTIONS_MAX, SESSION_TURN_WAIT_MS, SUBJECTS_PER_TURN,
+        SUBSCRIBE_TURN_WAIT_MS, SUBSCRIBE_TURNS, TURN_STALL_MS,
     },
     partition_runs::PartitionRun,
     partitions::{Partition, Partitions},
@@ -45,7 +46,7 @@ pub enum Priority {
 }
 
 impl Priority {
-    /// The turns that it takes, and how long it waits for them.
+    /// The turns that it takes at most, and how long it waits for them.
     fn cost(self) -> (usize, Duration) {
         match self {
             Self::Resume | Self::NewSession => (1, Duration::from_millis(SESSION_TURN_WAIT_MS)),
@@ -57,6 +58,7 @@ impl Priority {
 #[derive(Debug)]
 struct Waiter {
     since: Instant,
+    turns: usize,
     /// [`Gate::missed_homes`] at that time.
     missed_homes: u64,
     /// The partition that its session is written to, if the queue should group it by that.
@@ -110,14 +112,14 @@ impl State {
     }
 
     /// The queue that is served next. Resumes must not starve the snapshots that they cause: a socket is not read while it waits
-    /// for its snapshot, so its client's ping would time out.
-    fn next_priority(&mut self) -> Option<Priority> {
+    /// for its snapshot, so its client's ping would time out. `after_snapshot` keeps the snapshots of a batch together.
+    fn next_priority(&mut self, after_snapshot: bool) -> Option<Priority> {
         use Priority::{Connected, NewSession, Resume, Snapshot};
         for queue in &mut self.waiting {
             while queue.pop_front_if(|first| first.admit.is_closed()).is_some() {}
         }
-        let is_backlogged =
-            self.waiting[Snapshot as usize].front().is_some_and(|first| first.has_waited(OVERLOAD_WAIT_MS));
+        let is_backlogged = after_snapshot
+            || self.waiting[Snapshot as usize].front().is_some_and(|first| first.has_waited(OVERLOAD_WAIT_MS));
         let order = [Connected, if is_backlogged { Snapshot } else { Resume }, Snapshot, NewSession];
         order.into_iter().find(|priority| !self.waiting[*priority as usize].is_empty())
     }
@@ -222,7 +224,7 @@ impl Gate {
             tokio::select! {
                 biased;
                 () = home.wait_for(true) => {}
-                turn = self.wait(priority, Some(partition), deadline, || self.state.lock().hold(priority, room)) => return Ok((opening, turn?)),
+                turn = self.wait(priority, priority.cost().0, Some(partition), deadline, || self.state.lock().hold(priority, room)) => return Ok((opening, turn?)),
             }
         }
     }
@@ -282,13 +284,21 @@ impl Gate {
 
     /// Waits for a turn. The caller must poll this, and then the turn's work, without interruption.
     pub async fn turn(self: &Arc<Self>, priority: Priority) -> Result<Turn, ServiceError> {
-        self.wait(priority, None, Instant::now() + priority.cost().1, || false).await
+        self.sized_turn(priority, usize::MAX).await
+    }
+
+    /// The same for a subscribe to at most `subjects` users. A small one leaves room for others, with which it can share requests.
+    pub async fn sized_turn(self: &Arc<Self>, priority: Priority, subjects: usize) -> Result<Turn, ServiceError> {
+        let (turns_max, patience) = priority.cost();
+        let turns = subjects.div_ceil(SUBJECTS_PER_TURN).clamp(1, turns_max);
+        self.wait(priority, turns, None, Instant::now() + patience, || false).await
     }
 
     /// When the usual wait is over, `hold` decides whether it continues until the `deadline`.
     async fn wait(
         self: &Arc<Self>,
         priority: Priority,
+        turns: usize,
         partition: Option<PartitionId>,
         deadline: Instant,
         hold: impl FnOnce() -> bool,
@@ -297,8 +307,8 @@ impl Gate {
         let since = Instant::now();
         {
             let (mut state, missed_homes) = (self.state.lock(), self.missed_homes.load(Ordering::Relaxed));
-            state.waiting[priority as usize].push_back(Waiter { since, missed_homes, partition, admit });
-            self.dispatch(&mut state);
+            state.waiting[priority as usize].push_back(Waiter { since, turns, missed_homes, partition, admit });
+            self.dispatch_batch(&mut state);
         }
         let mut turn = timeout_at(deadline.min(since + patience), &mut admitted).await;
         if turn.is_err() && hold() {
@@ -327,9 +337,23 @@ impl Gate {
         self.state.lock().reject(priority)
     }
 
+    /// Lets turns accumulate while the queue is long, at most until the next tick. Work that starts together shares log entries and
+    /// requests, and so ends together. Started one by one, each piece would pay for its own.
+    fn dispatch_batch(self: &Arc<Self>, state: &mut State) {
+        let batch = ((self.turns - state.withheld_turns) / 2).min(BATCH_TURNS_MAX);
+        if state.free_turns >= state.withheld_turns + batch
+            || state.waiting.iter().map(VecDeque::len).sum::<usize>() < BATCH_WAITERS_MIN
+            || !state.waiting[Priority::Connected as usize].is_empty()
+        {
+            self.dispatch(state);
+        }
+    }
+
     fn dispatch(self: &Arc<Self>, state: &mut State) {
-        while let Some(priority) = state.next_priority()
-            && let (turns, _) = priority.cost()
+        let mut after_snapshot = false;
+        // Only sessions leave their queue out of order, and all of them take the same turns.
+        while let Some(priority) = state.next_priority(after_snapshot)
+            && let Some(turns) = state.waiting[priority as usize].front().map(|first| first.turns)
             && turns + state.withheld_turns <= state.free_turns
         {
             // Of a long queue of handshakes, the oldest would give up before their sessions are open.
@@ -337,6 +361,7 @@ impl Gate {
                 matches!(priority, Priority::Resume | Priority::NewSession) && state.is_holding() && state.openings > 0;
             let (queue, run) = (&mut state.waiting[priority as usize], &mut state.runs[priority as usize]);
             let Some(next) = run.pop(queue, is_newest_first, |waiter| waiter.partition) else { return };
+            after_snapshot = priority == Priority::Snapshot;
             match next.admit.send(Turn { gate: self.clone(), turns }) {
                 Ok(()) => state.free_turns -= turns,
                 Err(mut unwanted) => unwanted.turns = 0,
@@ -430,7 +455,7 @@ impl Turn {
         if self.turns > 0 {
             let mut state = self.gate.state.lock();
             state.free_turns += std::mem::take(&mut self.turns);
-            self.gate.dispatch(&mut state);
+            self.gate.dispatch_batch(&mut state);
         }
     }
 }

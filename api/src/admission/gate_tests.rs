@@ -239,3 +239,18 @@ async fn on_a_starved_node_snapshots_come_before_a_ping_times_out() {
     let served: Vec<_> = join_all((0..2_000).map(&client)).await.into_iter().flatten().collect();
     assert!(served.len() > 256 && !served.contains(&false), "{served:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_long_queue_gets_its_turns_in_batches_or_with_the_next_tick() {
+    let gate = Gate::new(24, 0, 2, Arc::default());
+    let subscribe = |_| Box::pin(gate.sized_turn(Snapshot, 2 * SUBJECTS_PER_TURN));
+    let mut running = Vec::from_iter((0..12).map(|n| subscribe(n).now_or_never().unwrap().unwrap()));
+    let mut queued = Vec::from_iter((0..30).map(subscribe));
+    assert!(queued.iter_mut().all(|turn| turn.now_or_never().is_none()));
+    for (still_running, still_queued) in [(7, 30), (6, 24), (5, 24)] {
+        running.truncate(still_running);
+        assert_eq!(gate.counts().0, still_queued);
+    }
+    gate.adapt(false);
+    assert_eq!(gate.counts().0, 23);
+}

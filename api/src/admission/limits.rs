@@ -8,8 +8,14 @@ pub const FAILOVER_MS: u64 = 2_000;
 pub const ISOLATED_PERMITS: usize = 4;
 /// How long the others wait for that, ms: as long as a request waits for a home.
 pub const ISOLATED_WAIT_MS: u64 = 3_000;
-/// How many turns a connection takes while it subscribes. With 100 contacts on disk each, all turns are about 100 ms of work.
+/// The most turns that a connection takes while it subscribes. With 100 contacts on disk each, all turns are about 100 ms of work.
 pub const SUBSCRIBE_TURNS: usize = 6;
+/// The users of a subscribe that count as one turn. They cost less than opening a session, unless they are on disk.
+pub const SUBJECTS_PER_TURN: usize = 24;
+/// Waiting connections from which turns are given out in batches. With fewer, latency matters more than CPU time.
+pub const BATCH_WAITERS_MIN: usize = 16;
+/// The turns that such a batch waits for, or half of all, so that the rest keep the node busy. More would save little.
+pub const BATCH_TURNS_MAX: usize = 32;
 /// How long a connection waits for the turn that opens its session, ms, unless it is held. Another node may have room.
 pub const SESSION_TURN_WAIT_MS: u64 = 5_000;
 /// Connections that are rejected without delay while the gate's queues last. Later ones are held: thousands of clients that ignore

@@ -13,7 +13,7 @@ use futures::{StreamExt, stream::FuturesUnordered};
 use openraft::{errors::ClientWriteError, impls::ProgressResponder, raft::ClientWriteResult};
 use rollcall_presence::{
     Command, Correction, Entry, Intent, NodeName, Outcome, PROTOCOL_VERSION, PROTOCOL_WITH_CORRECTION, Placement,
-    Policy, limits::ENTRY_MAX_COMMANDS,
+    Policy, gateway::StreamCommand, limits::ENTRY_MAX_COMMANDS,
 };
 use std::{sync::Arc, time::Duration};
 use thiserror::Error;
@@ -157,6 +157,14 @@ fn size_of_command(command: &Command) -> usize {
         }
 }
 
+/// Whether `intent` opens or resumes the session of a socket or a stream.
+fn is_connect(intent: &Intent) -> bool {
+    match intent {
+        Intent::Stream(_, command) => matches!(**command, StreamCommand::Open(_)),
+        other => matches!(other, Intent::OpenSession { held_by: Some(_), .. } | Intent::AttachSession { .. }),
+    }
+}
+
 async fn propose_all(
     group: Group,
     context: EntryContext,
@@ -183,6 +191,10 @@ async fn propose_all(
             },
             () = time.due(), if has_room => Vec::new(),
         };
+        if batch.first().is_some_and(|first| is_connect(&first.command.intent)) {
+            // Connections are admitted in batches, and the first command wakes this task ahead of the actors that propose the others.
+            tokio::task::yield_now().await;
+        }
         let mut bytes: usize = batch.iter().map(|first| first.bytes).sum();
         while batch.len() < ENTRY_MAX_COMMANDS
             && let Ok(next) = queue.try_recv()

@@ -14,7 +14,10 @@ use crate::{
 use parking_lot::Mutex;
 use rollcall_presence::NodeName;
 use std::{sync::Arc, time::Duration};
-use tokio::{sync::oneshot, time::timeout};
+use tokio::{
+    sync::oneshot,
+    time::{Instant, timeout},
+};
 
 /// With fewer subscribes in flight, a new one is sent at once: it would probably wait alone.
 const IN_FLIGHT_MIN: usize = 4;
@@ -22,8 +25,10 @@ const IN_FLIGHT_MIN: usize = 4;
 const WAIT_PER_SUBSCRIBE: Duration = Duration::from_micros(250);
 /// The longest wait. Subscribes for an unavailable partition stay in flight without keeping the node busy.
 const WAIT_MAX: Duration = Duration::from_millis(5);
-/// A round with this many subscribes starts at once. A node with one worker admits no more.
-const ROUND_SUBSCRIBES: usize = 16;
+/// A round with this many subscribes starts at once. With 44 contacts each, they fill the requests to three nodes.
+const ROUND_SUBSCRIBES: usize = 32;
+/// How long a round predicts the next one. The gate admits subscribes in batches, whose first members find none in flight.
+const PREDICTS_FOR: Duration = Duration::from_secs(1);
 /// A subscribe to more users fills its own requests.
 const SHARED_SUBJECTS_MAX: usize = SUBJECTS_PER_REQUEST / 2;
 
@@ -53,6 +58,8 @@ struct Round {
 #[derive(Default)]
 pub(super) struct SubscribeRounds {
     next: Arc<Mutex<Option<Round>>>,
+    /// When the last round started, and its subscribes.
+    last: Arc<Mutex<Option<(Instant, usize)>>>,
     /// Each subscribe in flight holds a clone.
     in_flight: Arc<()>,
 }
@@ -63,14 +70,15 @@ impl SubscribeRounds {
         self.in_flight.clone()
     }
 
-    fn in_flight(&self) -> usize {
-        Arc::strong_count(&self.in_flight) - 1
+    /// The subscribes in flight, or those of a recent round.
+    fn load(&self) -> usize {
+        let recent = self.last.lock().filter(|(at, _)| at.elapsed() < PREDICTS_FOR);
+        recent.map_or(0, |(_, subscribes)| subscribes).max(Arc::strong_count(&self.in_flight) - 1)
     }
 
     /// Whether a subscribe to this many users should join a round.
     pub(super) fn should_join(&self, subjects: usize) -> bool {
-        (1..=SHARED_SUBJECTS_MAX).contains(&subjects)
-            && (self.in_flight() >= IN_FLIGHT_MIN || self.next.lock().is_some())
+        (1..=SHARED_SUBJECTS_MAX).contains(&subjects) && (self.load() >= IN_FLIGHT_MIN || self.next.lock().is_some())
     }
 
     /// Adds a subscribe to the next round. The first one gets a future of the round's requests, which must run to its end.
@@ -90,11 +98,13 @@ impl SubscribeRounds {
             drop(round.waiting.take());
         }
         drop(next);
-        let (filled, next) = (filled?, self.next.clone());
-        let wait = WAIT_MAX.min(WAIT_PER_SUBSCRIBE * self.in_flight() as u32);
+        let (filled, next, last) = (filled?, self.next.clone(), self.last.clone());
+        let wait = WAIT_MAX.min(WAIT_PER_SUBSCRIBE * self.load() as u32);
         Some(async move {
             let _ = timeout(wait, filled).await;
-            next.lock().take().map(|round| round.batches).unwrap_or_default()
+            let Some(round) = next.lock().take() else { return Vec::new() };
+            *last.lock() = Some((Instant::now(), round.subscribes));
+            round.batches
         })
     }
 }
@@ -115,5 +125,14 @@ mod tests {
         }
         assert!(poll!(&mut full).is_ready());
         assert!(timeout(2 * WAIT_MAX, rounds.join(Vec::new()).unwrap()).await.is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_first_subscribe_after_a_shared_round_waits_for_others() {
+        let rounds = SubscribeRounds::default();
+        Vec::from_iter((0..IN_FLIGHT_MIN).filter_map(|_| rounds.join(Vec::new()))).remove(0).await;
+        assert!(rounds.should_join(1));
+        tokio::time::advance(PREDICTS_FOR).await;
+        assert!(!rounds.should_join(1));
     }
 }

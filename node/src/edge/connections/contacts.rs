@@ -15,7 +15,8 @@ impl LiveConnection {
     pub(super) async fn follow_contacts(&mut self, is_admitted: bool) -> Result<Vec<UserId>, ServiceError> {
         let node = self.node.clone();
         let priority = self.priority();
-        node.gate.turn(priority).await?.run(self.subscribe_to_contacts(is_admitted)).await
+        let count = self.contacts.as_deref().map_or(usize::MAX, |((contacts, _), _)| contacts.len());
+        node.gate.sized_turn(priority, count).await?.run(self.subscribe_to_contacts(is_admitted)).await
     }
 
     async fn subscribe_to_contacts(&mut self, is_admitted: bool) -> Result<Vec<UserId>, ServiceError> {
