@@ -111,8 +111,12 @@ pub(super) fn view<T>(
     is_own: bool,
     decide: impl Fn(&Subject<'_>) -> Result<Option<T>, ReadError>,
 ) -> Result<Viewed<T>, ReadError> {
-    let read = |source| {
-        let subject = Subject { rows, user, source, record: rows.record_from(source, user)?.record };
+    let read = |source: Source| {
+        let record = match (source == Source::Any).then(|| rows.record_in_memory(user, 0)).flatten() {
+            None => rows.record_from(source, user)?.record,
+            found => found,
+        };
+        let subject = Subject { rows, user, source, record };
         Ok::<_, ReadError>(Viewed { permitted: decide(&subject)?, record: subject.record })
     };
     if is_own {

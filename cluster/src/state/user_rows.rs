@@ -37,6 +37,15 @@ impl Rows {
         self.record_from(Source::Any, user)
     }
 
+    /// A shortcut for readers: one lookup, and no copy of the key or the row. It adds `reasons` to keep the user in memory. `None` only
+    /// means that the usual way must be taken.
+    pub(super) fn record_in_memory(&self, user: &UserId, reasons: u8) -> Option<Arc<UserRecord>> {
+        let resident = self.resident.read();
+        let found = resident.user(user.as_bytes())?;
+        found.add_reason(reasons);
+        format::record::open(found.sealed_record()?).ok().map(|(record, _)| Arc::new(record))
+    }
+
     /// The user's record. This loads nothing into memory.
     pub(super) fn record_from(&self, source: Source, user: &UserId) -> Result<StoredRecord, ReadError> {
         self.open_record(self.pieces_from(source, &key::user_row(user, UserRowKind::Record))?)

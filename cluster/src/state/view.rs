@@ -4,6 +4,7 @@ use super::{
     change_log::ChangesSince,
     partition_state::State,
     read_error::ReadError,
+    resident::user::USED,
     rows::Source,
     step::DeletedUser,
     subject::{self, Subject, Viewed},
@@ -74,7 +75,10 @@ impl<'a> View<'a> {
         if user.as_lease_holder().is_some() {
             return Ok(self.record(user)?.map(Arc::new));
         }
-        Ok(self.state.rows.record(user)?.record)
+        match self.state.rows.record_in_memory(user, USED) {
+            Some(record) => Ok(Some(record)),
+            None => Ok(self.state.rows.record(user)?.record),
+        }
     }
 
     /// The first `limit` contacts of the user, in byte order.
@@ -104,6 +108,11 @@ impl<'a> View<'a> {
     #[must_use]
     pub fn is_unchanged_for_contact(&self, viewer: &UserId, user: &UserId, version: u64) -> bool {
         viewer != user && subject::is_unchanged_for_contact(&self.state.rows, viewer, user, version)
+    }
+
+    /// Prepares the CPU's cache for reading a few dozen `users` for `viewers`. It reads no disk, and leaves no trace.
+    pub fn prefetch(&self, users: &[&UserId], viewers: &[&UserId]) {
+        self.state.rows.resident.read().prefetch(users, viewers);
     }
 
     /// Runs `read`, which reads many users. If they may be on disk, this thread hands off its other tasks only once.

@@ -30,8 +30,8 @@ use tokio::{sync::oneshot, time::Instant};
 
 const ATTEMPT: Duration = Duration::from_millis(HOME_ATTEMPT_MS);
 
-/// Takes the response for the subjects at an index of the subscribe, and whether it is stale.
-pub(crate) type StoreGrants<'a> = &'a (dyn Fn(usize, PartitionGrants, bool) + Sync);
+/// Takes the grants of one response, each with the index of its subjects in the subscribe, and whether they are stale.
+pub(crate) type StoreGrants<'a> = &'a (dyn Fn(Vec<(usize, PartitionGrants)>, bool) + Sync);
 
 /// The subjects of one partition, with their index in the subscribe.
 struct Part(usize, PartitionSubjects);
@@ -161,12 +161,14 @@ impl Subscriber<'_> {
             Err(PeerError::Busy) => return Err(HomeError::Busy),
         };
         let (mut grants, mut unserved) = (grants.into_iter(), Vec::new());
-        for (index, wanted) in indexes.into_iter().zip(request.partitions) {
+        let mut served = Vec::with_capacity(indexes.len());
+        for (index, wanted) in indexes.into_iter().zip(&request.partitions) {
             match grants.next().flatten() {
-                Some(grants) => (self.store)(index, grants, false),
-                None => unserved.push(Part(index, wanted)),
+                Some(grants) => served.push((index, grants)),
+                None => unserved.push(Part(index, wanted.clone())),
             }
         }
+        (self.store)(served, false);
         self.separately(unserved, waited).await
     }
 
@@ -182,7 +184,7 @@ impl Subscriber<'_> {
         let AtRevision { value, revision, stale } = self.homes.request_after(waited, wanted.partition, call).await?;
         let grant = |Grant { allowed, presence }| SubjectGrant { allowed, presence: Some(Box::new(presence)) };
         let grants = value.into_iter().map(grant).collect();
-        (self.store)(index, PartitionGrants { revision, registration: None, grants }, stale);
+        (self.store)(vec![(index, PartitionGrants { revision, registration: None, grants })], stale);
         Ok(())
     }
 }

@@ -49,6 +49,11 @@ impl ByteStrings {
         }
     }
 
+    /// All bytes of a packed list, without reading any.
+    pub(super) fn packed(&self) -> Option<&[u8]> {
+        if let Self::Packed(packed) = self { Some(packed) } else { None }
+    }
+
     pub(super) fn len(&self) -> usize {
         match self {
             Self::Packed(packed) => packed[0].into(),

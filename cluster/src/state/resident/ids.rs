@@ -109,7 +109,20 @@ fn prefetch<'a>(shards: &'a [Shard], handles: &[IdHandle]) -> Vec<&'a UserId> {
     ids
 }
 
+/// The same for ids with these shards and hashes.
+fn prefetch_places(shards: &[Shard], places: &[(usize, u32)]) {
+    let guess =
+        |&(shard, hash): &(usize, u32)| Some(handle_of(shard, *shards[shard].table.iter_hash(widen(hash)).next()?));
+    prefetch(shards, &places.iter().filter_map(guess).collect::<Vec<_>>());
+}
+
 impl IdTable {
+    /// Prepares the CPU's cache for lookups of `ids`.
+    pub(super) fn prefetch(&self, ids: &[&UserId]) {
+        let places: Vec<_> = ids.iter().map(|id| self.locate(id.as_bytes())).collect();
+        prefetch_places(&self.shards.read(), &places);
+    }
+
     /// The shard of `id`, and its hash there.
     fn locate(&self, id: &[u8]) -> (usize, u32) {
         let hash = self.hasher.hash_one(id);
@@ -133,9 +146,7 @@ impl IdTable {
     pub(super) fn acquire(&self, ids: &[&[u8]]) -> Option<Vec<IdHandle>> {
         let places: Vec<_> = ids.iter().map(|id| self.locate(id)).collect();
         let shards = self.shards.read();
-        let guess =
-            |&(shard, hash): &(usize, u32)| Some(handle_of(shard, *shards[shard].table.iter_hash(widen(hash)).next()?));
-        prefetch(&shards, &places.iter().filter_map(guess).collect::<Vec<_>>());
+        prefetch_places(&shards, &places);
         let known =
             |(id, &(shard, hash)): (&&[u8], &(usize, u32))| Some(handle_of(shard, shards[shard].acquire(hash, id)?));
         let mut handles: Vec<_> = ids.iter().zip(&places).map(known).collect();

@@ -19,6 +19,7 @@ use hashbrown::{HashTable, hash_table::Entry};
 use rollcall_presence::{ListKind, UserId};
 use std::{
     hash::{BuildHasher, RandomState},
+    hint::black_box,
     ops::Bound,
     sync::{
         Arc,
@@ -84,6 +85,16 @@ impl Resident {
 
     pub(in crate::state) fn user(&self, id: &[u8]) -> Option<&ResidentUser> {
         self.users.find(self.hasher.hash_one(id), |user| user.id() == id)
+    }
+
+    /// Loads `users` into the CPU's cache. There is a pass for each link of a lookup, so that the misses overlap.
+    pub(in crate::state) fn prefetch(&self, users: &[&UserId], viewers: &[&UserId]) {
+        black_box(users.iter().chain(viewers).fold(0, |bits, id| bits | id.as_bytes()[0]));
+        let hashes: Vec<_> = users.iter().map(|user| self.hasher.hash_one(user.as_bytes())).collect();
+        let guesses: Vec<_> = hashes.into_iter().filter_map(|hash| self.users.iter_hash(hash).next()).collect();
+        black_box(guesses.iter().fold(0, |bits, user| bits | user.reasons()));
+        guesses.into_iter().for_each(ResidentUser::prefetch);
+        self.budget.ids.prefetch(viewers);
     }
 
     /// What `read` finds in the user's rows; the default if there are known to be none.

@@ -13,6 +13,7 @@ use crate::{
 };
 use rollcall_presence::{ListKind, Status, UserId, UserRecord, codec};
 use std::{
+    hint::black_box,
     ops::{ControlFlow, Range},
     sync::atomic::{AtomicU8, AtomicU64, Ordering::Relaxed},
 };
@@ -140,6 +141,20 @@ impl ResidentUser {
 
     pub(super) fn id(&self) -> &[u8] {
         self.strings.get(0)
+    }
+
+    /// Loads the id, the record and the first contacts into the CPU's cache.
+    pub(super) fn prefetch(&self) {
+        const CACHE_LINES: [usize; 7] = [0, 64, 128, 192, 256, 320, 384];
+        if let Some(bytes) = self.strings.packed() {
+            black_box(CACHE_LINES.iter().fold(0, |bits, at| bits | bytes[(bytes.len() - 1).min(*at)]));
+        }
+    }
+
+    /// The stored record, if it has one piece.
+    pub(in crate::state) fn sealed_record(&self) -> Option<&[u8]> {
+        let mut pieces = self.rows_of(UserRowKind::Record as u8);
+        pieces.next().filter(|_| pieces.next().is_none()).map(|row| row.content().1)
     }
 
     fn rows(&self, positions: Range<usize>) -> impl DoubleEndedIterator<Item = ResidentRow<'_>> {

@@ -23,6 +23,7 @@ use rollcall_api::{packed_presence::PackedPresence, wire::EncodedPresence};
 use rollcall_presence::{PartitionId, UserId, partition_of};
 use std::{
     hash::{BuildHasher, RandomState},
+    hint::black_box,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -31,6 +32,8 @@ use std::{
 
 /// The least number of shards of the table: enough that two threads rarely need the same one.
 const SHARDS_MIN: usize = 64;
+/// Lookups that are prefetched together. Each holds its shard meanwhile, and a core overlaps only about ten cache misses.
+pub(super) const PREFETCHED_LOOKUPS: usize = 12;
 
 /// A user that connections of this node watch.
 #[derive(Debug)]
@@ -48,6 +51,14 @@ pub struct Subject {
 const _: () = assert!(size_of::<Subject>() <= 144);
 
 impl Subject {
+    /// Loads subjects and their ids into the CPU's cache. Here the misses overlap, which they cannot do between locks.
+    pub(super) fn prefetch<'a>(subjects: impl Iterator<Item = &'a Arc<Self>> + Clone) {
+        for of in subjects.clone() {
+            black_box((Arc::strong_count(of), of.latest.is_locked(), of.watchers.is_locked(), of.registration()));
+        }
+        black_box(subjects.fold(0, |bits, of| bits | of.user.as_bytes()[0]));
+    }
+
     fn state(&self) -> MutexGuard<'_, LatestPresence> {
         let mut latest = self.latest.lock();
         latest.apply_flag(&self.stale_flag);
@@ -64,6 +75,8 @@ impl Subject {
     /// Marks the subject's state as possibly new for its watchers.
     fn mark(&self, watchers: &Watchers<Outbox>) {
         self.state().expect_readers(watchers.count());
+        // Loads the outboxes into the CPU's cache together.
+        black_box(watchers.iter().take(PREFETCHED_LOOKUPS).filter(|(outbox, _)| outbox.inner.is_locked()).count());
         watchers.iter().for_each(|(outbox, slot)| outbox.mark_changed(slot));
     }
 
@@ -307,9 +320,28 @@ impl Subjects {
 
     /// Locks the shard of a user, and returns the user's hash.
     fn shard(&self, user: &UserId) -> (MutexGuard<'_, Shard>, u64) {
+        let (shard, hash) = self.locate(user);
+        (shard.lock(), hash)
+    }
+
+    fn locate(&self, user: &UserId) -> (&Mutex<Shard>, u64) {
         let (of, hash) = (self.of(partition_of(user, self.partitions)), self.hasher.hash_one(user));
         // A table uses the lowest and the highest bits.
-        (of[(hash >> 32) as usize % of.len()].lock(), hash)
+        (&of[(hash >> 32) as usize % of.len()], hash)
+    }
+
+    /// Prepares the CPU's cache for adding a watcher to the first [`PREFETCHED_LOOKUPS`] of `users`, with a pass for each link of a lookup.
+    /// It skips what is locked, so the order of locks does not matter.
+    pub(super) fn prefetch<'a>(&self, mut users: impl Iterator<Item = &'a UserId> + Clone) {
+        black_box(users.clone().fold(0, |bits, user| bits | user.as_bytes()[0]));
+        let places = [(); PREFETCHED_LOOKUPS].map(|()| users.next().map(|user| self.locate(user)));
+        let shards = places.map(|place| place.and_then(|(shard, hash)| Some((shard.try_lock()?, hash))));
+        let guesses = shards
+            .each_ref()
+            .map(|held| held.as_ref().and_then(|(shard, hash)| shard.subjects.iter_hash(*hash).next()));
+        Subject::prefetch(guesses.iter().flatten().copied());
+        let lists = guesses.map(|subject| subject?.watchers.try_lock());
+        lists.iter().flatten().for_each(|watchers| watchers.prefetch());
     }
 
     fn of(&self, partition: PartitionId) -> &[Mutex<Shard>] {

@@ -8,7 +8,7 @@ use crate::{
         watches::{
             latest::KnownDecisions,
             slot::{Decision, WatchReason},
-            subject::Subject,
+            subject::{PREFETCHED_LOOKUPS, Subject},
             teardown::Teardown,
         },
     },
@@ -119,10 +119,13 @@ impl Watches {
     ) -> Result<(), ServiceError> {
         outbox.reserve(checked.len());
         let mut new = Vec::with_capacity(checked.len());
-        for CheckedUser { user, .. } in checked {
-            let interned = || self.homes.peers().links().interned_id(user);
-            if outbox.add_interned(self.registry.subjects(), user, interned, explicit) {
-                new.push(user);
+        for chunk in checked.chunks(PREFETCHED_LOOKUPS) {
+            self.registry.subjects().prefetch(chunk.iter().map(|of| &of.user));
+            for CheckedUser { user, .. } in chunk {
+                let interned = || self.homes.peers().links().interned_id(user);
+                if outbox.add_interned(self.registry.subjects(), user, interned, explicit) {
+                    new.push(user);
+                }
             }
         }
         let mut granted = self.grants(outbox, checked, revision).await;
@@ -189,8 +192,15 @@ impl Watches {
         let by_partition = pending.chunk_by(|one, other| one.partition == other.partition);
         let parts: Vec<&[PendingWatch]> = by_partition.flat_map(|of| of.chunks(SUBJECTS_PER_REQUEST)).collect();
         let wanted = parts.iter().copied().map(partition_subjects).collect();
-        let store = |index: usize, grants, stale| self.subscribed(outbox, parts[index], grants, stale, revision);
-        Ok(self.homes.subscribe(outbox.viewer(), wanted, &store).await?)
+        let store = |served: Vec<(usize, PartitionGrants)>, stale| {
+            Subject::prefetch(served.iter().flat_map(|(index, _)| parts[*index]).map(|watch| &watch.subject));
+            for (index, grants) in served {
+                self.subscribed(outbox, parts[index], grants, stale, revision);
+            }
+        };
+        self.homes.subscribe(outbox.viewer(), wanted, &store).await?;
+        Subject::prefetch(pending.iter().map(|watch| &watch.subject)); // for the snapshot
+        Ok(())
     }
 
     /// Stores a home's response for `watches`. The viewer's home checked the subjects at `checked_at`.

@@ -82,6 +82,14 @@ impl<T> Watchers<T> {
         few.chain(list.iter().map(|(outbox, slot)| (outbox, *slot)))
     }
 
+    /// Loads a short list into the CPU's cache.
+    pub(super) fn prefetch(&self) {
+        if let Self::Few(pairs) = self {
+            let slot = |pair: Option<&Pair<T>>| pair.map_or(0, |pair| pair.slots[0]);
+            std::hint::black_box(slot(pairs.first()) | slot(pairs.get(pairs.len() / 2)) | slot(pairs.last()));
+        }
+    }
+
     pub(super) fn count(&self) -> usize {
         match self {
             Self::Few(_) => self.iter().count(),

@@ -20,11 +20,16 @@ use tokio::{
 };
 
 const SLICE: Duration = Duration::from_micros(SUBSCRIBE_SLICE_US);
+/// The parts that are prefetched together, and the most users among them. That is a fraction of a slice, and of the CPU's cache.
+const PREFETCHED_PARTS: usize = 16;
+const PREFETCHED_USERS: usize = 64;
 
 /// The subjects of one viewer in one partition, and their place in the response.
 struct Part<'a> {
     viewer: &'a Viewer,
     wanted: &'a PartitionSubjects,
+    /// The leader term that has the watches: from the request, or from an earlier slice.
+    registration: Option<u64>,
     grants: &'a mut Option<PartitionGrants>,
 }
 
@@ -60,7 +65,12 @@ pub(crate) async fn serve_subscribes(
 fn by_partition<'a>(requests: &'a [SubscribeBatch], response: &'a mut [Option<PartitionGrants>]) -> Vec<Part<'a>> {
     let all = requests.iter().flat_map(|of| of.partitions.iter().map(move |wanted| (&of.viewer, wanted)));
     let mut parts = Vec::with_capacity(response.len());
-    parts.extend(all.zip(response).map(|((viewer, wanted), grants)| Part { viewer, wanted, grants }));
+    parts.extend(all.zip(response).map(|((viewer, wanted), grants)| Part {
+        viewer,
+        wanted,
+        registration: wanted.registration,
+        grants,
+    }));
     parts.sort_by_key(|part| part.wanted.partition);
     parts
 }
@@ -75,16 +85,20 @@ fn serve(home: &HomePartition, instance: &NodeInstance, parts: &mut [Part<'_>], 
     let registration = Some(BuildHasherDefault::<DefaultHasher>::default().hash_one(home.leader_term()?));
     // A watch stays in the table of a leader term for as long as the node watches the user. Most subscribes are for users that other
     // connections of the node watch already.
-    let unregistered = parts.iter().map(|part| part.wanted).filter(|wanted| wanted.registration != registration);
+    let unregistered = parts.iter().filter(|part| part.registration != registration).map(|part| part.wanted);
     let users: Vec<_> = unregistered.flat_map(|wanted| &wanted.subjects).map(|subject| subject.user.clone()).collect();
     // The watch is sent before the read, so that the node gets every change that is applied after the read.
     if !users.is_empty() && !home.mailbox.try_watch(instance, users) {
         return None;
     }
+    parts.iter_mut().for_each(|part| part.registration = registration);
     let read = |view: &View<'_>| {
-        let (revision, mut served) = (view.ledger().revision, 0);
+        let (revision, mut served) = (view.ledger().revision, 0_usize);
         while served < parts.len() && (served == 0 || Instant::now() < slice_end) {
-            let Part { viewer, wanted, grants } = &mut parts[served];
+            if served.is_multiple_of(PREFETCHED_PARTS) {
+                prefetch(view, &parts[served..parts.len().min(served + PREFETCHED_PARTS)]);
+            }
+            let Part { viewer, wanted, grants, .. } = &mut parts[served];
             let all: Result<_, _> = wanted.subjects.iter().map(|of| subject_grant(home, view, viewer, of)).collect();
             **grants = all.ok().map(|grants| PartitionGrants { revision, registration, grants });
             served += 1;
@@ -92,6 +106,14 @@ fn serve(home: &HomePartition, instance: &NodeInstance, parts: &mut [Part<'_>], 
         served
     };
     home.group.read(read).ok()
+}
+
+fn prefetch(view: &View<'_>, parts: &[Part<'_>]) {
+    let mut users = Vec::with_capacity(PREFETCHED_USERS);
+    users.extend(parts.iter().flat_map(|part| &part.wanted.subjects).take(PREFETCHED_USERS).map(|of| &of.user));
+    if users.len() > 2 {
+        view.prefetch(&users, &Vec::from_iter(parts.iter().map(|part| &part.viewer.user)));
+    }
 }
 
 fn subject_grant(
