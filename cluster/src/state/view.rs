@@ -244,13 +244,21 @@ impl<'a> View<'a> {
     /// # Errors
     /// When rows cannot be read.
     pub fn deleted_users(&self, since: u64, limit: usize) -> Result<Vec<(u64, UserId)>, ReadError> {
-        let rows = &self.state.rows;
         let (from, to) = (key::deleted(since.saturating_add(1)), key::after(&key::deleted_rows()));
-        let deleted = rows.scan(&from, &to).take(limit).map(|row| {
-            let (key, sealed) = row?;
-            Ok((key::deletion_of(&key).unwrap_or_default(), rows.decode::<DeletedUser>(&sealed)?.user))
-        });
-        deleted.collect()
+        self.state.rows.scan(&from, &to).take(limit).map(|row| self.deletion(row?)).collect()
+    }
+
+    /// The same for the last `limit` deletions, newest first.
+    ///
+    /// # Errors
+    /// When rows cannot be read.
+    pub fn last_deleted_users(&self, limit: usize) -> Result<Vec<(u64, UserId)>, ReadError> {
+        let (from, to) = (key::deleted(1), key::after(&key::deleted_rows()));
+        self.state.rows.scan_back(&from, &to).take(limit).map(|row| self.deletion(row?)).collect()
+    }
+
+    fn deletion(&self, (key, sealed): (Vec<u8>, Vec<u8>)) -> Result<(u64, UserId), ReadError> {
+        Ok((key::deletion_of(&key).unwrap_or_default(), self.state.rows.decode::<DeletedUser>(&sealed)?.user))
     }
 
     /// The revision of the newest deletion whose record was dropped, or 0. A client that has only seen earlier revisions must start over.

@@ -3,7 +3,7 @@
 use super::homes::Homes;
 use crate::{
     base::limits::SYNC_RETRY_MS,
-    wire::change_feed::{ChangesReply, ChangesRequest},
+    wire::change_feed::{ChangesReply, ChangesRequest, PROTOCOL_WITH_DELETION_PAGES},
 };
 use rollcall_presence::{PartitionId, PublicPresence, UserId};
 use std::time::Duration;
@@ -13,6 +13,8 @@ use std::time::Duration;
 enum Progress {
     /// Everything up to this revision.
     Complete(u64),
+    /// The users who were deleted since a revision are listed up to `after`. The changed ones follow.
+    Deletions { since: u64, after: u64 },
     /// The users who have changed since a revision are being listed.
     Listing {
         since: u64,
@@ -58,7 +60,7 @@ impl ChangesFollower {
     /// Waits for the next event.
     pub(crate) async fn next(&mut self, homes: &Homes) -> PartitionEvent {
         loop {
-            let was_listing = matches!(self.progress, Progress::Listing { .. });
+            let was_listing = !matches!(self.progress, Progress::Complete(_));
             match self.poll(homes).await {
                 Some(PartitionEvent::Changed { presences, .. }) if presences.is_empty() && !was_listing => {}
                 Some(event) => return event,
@@ -71,6 +73,10 @@ impl ChangesFollower {
     pub(crate) async fn poll(&mut self, homes: &Homes) -> Option<PartitionEvent> {
         let request = match &self.progress {
             Progress::Complete(revision) => ChangesRequest::After(*revision),
+            Progress::Deletions { since, .. } if homes.peers().protocol_version() < PROTOCOL_WITH_DELETION_PAGES => {
+                ChangesRequest::Since { revision: *since, after: None, is_shown: false }
+            }
+            Progress::Deletions { since, after } => ChangesRequest::Deletions { revision: *since, after: *after },
             Progress::Listing { since, is_shown, after, .. } => {
                 ChangesRequest::Since { revision: *since, after: after.clone(), is_shown: *is_shown }
             }
@@ -79,9 +85,15 @@ impl ChangesFollower {
             Ok(ChangesReply::Changed { presences, up_to, next }) => {
                 return Some(PartitionEvent::Changed { presences, up_to: self.advance(up_to, next) });
             }
+            Ok(ChangesReply::Deleted { presences, last }) => {
+                if let Progress::Deletions { after, .. } = &mut self.progress {
+                    *after = last;
+                }
+                return Some(PartitionEvent::Changed { presences, up_to: None });
+            }
             Ok(ChangesReply::Evicted) => {
                 if let Progress::Complete(since) = self.progress {
-                    self.progress = Progress::Listing { since, is_shown: false, after: None, up_to: None };
+                    self.progress = Progress::Deletions { since, after: since };
                 }
             }
             Ok(ChangesReply::Unknown) => return Some(PartitionEvent::Unknown),
@@ -95,17 +107,13 @@ impl ChangesFollower {
 
     /// Advances past a response. Returns the revision up to which everything is delivered.
     fn advance(&mut self, up_to: u64, next: Option<UserId>) -> Option<u64> {
-        let (progress, reached) = match self.progress {
-            Progress::Complete(_) => (Progress::Complete(up_to), Some(up_to)),
-            Progress::Listing { since, is_shown, up_to: began, .. } => {
-                let began = began.unwrap_or(up_to);
-                match next {
-                    Some(_) => (Progress::Listing { since, is_shown, after: next, up_to: Some(began) }, None),
-                    None => (Progress::Complete(began), Some(began)),
-                }
-            }
+        let (since, is_shown, began) = match self.progress {
+            Progress::Complete(since) | Progress::Deletions { since, .. } => (since, false, up_to),
+            Progress::Listing { since, is_shown, up_to: began, .. } => (since, is_shown, began.unwrap_or(up_to)),
         };
-        self.progress = progress;
+        let reached = next.is_none().then_some(began);
+        self.progress =
+            reached.map_or(Progress::Listing { since, is_shown, after: next, up_to: Some(began) }, Progress::Complete);
         reached
     }
 }

@@ -8,6 +8,9 @@ use rollcall_presence::{
     webhook::{WebhookState, WebhookUpdate},
 };
 
+/// From this protocol version on, deleted users are listed in pages.
+pub(crate) const PROTOCOL_WITH_DELETION_PAGES: u16 = 8;
+
 /// A request to a home about the changes of its users.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum ChangesRequest {
@@ -48,6 +51,13 @@ pub enum ChangesRequest {
         /// The webhook's name.
         webhook: String,
     },
+    /// The next page of deleted users. If they do not fill one, the response is the first page of `Since` with the remaining ones.
+    Deletions {
+        /// That of `Since`.
+        revision: u64,
+        /// Only deletions after this revision.
+        after: u64,
+    },
 }
 
 /// The response of a home.
@@ -70,4 +80,11 @@ pub enum ChangesReply {
     Unknown,
     /// To `WebhookState`: the state, and the rooms that the partition records for the webhook.
     WebhookState(Box<(WebhookState, NamedRooms)>),
+    /// To `Deletions`: a full page.
+    Deleted {
+        /// The latest states of the users.
+        presences: Vec<PublicPresence>,
+        /// The revision of the last deletion.
+        last: u64,
+    },
 }

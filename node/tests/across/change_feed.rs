@@ -10,9 +10,9 @@ use rollcall_api::{
     change_feed::{FeedPosition, FeedStart},
     service::PresenceService,
 };
-use rollcall_node::base::limits::CHANGES_KEPT;
+use rollcall_node::base::limits::{CHANGES_KEPT, SUBJECTS_PER_REQUEST};
 use rollcall_presence::{Intent, PartitionId, UserId, partition_of};
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 const PARTITION: PartitionId = PartitionId(0);
 const BUSY_USERS: usize = 100;
@@ -53,5 +53,33 @@ async fn a_reader_that_falls_behind_gets_the_changed_users_without_a_scan() {
     stage.make_home(PARTITION, 1);
     let (_, scanned) = catch_up(&stage, FeedStart::Position(position)).await;
     assert_eq!((scanned, scans(1)), (changed, 1), "a new home finds the same changes in the store");
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deletions_come_in_pages_once_all_nodes_can_read_them() {
+    const PAGE: usize = SUBJECTS_PER_REQUEST;
+    let stage = Stage::new().await;
+    let (position, _) = catch_up(&stage, FeedStart::Now).await;
+    let users = (0..).map(|n| UserId::new(&format!("user{n}")).unwrap());
+    let users: Vec<_> = users.filter(|user| partition_of(user, PARTITIONS) == PARTITION).take(PAGE + 3).collect();
+    let write = async |user: &UserId, intent| stage.service(0).write(user, intent, None).await.unwrap();
+    for (users, intent) in [(&users[..], open()), (&users[1..], Intent::DeleteUser)] {
+        for chunk in users.chunks(BUSY_USERS) {
+            join_all(chunk.iter().map(|user| write(user, intent.clone()))).await;
+        }
+    }
+    stage.make_home(PARTITION, 1);
+    for (protocol, expected) in [(8, vec![PAGE, 3]), (7, vec![PAGE + 3])] {
+        stage.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = protocol);
+        let mut feed = stage.service(2).change_feed(FeedStart::Position(position.clone())).await.unwrap();
+        let (mut pages, mut revision) = (Vec::new(), position.revisions[0]);
+        while revision == position.revisions[0] {
+            let update = tokio::time::timeout(DEADLINE, feed.next()).await.unwrap().unwrap();
+            pages.extend(Some(update.presences.len()).filter(|count| *count > 0));
+            revision = update.position.revisions[0];
+        }
+        assert_eq!(pages, expected, "protocol version {protocol}");
+    }
     stage.end().await;
 }

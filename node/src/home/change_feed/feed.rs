@@ -22,6 +22,11 @@ use std::{
     time::Duration,
 };
 
+/// The latest deletions among which a user's is searched: a millisecond or two, during which no entry can be applied.
+const SEARCHED_DELETIONS: usize = 1_024;
+/// The deletions that fit a peer frame beside a page of changes. With more, a reader that does not request them in pages starts over.
+const UNPAGED_DELETIONS_MAX: usize = 10_000;
+
 /// The presence of a user as it is now. One without a record was deleted with the change that led to `revision`.
 fn presence_at(view: &View<'_>, user: &UserId, revision: u64) -> Result<PublicPresence, ReadError> {
     Ok(match view.record(user)? {
@@ -59,20 +64,23 @@ impl ChangeFeed {
                 ChangesReply::WebhookState(Box::new((self.webhooks.webhook_state(&webhook)?, rooms)))
             }
             ChangesRequest::Since { revision, after, is_shown } => {
-                self.changed_since(revision, after, is_shown).await?
+                self.changed_since(revision, after, is_shown, None).await?
+            }
+            ChangesRequest::Deletions { revision, after } => {
+                self.changed_since(revision, None, false, Some(after)).await?
             }
         };
         Ok(HomeReply::Changes(Box::new(reply)))
     }
 
-    /// The current presences of `users`. A deleted user has the version of the deletion, or the current revision once that is forgotten.
+    /// The current presences of `users`. A deleted user has the version of the deletion, or the current revision if that is not recent.
     pub(crate) fn current_presences(&self, users: &[UserId]) -> Result<Vec<PublicPresence>, HomeError> {
         let read = |view: &View<'_>| -> Result<Vec<PublicPresence>, ReadError> {
             let mut presences = users.iter().map(|user| presence_at(view, user, 0)).collect::<Result<Vec<_>, _>>()?;
             if presences.iter().any(|presence| presence.version == 0) {
-                let deleted = view.deleted_users(0, usize::MAX)?;
+                let deleted = view.last_deleted_users(SEARCHED_DELETIONS)?;
                 for presence in presences.iter_mut().filter(|presence| presence.version == 0) {
-                    let deletion = deleted.iter().rfind(|(_, user)| *user == presence.user);
+                    let deletion = deleted.iter().find(|(_, user)| *user == presence.user);
                     presence.version = deletion.map_or(view.ledger().revision, |(revision, _)| *revision);
                 }
             }
@@ -124,12 +132,13 @@ impl ChangeFeed {
     }
 
     /// A page of the users that have changed since `revision`, in the order of their ids. With `is_shown`, only users that are not offline.
-    /// The first page also has deleted users.
+    /// The first page also has deleted users. For a reader that has them up to `deleted_after`, it may have nothing else.
     async fn changed_since(
         &self,
         revision: u64,
         after: Option<UserId>,
         is_shown: bool,
+        deleted_after: Option<u64>,
     ) -> Result<ChangesReply, HomeError> {
         // `up_to` is determined before anything is read from the store, so that what is read includes it.
         let from = after.clone();
@@ -139,16 +148,18 @@ impl ChangeFeed {
         });
         let page = page.await?;
         let up_to = page.as_ref().map_or_else(|| self.revision(), |page| Ok(page.up_to))?;
+        let (mut presences, mut unfinished) = (Vec::new(), None);
         // A client that requests all shown users starts over, so it needs no deletions.
+        if after.is_none() && !is_shown {
+            let limit = if deleted_after.is_some() { SUBJECTS_PER_REQUEST } else { UNPAGED_DELETIONS_MAX };
+            (presences, unfinished) = self.read_deletions(deleted_after.unwrap_or(revision), limit).await?;
+        }
+        // Only now, because deletions may be forgotten between two steps.
         if !is_shown && !self.is_known_since(revision)? {
             return Ok(ChangesReply::Unknown);
         }
-        let mut presences = Vec::new();
-        if after.is_none() && !is_shown {
-            presences = self.replica.group.read(|view| {
-                let gone = view.deleted_users(revision, usize::MAX)?;
-                gone.iter().map(|(revision, user)| presence_at(view, user, *revision)).collect::<Result<Vec<_>, _>>()
-            })??;
+        if let Some(last) = unfinished {
+            return Ok(deleted_after.map_or(ChangesReply::Unknown, |_| ChangesReply::Deleted { presences, last }));
         }
         let next = match page {
             Some(page) => {
@@ -158,6 +169,30 @@ impl ChangeFeed {
             None => self.scan(revision, after, is_shown, &mut presences).await?,
         };
         Ok(ChangesReply::Changed { presences, up_to, next })
+    }
+
+    /// The presences of up to `limit` users who were deleted after a revision. If there may be more, also the revision of the last.
+    async fn read_deletions(
+        &self,
+        mut after: u64,
+        limit: usize,
+    ) -> Result<(Vec<PublicPresence>, Option<u64>), HomeError> {
+        let mut presences = Vec::new();
+        while presences.len() < limit {
+            let wanted = limit.min(presences.len() + CHANGES_STEP_USERS);
+            self.replica.group.read(|view| {
+                for (revision, user) in view.deleted_users(after, wanted - presences.len())? {
+                    presences.push(presence_at(view, &user, revision)?);
+                    after = revision;
+                }
+                Ok::<_, ReadError>(())
+            })??;
+            if presences.len() < wanted {
+                return Ok((presences, None));
+            }
+            tokio::task::yield_now().await;
+        }
+        Ok((presences, Some(after)))
     }
 
     /// Appends the presences of `users`. One that was deleted in the meantime is skipped: the deletion is a later change.
