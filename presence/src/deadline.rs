@@ -79,6 +79,12 @@ impl<K: Ord + Clone> Deadlines<K> {
         now.saturating_sub(self.shift_ms)
     }
 
+    /// The earliest deadline.
+    #[must_use]
+    pub fn first(&self) -> Option<u64> {
+        self.by_time.first().map(|(at, _)| at.saturating_add(self.shift_ms))
+    }
+
     /// How many deadlines are set.
     #[must_use]
     pub fn len(&self) -> usize {

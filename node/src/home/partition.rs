@@ -6,7 +6,7 @@
 pub use super::nodes::{HomeConfig, Nodes};
 
 use super::{
-    actors::{mailbox::Mailbox, messages::PartitionMsg},
+    actors::{mailbox::Mailbox, messages::PartitionMsg, tick_schedule::TickSchedule},
     change_feed::feed::ChangeFeed,
     effective_settings::EffectiveSettings,
     raft_group::RaftGroup,
@@ -51,6 +51,7 @@ pub struct HomePartition {
     /// Runs on followers too: a new home must know of a recent jump.
     clock_jumps: Mutex<ClockJumpDetector>,
     pub(super) reported: Mutex<ReportedLastSeen>,
+    pub(super) ticks: TickSchedule,
     pub(super) user_actors: AtomicUsize,
 }
 
@@ -84,6 +85,7 @@ impl HomePartition {
             terms: AtomicU64::new(0),
             clock_jumps: Mutex::default(),
             reported: Mutex::default(),
+            ticks: TickSchedule::default(),
             user_actors: AtomicUsize::new(0),
         })
     }
@@ -138,7 +140,8 @@ impl HomePartition {
         let Moment { unix_ms, monotonic_ms } = self.now();
         let is_trusted = self.clock_jumps.lock().is_trusted(unix_ms, monotonic_ms, self.clock.is_confirmed());
         // A follower's actor has no timers.
-        if self.term().is_some() || self.mailbox.has_watch_changes() {
+        let is_due = self.term().is_some() && (self.ticks.admit(unix_ms, monotonic_ms) || !self.group.is_confirmed());
+        if is_due || self.mailbox.has_watch_changes() {
             self.mailbox.post(PartitionMsg::Tick { unix_ms, monotonic_ms, is_trusted });
         }
     }
@@ -146,7 +149,7 @@ impl HomePartition {
     /// Checks whether this home can receive liveness signals. It cannot while it is unable to confirm its lease, and that time does not
     /// count as silence. Call it every [`QUORUM_CHECK_MS`](crate::base::limits::QUORUM_CHECK_MS).
     pub async fn check_quorum(&self) {
-        if self.term().is_none() {
+        if self.term().is_none() || self.ticks.is_idle() {
             return;
         }
         let has_timers = match self.mailbox.ask(|state, _| state.sessions.has_timers()).await {
@@ -162,6 +165,7 @@ impl HomePartition {
     /// the store, and looks only at the sessions of those nodes.
     pub fn sweep(&self) {
         self.mailbox.event(TermEvent::Sweep);
+        self.ticks.request_tick(); // it looks for the gateways of dead nodes
     }
 
     /// Until when the partition is known to have been alive. At its home that is usually now. At a replica it is what the home reported

@@ -5,10 +5,11 @@ use super::{
     expiry_window::ExpiryWindow,
     messages::{Condition, Envelope, Heartbeat, LeaderMsg, PartitionMsg, UserMsg, WatchChange},
     responder::Responder,
+    tick_schedule::ALWAYS,
     user_actors::UserActors,
 };
 use crate::{
-    base::limits::{LEASE_LAPSE_MS, TERM_REMINDER_MS, TIMER_RETRY_MS},
+    base::limits::{LEASE_LAPSE_MS, TERM_REMINDER_MS, TICK_MS, TIMER_RETRY_MS},
     home::{
         background::drop_in_background,
         nodes::Nodes,
@@ -25,7 +26,8 @@ use crate::{
 use ractor::{ActorId, ActorRef};
 use rollcall_cluster::{ReadError, View, spawn_boxed};
 use rollcall_presence::{
-    ConnectionRef, Intent, Rejection, SessionKind, UserId, UserRecord, displacement::Opening, gateway::StreamCommand,
+    ConnectionRef, Intent, Rejection, SessionKind, UnixMs, UserId, UserRecord, displacement::Opening,
+    gateway::StreamCommand,
 };
 use std::{sync::Arc, time::Duration};
 
@@ -44,7 +46,9 @@ pub(super) struct Leader {
     recovered_up_to: Option<UserId>,
     /// Limits the sessions whose expiry is not committed yet. Each has an actor, so a mass expiry must not outrun the disk.
     ending: ExpiryWindow,
-    /// When to notify the nodes unless the read lease is renewed. `None` until this term has held it.
+    /// Whether it held the read lease at the last tick. No tick is skipped without it.
+    had_lease: bool,
+    /// When to notify the nodes that the read lease has lapsed. `None` unless this term has held and lost it.
     report_lapse_at: Option<u64>,
 }
 
@@ -85,7 +89,8 @@ impl Leader {
             users: UserActors::new(home.clone(), leader_term.clone(), actor.get_cell(), now.monotonic_ms),
             recovered_up_to: None,
             ending: ExpiryWindow::new(now.monotonic_ms),
-            report_lapse_at: home.group.is_confirmed().then_some(now.monotonic_ms + LEASE_LAPSE_MS),
+            had_lease: home.group.is_confirmed(),
+            report_lapse_at: None,
         };
         // Before any user, because a stream without a lease ends at once.
         for lease in leases {
@@ -219,6 +224,14 @@ impl Leader {
         }
     }
 
+    /// From when this term needs every tick.
+    pub(super) fn due_at(&self) -> UnixMs {
+        let TermState { rooms, sessions, .. } = &self.state;
+        let ever = Moment { unix_ms: UnixMs::MAX, monotonic_ms: u64::MAX };
+        let has_room_work = rooms.is_due(ever) || !rooms.gateways.awaited().is_empty();
+        sessions.idle_until().filter(|_| self.had_lease && !has_room_work).unwrap_or(ALWAYS)
+    }
+
     pub(super) fn tick(&mut self, is_clock_trusted: bool, now: Moment) {
         for user in self.users.passivate_idle(now.monotonic_ms) {
             self.restart_user(user);
@@ -230,8 +243,7 @@ impl Leader {
             self.nodes.lease_lapsed(self.home.id());
         }
         // Nodes route to the sender of a term, and a home that has lost its lease may have been deposed.
-        let has_lost_lease = self.report_lapse_at.is_some() && !self.home.group.is_confirmed();
-        if !has_lost_lease && self.state.rooms.take_reminder(now) {
+        if self.report_lapse_at.is_none() && self.state.rooms.take_reminder(now) {
             self.nodes.term_started(self.home.id(), self.state.leader_term());
         }
     }
@@ -240,7 +252,9 @@ impl Leader {
     /// otherwise notice only at their next periodic comparison.
     fn take_lease_lapse(&mut self, now_ms: u64) -> bool {
         if self.home.group.is_confirmed() {
-            self.report_lapse_at = Some(now_ms + LEASE_LAPSE_MS);
+            (self.had_lease, self.report_lapse_at) = (true, None);
+        } else if std::mem::take(&mut self.had_lease) {
+            self.report_lapse_at = Some(now_ms + LEASE_LAPSE_MS - TICK_MS);
         }
         let is_due = self.report_lapse_at.is_some_and(|at| at <= now_ms);
         if is_due {

@@ -8,5 +8,6 @@ pub mod messages;
 pub mod partition_actor;
 pub(crate) mod responder;
 pub mod supervisor;
+pub(super) mod tick_schedule;
 mod user_actor;
 mod user_actors;

@@ -5,7 +5,7 @@
 //! - Entries are published in log order, and before the responses to their writes, which pass through the mailbox too.
 //! - An unsubscribe takes effect before a later subscribe, and batches leave in the order of their numbers.
 
-use super::{leader::Leader, messages::PartitionMsg};
+use super::{leader::Leader, messages::PartitionMsg, tick_schedule::ALWAYS};
 use crate::home::{nodes::Nodes, partition::HomePartition, rooms::Moment};
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use rollcall_cluster::{panic_text, spawn_boxed};
@@ -108,12 +108,14 @@ impl PartitionState {
         }
     }
 
-    /// Runs `work`. If it fails or panics, the leader term has ended by the time the supervisor starts another actor.
+    /// Runs `work`, and publishes when a tick is due. If it fails or panics, the leader term has ended by the time the supervisor starts
+    /// another actor.
     fn end_term_on_failure(
         &mut self,
         work: impl FnOnce(&mut Self) -> Result<(), String>,
     ) -> Result<(), ActorProcessingErr> {
         let result = catch_unwind(AssertUnwindSafe(|| work(self)));
+        self.home.ticks.set_due(self.leader.as_ref().map_or(ALWAYS, Leader::due_at));
         result.unwrap_or_else(|panic| Err(panic_text(&*panic).to_string())).map_err(|reason| {
             self.end_term();
             reason.into()
