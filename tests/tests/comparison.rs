@@ -39,8 +39,9 @@ async fn the_comparison_measures_every_row() {
         let value = row.value().expect("a value of Rollcall");
         // Nothing may have been skipped, and twelve people may fit into memory that the node has already. They may also
         // connect within one tick of the CPU clock.
-        let may_be_nothing =
-            ["skipped", "elections", "memory", "CPU time per connection"].iter().any(|row| what.starts_with(row));
+        let may_be_nothing = ["skipped", "elections", "disk reads", "memory", "CPU time per connection"]
+            .iter()
+            .any(|row| what.starts_with(row));
         assert!(value.is_finite() && (value > 0.0 || may_be_nothing), "{what}: {value}");
         assert!(printed.contains(what), "{printed}");
         let has_floor = row.figure.beside == "a bare loop" || row.figure.beside == "an empty route";

@@ -11,6 +11,9 @@ use super::{
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
+/// Writes per user beyond the length of a full history. Being random, they leave the users at different distances from their next trim.
+const SURPLUS_WRITES: usize = 96;
+
 fn per_s(connections: usize) -> Figure {
     let what = format!("write throughput, {connections} connections");
     Figure { what, unit: "/s", beside: "etcd" }
@@ -24,14 +27,28 @@ fn latency(percentile: &str, connections: usize) -> Figure {
 /// Changes as fast as they are answered, each to a random one of the stored users.
 pub(super) async fn writes(plan: &Plan, table: &mut Table) {
     let duration = format!("{}s", plan.time.as_secs());
-    let nodes = Nodes::start_with(3, plan, &[("presence.session_ttl_ms", LONG_SESSION_TTL_MS)]).await;
+    let history = plan.full_history.map(|entries| entries.to_string());
+    let mut settings = vec![("presence.session_ttl_ms", LONG_SESSION_TTL_MS)];
+    settings.extend(history.as_deref().map(|entries| ("limits.history_entries", entries)));
+    let nodes = Nodes::start_with(3, plan, &settings).await;
     let (users, preloading) = (plan.stored_users.to_string(), *plan.connections.last().expect("a number"));
     nodes.bench(&["--load", "sessions", "--users", &users, "--keep", "--connections", &preloading.to_string()]).await;
-    for connections in &plan.connections {
+    let write = async |connections: usize| {
         let count = connections.to_string();
         let args = ["--load", "writes", "--users", &users, "--reuse", "--connections", &count, "--duration", &duration];
-        let terms = nodes.terms().await;
-        let done = nodes.bench(&args).await;
+        nodes.bench(&args).await
+    };
+    let mut missing = plan.full_history.map_or(0, |entries| (entries + SURPLUS_WRITES) * plan.stored_users);
+    while missing > 0 {
+        eprintln!("  filling the histories: {missing} writes left");
+        missing = missing.saturating_sub(write(preloading).await.figure("/answered/count") as usize);
+    }
+    for connections in &plan.connections {
+        let (terms, reads) = (nodes.terms().await, nodes.disk_reads().await);
+        let done = write(*connections).await;
+        let what = format!("disk reads per 1,000 writes and node, {connections} connections");
+        let reads = (nodes.disk_reads().await - reads) as f64 / 3.0;
+        table.ours(&Figure { what, unit: "", beside: "" }, 1_000.0 * reads / done.figure("/answered/count"));
         let what = format!("elections and leadership transfers, {connections} connections");
         table.ours(&Figure { what, unit: "", beside: "" }, (nodes.terms().await - terms) as f64);
         table.ours(&per_s(*connections), done.figure("/answered/per_s"));

@@ -117,6 +117,8 @@ pub(crate) struct Plan {
     pub(crate) connections: Vec<usize>,
     /// The users that those connections write to at random, and the keys of etcd.
     pub(crate) stored_users: usize,
+    /// If set, each of those users has a full history of this length.
+    pub(crate) full_history: Option<usize>,
     /// How many people change in turn where the cost of a change is measured.
     pub(crate) people: usize,
     /// Changes a second there.
@@ -145,6 +147,7 @@ impl Plan {
             connect_nodes: 1,
             connections: vec![64, 256, 1_024],
             stored_users: 200_000,
+            full_history: None,
             people: 1_000,
             changes_per_s: 300,
             kills: 20,

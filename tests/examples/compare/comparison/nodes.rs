@@ -15,8 +15,6 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-/// The default of a new cluster.
-const PARTITIONS: usize = 32;
 /// The largest `presence.session_ttl_ms`, for populations that send no heartbeats.
 pub(super) const LONG_SESSION_TTL_MS: &str = "86400000";
 
@@ -58,7 +56,7 @@ impl Nodes {
 
     /// Like [`start`](Self::start), with these settings changed.
     pub(super) async fn start_with(count: usize, plan: &Plan, settings: &[(&str, &str)]) -> Self {
-        let usual = ProcessCluster::plan(count).set("cluster.partitions", PARTITIONS);
+        let usual = ProcessCluster::plan(count).set("cluster.partitions", plan.scale.partitions);
         let cluster = settings.iter().fold(usual, |cluster, (name, value)| cluster.set(name, value)).start().await;
         sleep(plan.settling).await;
         Self { cluster, load: plan.load.clone() }
@@ -71,6 +69,15 @@ impl Nodes {
             .await
             .terms()
             .expect("a term for each leader")
+    }
+
+    /// The reads of all nodes' state stores.
+    pub(super) async fn disk_reads(&self) -> u64 {
+        let mut reads = 0;
+        for at in self.cluster.running() {
+            reads += self.cluster.node(at).metric("rollcall_state_disk_reads_total").await;
+        }
+        reads
     }
 
     fn processes(&self) -> Vec<u32> {
