@@ -337,6 +337,7 @@ fn webhook_requests_have_pinned_bytes() {
     let node = leader_term().instance.node;
     assert_eq!(sealed(ChangesRequest::ClaimReset { webhook: "w".into(), node }), "000514060177026e310301");
     assert_eq!(sealed(ChangesRequest::WebhookState { webhook: "w".into() }), "0005140701770301");
+    assert_eq!(sealed(ChangesRequest::Deletions { revision: 1, after: 2 }), "0005140801020301");
 }
 
 #[test]

@@ -57,6 +57,9 @@ struct Options {
     /// Stored users of `writes` [default: 200000]
     #[arg(long)]
     write_users: Option<usize>,
+    /// Limit histories to this length in `writes`, and fill them first. Below 32, every write trims
+    #[arg(long, value_name = "ENTRIES")]
+    write_history: Option<usize>,
     /// How often a node is killed
     #[arg(long, default_value_t = 20)]
     kills: usize,
@@ -83,6 +86,7 @@ async fn main() {
         delivery_rates,
         write_connections,
         write_users,
+        write_history,
         kills,
         alone,
         scale,
@@ -97,6 +101,7 @@ async fn main() {
     plan.delivery_rates = delivery_rates.unwrap_or(plan.delivery_rates);
     plan.connections = write_connections.unwrap_or(plan.connections);
     plan.stored_users = write_users.unwrap_or(plan.stored_users);
+    plan.full_history = write_history;
     plan.load = load.map_or(plan.load, |file| fs::canonicalize(file).expect("the program that makes the load"));
     let table = compare(&plan, &scenarios).await;
     println!("{table}");

@@ -301,6 +301,11 @@ impl Sessions {
         self.timers.contains(&slot)
     }
 
+    /// Until when a [`tick`](Self::tick) has nothing to do. `None` while session timers run or are paused.
+    pub(crate) fn idle_until(&self) -> Option<UnixMs> {
+        (self.has_quorum && !self.has_timers()).then(|| self.expiries.first().unwrap_or(UnixMs::MAX))
+    }
+
     /// Whether any session has a timer.
     pub(crate) fn has_timers(&self) -> bool {
         !self.timers.is_empty()

@@ -73,9 +73,9 @@ pub(crate) struct ScalePlan {
     /// Contacts of each of them
     #[arg(long, default_value_t = 0)]
     contacts: usize,
-    /// Partitions of the large cluster, and of the one for history
+    /// Partitions of the measured cluster
     #[arg(long, default_value_t = 32)]
-    partitions: u16,
+    pub(super) partitions: u16,
     /// Connections of the load generator
     #[arg(long, default_value_t = 256)]
     connections: usize,
