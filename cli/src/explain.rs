@@ -8,6 +8,7 @@ use super::{
     failure::Failure,
     terminal,
 };
+use chrono::DateTime;
 use rollcall_client::{Client, ClientError, Presence, Status};
 use rollcall_presence::GroupId;
 use serde::{Deserialize, de::IgnoredAny};
@@ -48,6 +49,27 @@ struct History {
     entries: Vec<IgnoredAny>,
 }
 
+#[derive(Deserialize)]
+struct Dnd {
+    active: bool,
+    until: Option<i64>,
+    snooze_until: Option<i64>,
+    schedule: Option<Schedule>,
+}
+
+#[derive(Deserialize)]
+struct Schedule {
+    time_zone: String,
+    periods: Vec<Period>,
+}
+
+#[derive(Deserialize)]
+struct Period {
+    days: Vec<String>,
+    from: String,
+    to: String,
+}
+
 /// Prints the explanation.
 pub(crate) async fn run(options: &ExplainOptions) -> Result<(), Failure> {
     let client = Client::new(client::server(&options.client)?, Credentials::of(&options.client)?.service_tokens())?;
@@ -66,6 +88,11 @@ pub(crate) async fn run(options: &ExplainOptions) -> Result<(), Failure> {
     lines.extend(permission(viewer, user, &forward, &reverse));
     let history: History = client.read(&client.get(&format!("/v1/users/{user}/history?limit=1")).await?)?;
     lines.extend(state(user, &forward, &history));
+    match client.get(&format!("/v1/users/{user}/dnd")).await.and_then(|text| client.read(&text)) {
+        Ok(dnd) => lines.extend(do_not_disturb(user, dnd)),
+        Err(ClientError::Refused { status: 404, .. }) => {} // a release without quiet hours
+        Err(error) => terminal::note(&format!("cannot read the quiet hours of {user}: {error}")),
+    }
     for id in [user].into_iter().chain((viewer != user).then_some(viewer)) {
         match client.get(&format!("/v1/users/{id}/ban")).await.and_then(|text| client.read(&text)) {
             Ok(Ban { banned: true }) => {
@@ -121,6 +148,26 @@ fn permission(viewer: &str, user: &str, forward: &Visibility<'_>, reverse: &Visi
             "{user} is not in {viewer}'s contacts, so a client that watches only those does not list {user}. To make it \
              mutual: PUT /v1/users/{viewer}/contacts/{user}"
         ));
+    }
+    lines
+}
+
+/// The user's quiet hours, and whether they or a snooze apply now.
+fn do_not_disturb(user: &str, dnd: Dnd) -> Vec<String> {
+    let mut lines = Vec::new();
+    if let Some(Schedule { time_zone, periods }) = dnd.schedule {
+        let periods = periods.iter().map(|Period { days, from, to }| format!("{} {from}-{to}", days.join(",")));
+        lines.push(format!(
+            "{user} has a schedule of quiet hours in {time_zone}: {}",
+            Vec::from_iter(periods).join("; ")
+        ));
+    }
+    if dnd.active {
+        let cause = if dnd.snooze_until.is_some() { "a snooze" } else { "quiet hours" };
+        let until = dnd.until.and_then(DateTime::from_timestamp_millis);
+        let until = until.map(|at| format!(" until {}", at.format("%F %R UTC"))).unwrap_or_default();
+        lines
+            .push(format!("Do not disturb is on{until}, because of {cause}. To end that: DELETE /v1/users/{user}/dnd"));
     }
     lines
 }

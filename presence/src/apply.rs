@@ -3,11 +3,13 @@
 //! The result depends only on the arguments, so it is the same on every replica. A rejected command changes nothing. The version
 //! increases exactly when the bytes of the public presence change.
 
+mod dnd;
 pub(crate) mod gateway;
 mod groups;
 mod history_entries;
 mod last_session;
 mod lists;
+mod manual_status;
 mod profile;
 mod restore;
 mod restrictions;
@@ -16,7 +18,7 @@ mod time_correction;
 
 use crate::{
     PROTOCOL_WITH_FULL_SWEEP, UnixMs,
-    command::{Command, EndCause, Intent, ListKind, Policy},
+    command::{Command, Intent, ListKind, Policy},
     displacement::Displaceable,
     gateway::Lease,
     groups::UserGroups,
@@ -125,6 +127,8 @@ pub fn apply(
     let reply = transaction.execute(intent);
     if reply.is_err() {
         transaction.undo_time_correction(before.as_ref());
+    } else {
+        transaction.update_dnd();
     }
     if let Some(RestoreFloor { version, latest }) = transaction.restore_floor {
         ledger.advance_past(version, latest);
@@ -267,9 +271,11 @@ impl<R: Relations> Transaction<'_, R> {
             Intent::OpenSession { .. } | Intent::OpenSessionWithStatus { .. } | Intent::OpenSessionWithMeta(..) => {
                 self.open(intent)
             }
-            Intent::OpenDisplacing(opening, displaceable) => {
-                self.displaceable.clone_from(displaceable);
-                self.execute(&(**opening).clone().into())
+            Intent::OpenDisplacing(opening, displaceable) => self.open_displacing(opening, displaceable),
+            Intent::OpenWithDnd(opening, displaceable, window) => {
+                let reply = self.open_displacing(opening, displaceable)?;
+                self.advance_dnd(window);
+                Ok(reply)
             }
             Intent::Stream(stream, command) => self.execute_for_stream(*stream, (**command).clone()),
             Intent::UpdateSession(session, update) => self.change_session(session, (**update).clone()),
@@ -284,28 +290,19 @@ impl<R: Relations> Transaction<'_, R> {
             Intent::EndSession { session, attachment, cause, last_contact } => {
                 self.end(session, *attachment, *cause, *last_contact)
             }
-            Intent::EndByConnection { held_by, last_contact } => {
-                let held = self.record.sessions.iter().find(|s| s.held_by.as_ref() == Some(held_by));
-                match held.map(|s| s.id.clone()) {
-                    Some(session) => self.end(&session, None, EndCause::Expired, *last_contact),
-                    None => Ok(CommandReply::Done),
-                }
-            }
-            Intent::PutStatus { status, text, meta, expires_in_s } => {
+            Intent::EndByConnection { held_by, last_contact } => self.end_by_connection(held_by, *last_contact),
+            Intent::PutStatus { status, text, meta, expires_in_s }
+            | Intent::PutLastingStatus { status, text, meta, expires_in_s } => {
+                let (status, text, meta) = (*status, text.clone(), meta.clone());
                 let expires_at = expires_in_s.map(|s| self.now.saturating_add(s.saturating_mul(1_000)));
-                self.set_manual_status(StatusSetting {
-                    status: *status,
-                    text: text.clone(),
-                    meta: meta.clone(),
-                    expires_at,
-                })
+                let show_offline = matches!(intent, Intent::PutLastingStatus { .. });
+                Ok(self.set_manual_status(StatusSetting { status, text, meta, expires_at, show_offline }))
             }
-            Intent::ClearStatus => self.set_manual_status(StatusSetting::automatic()),
-            Intent::ExpireStatus { expires_at } if self.record.setting.expires_at == Some(*expires_at) => {
-                self.set_manual_status(StatusSetting::automatic())
-            }
-            Intent::ExpireStatus { .. }
-            | Intent::SaveWebhookProgress { .. }
+            Intent::ClearStatus => Ok(self.set_manual_status(StatusSetting::automatic())),
+            Intent::ExpireStatus { expires_at } => Ok(self.expire_status(*expires_at)),
+            Intent::ChangeDnd(change, window) => Ok(self.change_dnd(change, window)),
+            Intent::AdvanceDnd(window) => Ok(self.advance_dnd(window)),
+            Intent::SaveWebhookProgress { .. }
             | Intent::UpdateWebhook { .. }
             | Intent::Lease(_)
             | Intent::DeleteInactive { .. }
@@ -344,12 +341,6 @@ impl<R: Relations> Transaction<'_, R> {
         self.drop_expired_groups();
         self.prune_restrictions(false);
         CommandReply::Done
-    }
-
-    fn set_manual_status(&mut self, setting: StatusSetting) -> Result<CommandReply, Rejection> {
-        self.record.setting = setting.clone();
-        // `settle` fills in the real presence later.
-        Ok(CommandReply::Status { setting, presence: PublicPresence::never_seen(self.user.clone()) })
     }
 
     /// Updates the public status from the sessions and the manual status.

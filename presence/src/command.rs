@@ -9,6 +9,7 @@ use crate::{
     PROTOCOL_WITH_PACKED_ROWS, PROTOCOL_WITH_PROFILE_CLAIMS, PROTOCOL_WITH_RESTORE, PROTOCOL_WITH_ROOM_EVENTS,
     PROTOCOL_WITH_SESSION_META, PROTOCOL_WITH_SESSION_STATUS, UnixMs,
     displacement::{Displaceable, Opening},
+    dnd::{DndChange, PROTOCOL_WITH_DND, QuietWindow},
     gateway::{LeaseCommand, StreamCommand, StreamRef},
     groups::{ActiveGroups, PROTOCOL_WITH_GROUP_TIMES},
     id::{Device, GroupId, SessionId, UserId},
@@ -364,6 +365,23 @@ pub enum Intent {
         /// When the cluster reached [`PROTOCOL_WITH_GUESTS`]. A time in the future means now.
         finalized_at: UnixMs,
     },
+    /// Like `PutStatus`, with a text and metadata that stay while the user is offline.
+    PutLastingStatus {
+        /// The new status.
+        status: ManualStatus,
+        /// Free text, at most 512 bytes.
+        text: Option<Box<str>>,
+        /// A free JSON object, at most 2,048 bytes.
+        meta: Meta,
+        /// Seconds until the manual status expires.
+        expires_in_s: Option<u64>,
+    },
+    /// Changes the snooze or the schedule. The home fills in the window of a new schedule.
+    ChangeDnd(Box<DndChange>, QuietWindow),
+    /// Starts or ends do not disturb if its time has come, and stores the next window.
+    AdvanceDnd(QuietWindow),
+    /// `OpenDisplacing` and `AdvanceDnd` in one step, so that a session that opens during quiet hours is never shown as online.
+    OpenWithDnd(Box<Opening>, Vec<Displaceable>, QuietWindow),
 }
 
 impl Intent {
@@ -401,6 +419,11 @@ impl Intent {
             Self::DropExpired => PROTOCOL_WITH_HISTORY_AGE,
             Self::DropRemains => PROTOCOL_WITH_FULL_SWEEP,
             Self::DeleteInactive { .. } | Self::BackfillLastSession { .. } => PROTOCOL_WITH_GUESTS,
+            Self::PutLastingStatus { .. } | Self::ChangeDnd(..) | Self::AdvanceDnd(_) | Self::OpenWithDnd(..) => {
+                PROTOCOL_WITH_DND
+            }
+            Self::Stream(_, command) if matches!(**command, StreamCommand::PutLastingStatus(..)) => PROTOCOL_WITH_DND,
+            Self::Restore(part) if part.is_extended() => PROTOCOL_WITH_DND,
             Self::UseGroups { .. } => PROTOCOL_WITH_GROUP_TIMES,
             Self::Restore(part) if part.groups.has_times() => PROTOCOL_WITH_GROUP_TIMES,
             Self::Restore(part) if part.has_groups() => PROTOCOL_WITH_GROUPS,
@@ -428,7 +451,7 @@ impl Intent {
     pub fn end_cause(&self) -> EndCause {
         match self {
             Self::EndSession { cause, .. } => *cause,
-            Self::EndByConnection { .. } | Self::OpenDisplacing(..) => EndCause::Expired,
+            Self::EndByConnection { .. } | Self::OpenDisplacing(..) | Self::OpenWithDnd(..) => EndCause::Expired,
             _ => EndCause::Closed,
         }
     }

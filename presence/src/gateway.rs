@@ -190,4 +190,6 @@ pub enum StreamCommand {
     ClearStatus,
     /// Ends its session, which the gateway has not named again. The home sets the epoch in which it last did, or 0 if that is unknown.
     Expire(u32),
+    /// Like [`Intent::PutLastingStatus`](crate::Intent::PutLastingStatus), with the same fields.
+    PutLastingStatus(ManualStatus, Option<Box<str>>, Meta, Option<u64>),
 }

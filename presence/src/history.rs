@@ -49,6 +49,8 @@ pub enum Reason {
     /// A session status or its text changed. Since
     /// [`PROTOCOL_WITH_SESSION_STATUS`](crate::PROTOCOL_WITH_SESSION_STATUS).
     SessionStatus = 10,
+    /// A snooze or quiet hours started or ended. Since [`PROTOCOL_WITH_DND`](crate::dnd::PROTOCOL_WITH_DND).
+    DndChanged = 11,
 }
 
 impl Reason {

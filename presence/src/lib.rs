@@ -13,6 +13,7 @@ pub mod codec;
 pub mod command;
 pub mod deadline;
 pub mod displacement;
+pub mod dnd;
 pub mod gateway;
 pub mod groups;
 pub mod history;
@@ -72,8 +73,8 @@ pub type UnixMs = u64;
 /// a user from a backup. 4: user ids may contain `|` and `=`, time corrections, session status, zones and rooms. 5: quorum repair,
 /// stored webhook state, packed rows and groups, among others. 6: group memberships that expire, gateways, session metadata
 /// and profiles from claims. 7: gateway epochs that a majority of partitions grants, displaced sessions and fenced rooms, among others.
-/// 8: a sweep that trims history and erases the log, sessions that open as idle, guests that expire, and resumed room memberships.
-/// Each addition has a constant with the version that introduced it.
+/// 8: a sweep that trims history and erases the log, sessions that open as idle, guests that expire, resumed room memberships,
+/// do not disturb, and texts that stay while offline. Each addition has a constant with the version that introduced it.
 pub const PROTOCOL_VERSION: u16 = 8;
 
 /// The protocol version of the previous release, the oldest that a peer may run. Older versions occur only in stored data.

@@ -23,6 +23,10 @@ pub const PROFILE_NAME_MAX_BYTES: usize = 128;
 pub const PROFILE_META_MAX_BYTES: usize = 4_096;
 /// Longest `expires_in_s`, seconds: a year.
 pub const EXPIRES_IN_MAX_S: u64 = 31_536_000;
+/// Maximum periods of quiet hours: four for each day of the week.
+pub const DND_PERIODS_MAX: usize = 28;
+/// Longest name of a time zone, bytes: twice the longest IANA name.
+pub const TIME_ZONE_MAX_BYTES: usize = 64;
 /// How long tokens stay revoked by default, seconds: a day, which outlasts usual tokens.
 pub const REVOCATION_KEEP_S: u64 = 86_400;
 /// How far ahead the cutoff of a revocation may be, ms: enough for an issuer's clock. It cannot be lowered again.

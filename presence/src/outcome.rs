@@ -3,6 +3,7 @@
 use crate::{
     UnixMs,
     command::{Command, EndCause, ListKind},
+    dnd::DndRules,
     groups::UserGroups,
     history::HistoryEntry,
     id::{GroupId, SessionId, UserId},
@@ -39,6 +40,8 @@ pub enum CommandReply {
     Restored(RestoreOutcome),
     /// The user's ban and revoked tokens.
     Restrictions(Restrictions),
+    /// The snooze and the schedule, and the time of the change.
+    Dnd(Box<DndRules>, UnixMs),
 }
 
 /// Why a command was rejected. A rejected command changes nothing.

@@ -1,6 +1,7 @@
 //! The public presence of a user, computed from the record.
 //!
-//! It depends only on live sessions, the manual status, privacy and what was shown before. It is the same for every authorized viewer.
+//! It depends only on live sessions, the manual status, do not disturb, privacy and what was shown before. It is the same
+//! for every authorized viewer.
 
 use crate::{
     UnixMs,
@@ -20,9 +21,9 @@ pub struct PublicPresence {
     pub user: UserId,
     /// The status.
     pub status: Status,
-    /// Free text; `None` while offline.
+    /// Free text; `None` while offline, unless the manual status keeps it.
     pub text: Option<Box<str>>,
-    /// A free JSON object; empty while offline.
+    /// A free JSON object; empty while offline, unless the manual status keeps it.
     pub meta: Meta,
     /// When the status began.
     pub since: Option<UnixMs>,
@@ -56,13 +57,14 @@ impl PublicPresence {
     pub fn of(user: &UserId, record: &UserRecord) -> Self {
         let shown = &record.shown;
         let offline = shown.status == Status::Offline;
+        let lasting = record.offline_setting();
         let seen_hidden = record.privacy.last_seen == Audience::Nobody;
         let devices_hidden = record.privacy.devices == Audience::Nobody;
         Self {
             user: user.clone(),
             status: shown.status,
-            text: if offline { None } else { text(record).map(Into::into) },
-            meta: if offline { Meta::empty() } else { meta(record) },
+            text: if offline { lasting.and_then(|s| s.text.clone()) } else { text(record).map(Into::into) },
+            meta: if offline { lasting.map_or_else(Meta::empty, |s| s.meta.clone()) } else { meta(record) },
             since: if offline && seen_hidden { None } else { shown.since },
             last_seen: if offline && !seen_hidden { shown.last_seen } else { None },
             devices: if offline || devices_hidden { Vec::new() } else { devices(record) },
@@ -115,7 +117,7 @@ pub fn true_status(record: &UserRecord) -> TrueStatus {
         ManualStatus::Invisible => TrueStatus::Invisible,
         ManualStatus::Away => TrueStatus::Away,
         ManualStatus::Dnd => TrueStatus::Dnd,
-        ManualStatus::Online if dnd_session(record).is_some() => TrueStatus::Dnd,
+        ManualStatus::Online if record.is_dnd_active() || dnd_session(record).is_some() => TrueStatus::Dnd,
         ManualStatus::Online if any_active(record) => TrueStatus::Online,
         ManualStatus::Online => TrueStatus::Away,
     }

@@ -5,6 +5,8 @@
 
 use crate::{
     UnixMs,
+    codec::ExtendedFlag,
+    dnd::{DndRules, StoredDnd},
     id::{Device, NodeName, SessionId},
     last_session::LastSession,
     limits::{PROFILE_META_MAX_BYTES, STATUS_META_MAX_BYTES},
@@ -23,7 +25,7 @@ use serde::{Deserialize, Serialize};
 const _: () = assert!(STATUS_META_MAX_BYTES < PROFILE_META_MAX_BYTES);
 
 /// The manual status, with its text, metadata and expiry. A PUT replaces all of it.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StatusSetting {
     /// The status.
     pub status: ManualStatus,
@@ -33,13 +35,34 @@ pub struct StatusSetting {
     pub meta: Meta,
     /// When the manual status expires.
     pub expires_at: Option<UnixMs>,
+    /// Whether `text` and `meta` stay while the user is offline. Without it, the encoding is that of older protocol versions.
+    pub show_offline: bool,
 }
+
+impl Encode for StatusSetting {
+    fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
+        let Self { status, text, meta, expires_at, show_offline } = self;
+        (status, text, meta, ExtendedFlag(expires_at.is_some(), show_offline.then_some(()))).encode(encoder)?;
+        expires_at.map_or(Ok(()), |at| at.encode(encoder))
+    }
+}
+
+impl<C> Decode<C> for StatusSetting {
+    fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
+        let (status, text, meta) = Decode::decode(decoder)?;
+        let ExtendedFlag(expires, show_offline) = ExtendedFlag::<()>::decode(decoder)?;
+        let expires_at = if expires { Some(Decode::decode(decoder)?) } else { None };
+        Ok(Self { status, text, meta, expires_at, show_offline: show_offline.is_some() })
+    }
+}
+
+bincode::impl_borrow_decode!(StatusSetting);
 
 impl StatusSetting {
     /// The default: no manual status.
     #[must_use]
     pub fn automatic() -> Self {
-        Self { status: ManualStatus::Online, text: None, meta: Meta::empty(), expires_at: None }
+        Self { status: ManualStatus::Online, text: None, meta: Meta::empty(), expires_at: None, show_offline: false }
     }
 }
 
@@ -363,23 +386,34 @@ pub struct UserRecord {
     pub profile_mark_s: u64,
     /// The end of the last session. It is `Unknown` while there is a live one.
     pub last_session: LastSession,
+    /// The snooze and the quiet hours.
+    pub dnd: Option<Box<StoredDnd>>,
+    /// While the user is invisible: the last visible manual status, if a sign-off would have left its text and it has not expired.
+    pub before_invisible: Option<Box<StatusSetting>>,
 }
 
-/// Added to the flags of an encoded record that ends with a [`LastSession`].
+/// Added to the flags of an encoded record that has a [`LastSession`].
 const WITH_LAST_SESSION: u8 = 8;
+/// The same for `dnd` and `before_invisible`, which follow it.
+const WITH_DND: u8 = 16;
 
 impl Encode for UserRecord {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
         let Self { setting, sessions, privacy, shown, contacts, blocks, history_first, history_next, .. } = self;
         (setting, sessions, privacy, shown, contacts, blocks, history_first, history_next).encode(encoder)?;
         let has_last_session = self.last_session != LastSession::Unknown;
-        let flags = u8::from(self.has_profile) + if has_last_session { WITH_LAST_SESSION } else { 0 };
+        let has_dnd = self.dnd.is_some() || self.before_invisible.is_some();
+        let flags =
+            u8::from(self.has_profile) + u8::from(has_last_session) * WITH_LAST_SESSION + u8::from(has_dnd) * WITH_DND;
         match (self.groups, self.profile_mark_s) {
             (0, 0) => flags.encode(encoder),
             (groups, 0) => (flags + 2, groups).encode(encoder),
             both => (flags + 4, both).encode(encoder),
         }?;
-        if has_last_session { self.last_session.encode(encoder) } else { Ok(()) }
+        if has_last_session {
+            self.last_session.encode(encoder)?;
+        }
+        if has_dnd { (&self.dnd, &self.before_invisible).encode(encoder) } else { Ok(()) }
     }
 }
 
@@ -389,12 +423,14 @@ impl<C> Decode<C> for UserRecord {
             Decode::decode(decoder)?;
         // The byte of `has_profile` also says which newer fields follow.
         let flags = u8::decode(decoder)?;
-        let (groups, profile_mark_s) = match (flags & !WITH_LAST_SESSION) / 2 {
+        let (groups, profile_mark_s) = match (flags & !(WITH_LAST_SESSION | WITH_DND)) / 2 {
             0 => (0, 0),
             1 => (Decode::decode(decoder)?, 0),
             2 => Decode::decode(decoder)?,
             _ => return Err(DecodeError::Other("flags")),
         };
+        let last_session = if flags & WITH_LAST_SESSION == 0 { LastSession::Unknown } else { Decode::decode(decoder)? };
+        let (dnd, before_invisible) = if flags & WITH_DND == 0 { (None, None) } else { Decode::decode(decoder)? };
         Ok(Self {
             setting,
             sessions,
@@ -407,7 +443,9 @@ impl<C> Decode<C> for UserRecord {
             has_profile: flags % 2 == 1,
             groups,
             profile_mark_s,
-            last_session: if flags & WITH_LAST_SESSION == 0 { LastSession::Unknown } else { Decode::decode(decoder)? },
+            last_session,
+            dnd,
+            before_invisible,
         })
     }
 }
@@ -431,6 +469,8 @@ impl UserRecord {
             groups: 0,
             profile_mark_s: 0,
             last_session: LastSession::Unknown,
+            dnd: None,
+            before_invisible: None,
         }
     }
 
@@ -438,6 +478,39 @@ impl UserRecord {
     #[must_use]
     pub fn lacks_last_session(&self) -> bool {
         self.sessions.is_empty() && self.last_session == LastSession::Unknown
+    }
+
+    /// The manual status whose text and metadata viewers see while the user is shown as offline.
+    #[must_use]
+    pub fn offline_setting(&self) -> Option<&StatusSetting> {
+        match self.setting.status {
+            ManualStatus::Invisible => self.before_invisible.as_deref(),
+            _ => self.setting.show_offline.then_some(&self.setting),
+        }
+    }
+
+    /// When the manual status or [the one before it](Self::before_invisible) expires, whichever is first.
+    #[must_use]
+    pub fn next_expiry(&self) -> Option<UnixMs> {
+        self.setting.expires_at.into_iter().chain(self.before_invisible.as_ref().and_then(|s| s.expires_at)).min()
+    }
+
+    /// The snooze and the schedule, if there is either.
+    #[must_use]
+    pub fn dnd_rules(&self) -> Option<&DndRules> {
+        self.dnd.as_ref().map(|dnd| &dnd.rules)
+    }
+
+    /// Whether a snooze or quiet hours count for the status.
+    #[must_use]
+    pub fn is_dnd_active(&self) -> bool {
+        self.dnd.as_ref().is_some_and(|dnd| dnd.is_active)
+    }
+
+    /// When do not disturb may start or end next. Without a session, that changes nothing.
+    #[must_use]
+    pub fn next_dnd_transition(&self) -> Option<UnixMs> {
+        self.dnd.as_ref().filter(|_| !self.sessions.is_empty()).map(|dnd| dnd.next_transition())
     }
 
     /// The live session with this id.

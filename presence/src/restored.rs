@@ -5,9 +5,11 @@
 use crate::{
     UnixMs,
     codec::ExtendedFlag,
+    dnd::{DndRules, QuietWindow},
     groups::UserGroups,
-    history::HistoryEntry,
+    history::{HistoryEntry, Reason},
     id::UserId,
+    last_session::LastSession,
     limits::{
         PROFILE_META_MAX_BYTES, PROFILE_NAME_MAX_BYTES, RESTORED_AHEAD_MAX_MS, RESTORED_HISTORY_MAX,
         RESTORED_VERSION_MAX, STATUS_META_MAX_BYTES, TEXT_MAX_BYTES,
@@ -77,8 +79,8 @@ impl<C> Decode<C> for RestorePart {
 
 bincode::impl_borrow_decode!(RestorePart);
 
-/// What a backup keeps of a user apart from lists and history.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+/// What a backup keeps of a user apart from lists and history. Without newer fields, its encoding is that of older protocol versions.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupRecord {
     /// The manual status.
     pub setting: StatusSetting,
@@ -90,7 +92,42 @@ pub struct BackupRecord {
     pub last_contact: Option<UnixMs>,
     /// The profile, if there was one.
     pub profile: Option<Profile>,
+    /// The newer fields.
+    pub extension: BackupExtension,
 }
+
+/// What backups keep since [`PROTOCOL_WITH_DND`](crate::dnd::PROTOCOL_WITH_DND).
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct BackupExtension {
+    /// The snooze and the schedule.
+    pub dnd: DndRules,
+    /// A placeholder, until the home that restores the user fills it in.
+    pub window: QuietWindow,
+    /// See [`UserRecord::before_invisible`].
+    pub before_invisible: Option<StatusSetting>,
+    /// Whether the user ever had a session, if that is known and the history is incomplete.
+    pub had_session: Option<bool>,
+}
+
+impl Encode for BackupRecord {
+    fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
+        let Self { setting, privacy, shown, last_contact, profile, extension } = self;
+        let extension = (*extension != BackupExtension::default()).then_some(extension);
+        (setting, privacy, shown, last_contact, ExtendedFlag(profile.is_some(), extension)).encode(encoder)?;
+        profile.as_ref().map_or(Ok(()), |profile| profile.encode(encoder))
+    }
+}
+
+impl<C> Decode<C> for BackupRecord {
+    fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
+        let (setting, privacy, shown, last_contact) = Decode::decode(decoder)?;
+        let ExtendedFlag(has_profile, extension) = ExtendedFlag::<BackupExtension>::decode(decoder)?;
+        let profile = if has_profile { Some(Decode::decode(decoder)?) } else { None };
+        Ok(Self { setting, privacy, shown, last_contact, profile, extension: extension.unwrap_or_default() })
+    }
+}
+
+bincode::impl_borrow_decode!(BackupRecord);
 
 impl BackupRecord {
     /// What a backup keeps of `record`.
@@ -102,7 +139,19 @@ impl BackupRecord {
             shown: record.shown,
             last_contact: record.sessions.iter().map(|s| s.last_contact).max(),
             profile,
+            extension: BackupExtension {
+                dnd: record.dnd_rules().cloned().unwrap_or_default(),
+                window: QuietWindow::default(),
+                before_invisible: record.before_invisible.as_deref().cloned(),
+                had_session: (record.history_first > 0 && record.last_session != LastSession::Unknown)
+                    .then_some(record.last_session != LastSession::Never),
+            },
         }
+    }
+
+    /// The manual status, and the one that viewers still see of an invisible user.
+    pub fn settings(&self) -> impl Iterator<Item = &StatusSetting> {
+        [&self.setting].into_iter().chain(&self.extension.before_invisible)
     }
 
     /// The last contact that viewers may see. Activity while the user was invisible stays hidden.
@@ -138,6 +187,13 @@ impl RestorePart {
     #[must_use]
     pub fn has_groups(&self) -> bool {
         self.groups != UserGroups::default()
+    }
+
+    /// Whether this part has anything that needs [`PROTOCOL_WITH_DND`](crate::dnd::PROTOCOL_WITH_DND).
+    #[must_use]
+    pub fn is_extended(&self) -> bool {
+        self.last.as_ref().is_some_and(|kept| kept.setting.show_offline || kept.extension != BackupExtension::default())
+            || self.history.iter().any(|entry| entry.reason == Reason::DndChanged)
     }
 
     /// The highest version in this part.
@@ -179,8 +235,10 @@ impl RestorePart {
         }
         let kept = self.last.as_ref()?;
         let profile = kept.profile.as_ref();
-        if too_long(&kept.setting.text, TEXT_MAX_BYTES)
-            || kept.setting.meta.as_json().len() > STATUS_META_MAX_BYTES
+        if kept.extension.dnd.schedule.as_ref().is_some_and(|schedule| !schedule.is_well_formed()) {
+            return Some("the schedule of quiet hours is malformed");
+        }
+        if kept.settings().any(|s| too_long(&s.text, TEXT_MAX_BYTES) || s.meta.as_json().len() > STATUS_META_MAX_BYTES)
             || profile.is_some_and(|p| too_long(&p.name, PROFILE_NAME_MAX_BYTES))
             || profile.is_some_and(|p| p.meta.as_json().len() > PROFILE_META_MAX_BYTES)
         {

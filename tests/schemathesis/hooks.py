@@ -51,6 +51,14 @@ def _is_long_by_repeats(body):
 
 
 @schemathesis.hook
+def map_case(ctx, case):
+    # The schema does not list the time zones.
+    if _is_positive(case) and isinstance(case.body, dict) and "time_zone" in case.body:
+        case.body["time_zone"] = "Europe/Berlin"
+    return case
+
+
+@schemathesis.hook
 def filter_case(ctx, case):
     if not _is_positive(case):
         return not _is_long_by_repeats(case.body)

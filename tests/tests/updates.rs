@@ -25,7 +25,8 @@ async fn all_that_can_be_read_of_a_status_update_agrees() {
 
     let answer = alice.set_status(json!({"status": "dnd", "text": "lunch", "meta": {"game": "chess"}})).await;
 
-    let setting = json!({"status": "dnd", "text": "lunch", "meta": {"game": "chess"}, "expires_at": null});
+    let setting =
+        json!({"status": "dnd", "text": "lunch", "meta": {"game": "chess"}, "expires_at": null, "show_offline": false});
     assert_eq!(answer["setting"], setting, "the route answers with the setting");
     let presence = &answer["presence"];
     assert_eq!(presence["status"], "dnd");

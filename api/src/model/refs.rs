@@ -26,5 +26,5 @@ macro_rules! references {
 
 references! {
     Activity AppliedIndexes Audience Block Contact Device GroupId HistoryReason HistoryStatus ManualStatus MemberId
-    Meta MoveState NodeName PresenceStatus ProblemCode RoomId SessionId SessionKind SessionStatus UserId
+    Meta MoveState NodeName PresenceStatus ProblemCode RoomId SessionId SessionKind SessionStatus UserId Weekday
 }

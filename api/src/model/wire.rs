@@ -18,9 +18,9 @@ pub struct PresenceJson<'a> {
     user: &'a UserId,
     #[schema(value_type = refs::PresenceStatus)]
     status: Status,
-    /// The status text. It is null while the user is offline.
+    /// The status text. It is null while the user is offline, unless it was set with `show_offline`.
     text: Option<&'a str>,
-    /// The metadata of the manual status and of the live sessions. It is empty while the user is offline.
+    /// The metadata of the manual status and of the live sessions. While the user is offline, only what was set with `show_offline`.
     #[schema(value_type = refs::Meta)]
     meta: &'a RawValue,
     /// When this status began, in Unix milliseconds.

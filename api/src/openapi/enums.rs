@@ -3,7 +3,7 @@
 use super::schema::{Shape, string_enum};
 use crate::{http::problem::Code, service::GoodbyeReason};
 
-const REASONS: [&str; 11] = [
+const REASONS: [&str; 12] = [
     "connected",
     "disconnected",
     "expired",
@@ -15,6 +15,7 @@ const REASONS: [&str; 11] = [
     "status_expired",
     "device_changed",
     "session_status",
+    "dnd_changed",
 ];
 
 /// The schemas of this file.

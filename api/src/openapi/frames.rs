@@ -14,13 +14,14 @@ use rollcall_presence::limits;
 use serde_json::json;
 
 /// The frames that the server sends, by their `type`.
-pub(super) const FROM_SERVER: [(&str, &str); 16] = [
+pub(super) const FROM_SERVER: [(&str, &str); 17] = [
     ("welcome", "WelcomeFrame"),
     ("snapshot", "SnapshotFrame"),
     ("presence", "PresenceFrame"),
     ("unwatched", "UnwatchedFrame"),
     ("contacts", "ContactsFrame"),
     ("setting", "SettingFrame"),
+    ("dnd", "DndFrame"),
     ("members", "MembersFrame"),
     ("room", "RoomFrame"),
     ("removed", "RemovedFrame"),
@@ -189,7 +190,7 @@ fn watch_frames() -> Vec<(&'static str, Shape)> {
 }
 
 fn user_frames() -> Vec<(&'static str, Shape)> {
-    let [status, text, meta, expires_in_s] = status_fields();
+    let [status, text, meta, expires_in_s, show_offline] = status_fields();
     vec![
         ("ActivityFrame", activity()),
         (
@@ -197,7 +198,7 @@ fn user_frames() -> Vec<(&'static str, Shape)> {
             request(
                 "Sets the user's manual status, like `PUT /v1/users/{user}/status`.",
                 &["type", "status"],
-                [("type", constant("status")), ("id", request_id()), status, text, meta, expires_in_s],
+                [("type", constant("status")), ("id", request_id()), status, text, meta, expires_in_s, show_offline],
             ),
         ),
         (

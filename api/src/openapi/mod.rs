@@ -6,6 +6,7 @@
 pub(crate) mod backends;
 mod derived;
 pub(crate) mod descriptions;
+pub(crate) mod dnd;
 mod enums;
 mod frames;
 pub(crate) mod gateway;
@@ -69,6 +70,7 @@ pub(crate) fn json(routes: Vec<(&'static str, Method, RouteDescription)>) -> Byt
     for (name, shape) in [
         shapes::all(),
         backends::all(),
+        dnd::all(),
         enums::all(),
         frames::all(),
         gateway::all(),

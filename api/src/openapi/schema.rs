@@ -112,6 +112,10 @@ pub(crate) fn boolean(text: &str) -> Shape {
     typed(Type::Boolean).description(Some(text)).into()
 }
 
+pub(crate) fn boolean_or_null(text: &str) -> Shape {
+    or_null(Type::Boolean).description(Some(text)).into()
+}
+
 pub(crate) fn list(of: Shape) -> Shape {
     ArrayBuilder::new().items(of).into()
 }

@@ -2,8 +2,9 @@
 //! constants that the handlers check.
 
 use super::schema::{
-    Shape, boolean, constant, example, free_form_object, integer, integer_enum, integer_or_null, list_of_at_most, map,
-    meta_or_null, named, named_or_null, nonempty_list, one_of, pattern, request, response, string, text_or_null,
+    Shape, boolean, boolean_or_null, constant, example, free_form_object, integer, integer_enum, integer_or_null,
+    list_of_at_most, map, meta_or_null, named, named_or_null, nonempty_list, one_of, pattern, request, response,
+    string, text_or_null,
 };
 use crate::{http::json_object::INTEGER_MAX, model::refs::TIME};
 use rollcall_presence::limits;
@@ -80,7 +81,7 @@ fn sessions() -> Vec<(&'static str, Shape)> {
 }
 
 /// The request fields that set the user's manual status.
-pub(crate) fn status_fields() -> [(&'static str, Shape); 4] {
+pub(crate) fn status_fields() -> [(&'static str, Shape); 5] {
     [
         ("status", named("ManualStatus")),
         ("text", text_or_null(limits::TEXT_MAX_BYTES)),
@@ -93,6 +94,7 @@ pub(crate) fn status_fields() -> [(&'static str, Shape); 4] {
                 "Seconds until the manual status is cleared. If omitted, it never expires.",
             ),
         ),
+        ("show_offline", boolean_or_null("Keeps `text` and `meta` while the user is offline. The default is false.")),
     ]
 }
 

@@ -1,8 +1,8 @@
 //! Exports a user's data in one response. Lists are read page by page, so that no long read holds up the user's partition.
 
 use super::{
-    bans::Ban, groups::UserGroup, lists::ListedUsers, presence::EntryJson, privacy::PrivacyJson, profile::ProfileJson,
-    sessions::Session, status::ManualStatusJson,
+    bans::Ban, dnd::DndJson, groups::UserGroup, lists::ListedUsers, presence::EntryJson, privacy::PrivacyJson,
+    profile::ProfileJson, sessions::Session, status::ManualStatusJson,
 };
 use crate::{
     admission::bulk::Work,
@@ -27,6 +27,9 @@ pub(crate) struct UserExport<'a> {
     user: &'a UserId,
     presence: PresenceJson<'a>,
     setting: ManualStatusJson<'a>,
+    /// While the user is invisible: the earlier manual status whose text viewers still see.
+    offline_setting: Option<ManualStatusJson<'a>>,
+    dnd: DndJson<'a>,
     privacy: PrivacyJson,
     profile: ProfileJson<'a>,
     #[schema(value_type = Vec<refs::Contact>)]
@@ -97,7 +100,8 @@ pub(crate) async fn get(State(api): State<Api>, request: Request) -> HandlerResu
     let (user, service) = (&call.user()?, call.service());
     call.query(&[])?;
     call.charge(1)?;
-    let PrivateData { last_seen, inactive_since, groups, restrictions } = service.private_data(user).await?;
+    let PrivateData { last_seen, inactive_since, groups, restrictions, dnd, before_invisible } =
+        service.private_data(user).await?;
     let (setting, seen) = service.status(user).await?;
     let (privacy, sessions) = (service.privacy(user).await?, service.sessions(user).await?);
     let mut profiles = service.profiles(&call.viewer(), &GroupScope::All, std::slice::from_ref(user)).await?;
@@ -111,6 +115,8 @@ pub(crate) async fn get(State(api): State<Api>, request: Request) -> HandlerResu
         user,
         presence: PresenceJson::new(&seen.presence, seen.stale),
         setting: (&setting).into(),
+        offline_setting: before_invisible.as_deref().map(Into::into),
+        dnd: (&dnd).into(),
         privacy: privacy.into(),
         profile: profile.into(),
         contacts: listed(&contacts),

@@ -4,6 +4,7 @@ pub(crate) mod activity;
 pub(crate) mod bans;
 pub(crate) mod cluster;
 pub(crate) mod cursor;
+pub(crate) mod dnd;
 pub(crate) mod export;
 pub(crate) mod groups;
 pub(crate) mod health;

@@ -25,20 +25,28 @@ use utoipa::ToSchema;
 pub(crate) struct ManualStatusJson<'a> {
     #[schema(value_type = refs::ManualStatus)]
     status: ManualStatus,
-    /// Shown while the user is not offline.
+    /// Shown while the user is not offline, or with `show_offline`.
     text: Option<&'a str>,
-    /// Shown while the user is not offline.
+    /// Shown while the user is not offline, or with `show_offline`.
     #[schema(value_type = refs::Meta)]
     meta: &'a RawValue,
     /// When the manual status expires, in Unix milliseconds.
     #[schema(value_type = Option<u64>, examples(json!(refs::TIME)))]
     expires_at: Option<UnixMs>,
+    /// Whether `text` and `meta` stay in the presence while the user is offline.
+    show_offline: bool,
 }
 
 impl<'a> From<&'a StatusSetting> for ManualStatusJson<'a> {
     fn from(setting: &'a StatusSetting) -> Self {
-        let StatusSetting { status, text, meta, expires_at } = setting;
-        Self { status: *status, text: text.as_deref(), meta: raw(meta.as_json()), expires_at: *expires_at }
+        let StatusSetting { status, text, meta, expires_at, show_offline } = setting;
+        Self {
+            status: *status,
+            text: text.as_deref(),
+            meta: raw(meta.as_json()),
+            expires_at: *expires_at,
+            show_offline: *show_offline,
+        }
     }
 }
 
@@ -53,11 +61,13 @@ pub(crate) struct StatusJson<'a> {
 /// Reads the members of a status body or frame as an intent to set the status.
 pub(crate) fn read_status(members: &mut ObjectMembers<'_>) -> Result<Intent, Problem> {
     const STATUSES: &str = "must be \"online\", \"away\", \"dnd\" or \"invisible\"";
-    Ok(Intent::PutStatus {
-        status: members.keyword("status", STATUSES)?.ok_or_else(|| Problem::invalid("status", "is required"))?,
-        text: members.single_line("text", limits::TEXT_MAX_BYTES)?,
-        meta: members.meta("meta", limits::STATUS_META_MAX_BYTES)?,
-        expires_in_s: members.integer("expires_in_s", 1, limits::EXPIRES_IN_MAX_S)?,
+    let status = members.keyword("status", STATUSES)?.ok_or_else(|| Problem::invalid("status", "is required"))?;
+    let text = members.single_line("text", limits::TEXT_MAX_BYTES)?;
+    let meta = members.meta("meta", limits::STATUS_META_MAX_BYTES)?;
+    let expires_in_s = members.integer("expires_in_s", 1, limits::EXPIRES_IN_MAX_S)?;
+    Ok(match members.keyword("show_offline", "must be true or false")? {
+        Some(true) => Intent::PutLastingStatus { status, text, meta, expires_in_s },
+        Some(false) | None => Intent::PutStatus { status, text, meta, expires_in_s },
     })
 }
 

@@ -1,6 +1,6 @@
 //! The interface of one connection: a WebSocket, an event stream, or a stream of a gateway.
 
-use super::{error::ServiceError, group_scope::GroupScope};
+use super::{dnd::DndState, error::ServiceError, group_scope::GroupScope};
 use crate::model::{
     rooms::{RoomChanges, RoomEntry, RoomList},
     roster::{RosterChanges, RosterList},
@@ -124,6 +124,8 @@ pub enum Delivery {
     Contacts(Vec<(UserId, bool)>),
     /// The user's current manual status.
     ManualStatus(Arc<StatusSetting>),
+    /// The user's snooze and quiet hours.
+    Dnd(Box<DndState>),
     /// The complete list of a room. It replaces the client's list.
     RoomList(Box<RoomList>),
     /// Changes in a room.

@@ -5,6 +5,7 @@
 
 mod backup;
 mod connection;
+mod dnd;
 mod error;
 mod gateway;
 mod group_scope;
@@ -16,6 +17,7 @@ pub use connection::{
     ConnectRequest, Connection, Delivery, Disconnect, GoodbyeReason, NewSession, StreamRequest, WatchedContacts,
     Welcome,
 };
+pub use dnd::DndState;
 pub use error::ServiceError;
 pub use gateway::{ConnectedGateway, GatewayLease, GatewayRequest, GatewayStreams};
 pub use group_scope::GroupScope;
@@ -36,7 +38,7 @@ use futures::stream::BoxStream;
 use rollcall_presence::{
     Activity, CommandReply, Device, GroupId, HistoryEntry, Intent, ListKind, MemberId, Meta, NodeName, PartitionId,
     Privacy, Profile, PublicPresence, RequestKey, RoomId, SessionId, SessionKind, SessionStatus, SessionUpdate, Status,
-    StatusSetting, UnixMs, UserId, Viewer, groups::ActiveGroups, restrictions::UserToken,
+    StatusSetting, UnixMs, UserId, Viewer, dnd::DndChange, groups::ActiveGroups, restrictions::UserToken,
 };
 use serde::Serialize;
 use std::{collections::BTreeSet, time::Duration};
@@ -81,7 +83,7 @@ pub struct UserActivity {
     pub is_connected: bool,
     /// The distinct devices of those that are active, sorted.
     pub devices: Vec<Device>,
-    /// Whether the manual status or a session status is `dnd`.
+    /// Whether the manual status or a session status is `dnd`, or a snooze or quiet hours are active.
     pub dnd: bool,
     /// True if the user's home could not confirm this.
     pub stale: bool,
@@ -225,6 +227,20 @@ pub trait PresenceService: Send + Sync + 'static {
 
     /// What only an export shows of a user.
     async fn private_data(&self, user: &UserId) -> Result<PrivateData, ServiceError>;
+
+    /// The snooze and the quiet hours of a user.
+    async fn dnd(&self, user: &UserId) -> Result<DndState, ServiceError>;
+
+    /// Changes them, like a [`write`](Self::write), and returns the result.
+    async fn change_dnd(
+        &self,
+        user: &UserId,
+        change: DndChange,
+        key: Option<RequestKey>,
+    ) -> Result<DndState, ServiceError>;
+
+    /// Whether a schedule can use the time zone with this name.
+    fn has_time_zone(&self, name: &str) -> bool;
 
     /// Fails with `Denied` if the token is revoked or its user is banned. Without the user's home, a replica decides.
     async fn check_token(&self, token: UserToken) -> Result<(), ServiceError>;

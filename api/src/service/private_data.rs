@@ -1,6 +1,7 @@
 //! What only an export shows of a user.
 
-use rollcall_presence::{UnixMs, UserGroups, restrictions::Restrictions};
+use super::dnd::DndState;
+use rollcall_presence::{StatusSetting, UnixMs, UserGroups, restrictions::Restrictions};
 
 /// The stored data of a user that the other reads omit, or return only in part.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -13,4 +14,8 @@ pub struct PrivateData {
     pub groups: UserGroups,
     /// The ban and the revocation that apply now.
     pub restrictions: Restrictions,
+    /// The snooze and the quiet hours.
+    pub dnd: DndState,
+    /// The earlier manual status whose text viewers still see of an invisible user.
+    pub before_invisible: Option<Box<StatusSetting>>,
 }

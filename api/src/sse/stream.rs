@@ -159,6 +159,7 @@ impl ClientEvents {
             Delivery::Unwatched(users) => self.unwatched(&users),
             // An event stream never subscribes to these.
             Delivery::ManualStatus(_)
+            | Delivery::Dnd(_)
             | Delivery::Contacts(_)
             | Delivery::RoomList(_)
             | Delivery::RoomChanges(_)

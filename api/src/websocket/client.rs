@@ -117,6 +117,7 @@ impl<S: FrameSink> Client<S> {
             Delivery::Unwatched(users) => self.send(outbound::unwatched(&users)).await?,
             Delivery::Contacts(changes) => Box::pin(self.send_contact_changes(changes)).await?,
             Delivery::ManualStatus(setting) => self.send(outbound::setting(&setting)).await?,
+            Delivery::Dnd(dnd) => self.send(outbound::dnd(&dnd)).await?,
             Delivery::RoomList(list) => self.send_room_list(None, &list).await?,
             Delivery::RoomChanges(changes) => self.send_room_changes(&changes).await?,
             Delivery::RoomRemoved(room) => self.send(room_frames::removed(&room)).await?,

@@ -8,8 +8,8 @@ use crate::{
     base::clock::now_ms,
     http::problem::{Code, Problem},
     model::{refs, wire::EncodedPresence},
-    routes::status::ManualStatusJson,
-    service::{GoodbyeReason, Welcome},
+    routes::{dnd::DndJson, status::ManualStatusJson},
+    service::{DndState, GoodbyeReason, Welcome},
 };
 use rollcall_presence::{StatusSetting, UserId, limits::WATCH_FRAME_MAX_IDS};
 use serde::Serialize;
@@ -174,6 +174,17 @@ pub(crate) struct SettingFrame<'a> {
 
 pub(crate) fn setting(setting: &StatusSetting) -> Frame {
     object(&SettingFrame { r#type: "setting", setting: setting.into() })
+}
+
+/// The user's snooze and quiet hours. With setting=true, it is sent after the welcome if there are any, and after each call that changes them.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct DndFrame<'a> {
+    r#type: &'static str,
+    dnd: DndJson<'a>,
+}
+
+pub(crate) fn dnd(state: &DndState) -> Frame {
+    object(&DndFrame { r#type: "dnd", dnd: state.into() })
 }
 
 pub(crate) fn goodbye(reason: GoodbyeReason, after_ms: u64) -> Frame {

@@ -336,7 +336,7 @@ fn store_row(rows: &mut Rows, user: &UserId, row: &ChangedRow) -> Result<(), Rea
 
 /// Whether the user has a session, or a manual status that expires.
 fn has_timers(record: &UserRecord) -> bool {
-    !record.sessions.is_empty() || record.setting.expires_at.is_some()
+    !record.sessions.is_empty() || record.next_expiry().is_some()
 }
 
 /// Updates the index of users with timers.

@@ -1,4 +1,4 @@
-//! Reads what only an export shows of a user.
+//! Reads a user's do not disturb, and what only an export shows.
 
 use super::replica::Replica;
 use crate::wire::{
@@ -16,6 +16,9 @@ pub(super) async fn private_data(replica: &Replica, user: &UserId) -> Result<Hom
             inactive_since: record.last_session.ended_at(),
             groups: view.user_groups(user)?,
             restrictions: view.restrictions(user)?.at(replica.clock.unix_ms()),
+            dnd: record.dnd_rules().cloned().unwrap_or_default(),
+            before_invisible: record.before_invisible,
+            read_at: replica.clock.unix_ms(),
         })))
     })?
 }

@@ -136,7 +136,7 @@ impl Reads {
             HomeRequest::Activity(users) => {
                 let report = |record: &UserRecord| ActivityReport {
                     stale: true,
-                    ..activity::report(record, Connectivity::stored)
+                    ..activity::report(record, self.replica.clock.unix_ms(), Connectivity::stored)
                 };
                 Ok(HomeReply::Activity(self.records(users)?.iter().map(report).collect()))
             }

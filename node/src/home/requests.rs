@@ -154,8 +154,9 @@ impl HomePartition {
         let records = self.reads.records(&users)?;
         let reporting = self.mailbox.ask(move |state, cx| {
             let reachable = cx.nodes.reachable();
-            let report =
-                |(user, record)| activity::report(record, |session| state.connectivity(user, session, &reachable, cx));
+            let report = |(user, record)| {
+                activity::report(record, cx.now.unix_ms, |session| state.connectivity(user, session, &reachable, cx))
+            };
             HomeReply::Activity(users.iter().zip(&records).map(report).collect())
         });
         reporting.await

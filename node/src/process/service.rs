@@ -17,6 +17,7 @@ use crate::{
         reads::{activity, change_feed::ChangeFeed, presences::Reads, visibility},
         rosters::membership::Membership,
     },
+    time::quiet_hours,
     webhooks::Webhooks,
     wire::{
         bans::PROTOCOL_WITH_BAN_LISTS,
@@ -35,9 +36,9 @@ use rollcall_api::{
     repair::RepairStatus,
     rooms::{MemberPage, RoomPage, RoomSummary, RoomTotal},
     service::{
-        ConnectRequest, ConnectedGateway, Connection, Explanation, GatewayRequest, GroupPage, GroupScope, HistoryQuery,
-        LiveSession, Page, PresenceService, PrivateData, RestoreCounts, ServiceError, StatusQuery, UserActivity,
-        UserPosition, VisiblePresence, Welcome,
+        ConnectRequest, ConnectedGateway, Connection, DndState, Explanation, GatewayRequest, GroupPage, GroupScope,
+        HistoryQuery, LiveSession, Page, PresenceService, PrivateData, RestoreCounts, ServiceError, StatusQuery,
+        UserActivity, UserPosition, VisiblePresence, Welcome,
     },
     stats::NodeStats,
     top::ClusterTop,
@@ -48,7 +49,9 @@ use rollcall_cluster::Role;
 use rollcall_presence::{
     CommandReply, GroupId, HistoryEntry, Intent, ListKind, MemberId, MemberState, NodeName, Privacy, Profile,
     PublicPresence, RequestKey, RoomId, SessionId, SessionUpdate, StatusSetting, UnixMs, UserId, Viewer,
-    groups::ActiveGroups, restrictions::UserToken,
+    dnd::{DndChange, PROTOCOL_WITH_DND, QuietWindow},
+    groups::ActiveGroups,
+    restrictions::UserToken,
 };
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -161,9 +164,36 @@ impl PresenceService for NodeService {
 
     async fn private_data(&self, user: &UserId) -> Result<PrivateData, ServiceError> {
         self.node.require_protocol(PROTOCOL_WITH_EXPORTS)?;
-        let PrivateDataReply { last_seen, inactive_since, groups, restrictions } =
+        let PrivateDataReply { last_seen, inactive_since, groups, restrictions, dnd, before_invisible, read_at } =
             self.request(user, call::private_data(user.clone())).await?;
-        Ok(PrivateData { last_seen, inactive_since, groups, restrictions })
+        let dnd = quiet_hours::state(dnd, read_at);
+        Ok(PrivateData { last_seen, inactive_since, groups, restrictions, dnd, before_invisible })
+    }
+
+    async fn dnd(&self, user: &UserId) -> Result<DndState, ServiceError> {
+        if self.protocol_version() < PROTOCOL_WITH_DND {
+            return Ok(DndState::default());
+        }
+        Ok(self.private_data(user).await?.dnd)
+    }
+
+    async fn change_dnd(
+        &self,
+        user: &UserId,
+        change: DndChange,
+        key: Option<RequestKey>,
+    ) -> Result<DndState, ServiceError> {
+        match self.write(user, Intent::ChangeDnd(Box::new(change), QuietWindow::default()), key).await? {
+            CommandReply::Dnd(rules, at) => Ok(quiet_hours::state(*rules, at)),
+            other => {
+                tracing::error!(response = ?other, "unexpected response to a change of do not disturb");
+                Err(ServiceError::Internal)
+            }
+        }
+    }
+
+    fn has_time_zone(&self, name: &str) -> bool {
+        quiet_hours::time_zone(name).is_some()
     }
 
     async fn check_token(&self, token: UserToken) -> Result<(), ServiceError> {

@@ -1,4 +1,7 @@
-//! The clocks of a node, and the clock that measures grace periods.
+//! The clocks of a node, the clock that measures grace periods, and the time zones of quiet hours.
 
 pub mod clock;
 pub mod grace_clock;
+pub(crate) mod quiet_hours;
+#[cfg(test)]
+mod quiet_hours_tests;

@@ -473,7 +473,8 @@ fn the_messages_of_protocol_6_have_pinned_bytes() {
     check(HomeReply::Opened(Box::new(opened)), "15000101000800");
     check(HomeReply::Tracked(Vec::new()), "1600");
     let (setting, snapshot) = (StatusSetting::automatic(), UserSnapshot::default());
-    let state = UserState { user: user("a"), revision: 9, setting, connections: vec![6], snapshot };
+    let state = UserState { user: user("a"), revision: 9, setting, connections: vec![6], snapshot, dnd: None };
+    check(UserState { dnd: Some(Box::default()), ..state.clone() }, "0161090000027b7d0001060200000000");
     check(Update::User(Box::new(state)), "0b0161090000027b7d0001060000");
     check(PeerRequest::Pauses { is_overloaded: true }, "1201");
     let (remaining, generations) = (Pauses { start: 3, outage: 4, overload: 5 }, [(instance.node.clone(), 2)].into());
@@ -554,13 +555,21 @@ fn ban_searches_and_private_data_keep_their_bytes() {
         bans::{BanSearch, FoundBans},
         private_data::PrivateDataReply,
     };
-    let (groups, restrictions) = Default::default();
-    let data = PrivateDataReply { last_seen: Some(2), inactive_since: Some(3), groups, restrictions };
+    let (groups, restrictions, dnd, before_invisible) = Default::default();
+    let data = PrivateDataReply {
+        last_seen: Some(2),
+        inactive_since: Some(3),
+        groups,
+        restrictions,
+        dnd,
+        before_invisible,
+        read_at: 4,
+    };
     for (bytes, expected) in [
         (codec::encode(&HomeRequest::Bans(BanSearch { after: Some(user("a")), bans: 2, users: 3 })), "250101610203"),
         (codec::encode(&HomeRequest::PrivateData(user("a"))), "260161"),
         (codec::encode(&HomeReply::Bans(FoundBans { bans: vec![(user("a"), 2)], last: None })), "1c0101610200"),
-        (codec::encode(&HomeReply::PrivateData(Box::new(data))), "1d0102010300000000"),
+        (codec::encode(&HomeReply::PrivateData(Box::new(data))), "1d01020103000000000000000004"),
     ] {
         assert_eq!(hex(&bytes), expected);
     }

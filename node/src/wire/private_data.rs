@@ -1,7 +1,7 @@
-//! What only an export shows of a user.
+//! A user's do not disturb, and what only an export shows.
 
 use bincode::{Decode, Encode};
-use rollcall_presence::{UnixMs, UserGroups, restrictions::Restrictions};
+use rollcall_presence::{StatusSetting, UnixMs, UserGroups, dnd::DndRules, restrictions::Restrictions};
 
 /// The first protocol version in which a user can be exported.
 pub(crate) const PROTOCOL_WITH_EXPORTS: u16 = 8;
@@ -13,4 +13,8 @@ pub struct PrivateDataReply {
     pub(crate) inactive_since: Option<UnixMs>,
     pub(crate) groups: UserGroups,
     pub(crate) restrictions: Restrictions,
+    pub(crate) dnd: DndRules,
+    pub(crate) before_invisible: Option<Box<StatusSetting>>,
+    /// By the home's clock, which also times the transitions.
+    pub(crate) read_at: UnixMs,
 }

@@ -1,7 +1,15 @@
 //! What a home sends the nodes that track one of its users.
 
-use bincode::{Decode, Encode};
-use rollcall_presence::{Audience, Device, ManualStatus, SessionId, SessionKind, StatusSetting, UserId, UserRecord};
+use bincode::{
+    Decode, Encode,
+    de::Decoder,
+    enc::Encoder,
+    error::{DecodeError, EncodeError},
+};
+use rollcall_presence::{
+    Audience, Device, ManualStatus, SessionId, SessionKind, StatusSetting, UserId, UserRecord, codec::ExtendedFlag,
+    dnd::DndRules,
+};
 
 /// The device that rooms show for users who hide theirs.
 pub const HIDDEN_DEVICE: &str = "unknown";
@@ -39,8 +47,8 @@ impl UserSnapshot {
     }
 }
 
-/// The state of a tracked user.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+/// The state of a tracked user. Without `dnd`, its encoding is that of older protocol versions.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UserState {
     /// The user.
     pub user: UserId,
@@ -52,4 +60,24 @@ pub struct UserState {
     pub connections: Vec<u64>,
     /// What rooms show of the user.
     pub snapshot: UserSnapshot,
+    /// The snooze and the schedule.
+    pub dnd: Option<Box<DndRules>>,
 }
+
+impl Encode for UserState {
+    fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
+        let Self { user, revision, setting, connections, snapshot: UserSnapshot { is_invisible, sessions }, dnd } =
+            self;
+        (user, revision, setting, connections, ExtendedFlag(*is_invisible, dnd.as_ref()), sessions).encode(encoder)
+    }
+}
+
+impl<C> Decode<C> for UserState {
+    fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
+        let (user, revision, setting, connections, ExtendedFlag(is_invisible, dnd), sessions) =
+            Decode::decode(decoder)?;
+        Ok(Self { user, revision, setting, connections, snapshot: UserSnapshot { is_invisible, sessions }, dnd })
+    }
+}
+
+bincode::impl_borrow_decode!(UserState);

@@ -106,6 +106,7 @@ impl Client {
                     | Delivery::Roster(_)
                     | Delivery::RosterChanges(_)
                     | Delivery::Unfollowed(_)
+                    | Delivery::Dnd(_)
                     | Delivery::Contacts(_) => {}
                     Delivery::Goodbye { reason, .. } => {
                         self.goodbye = Some(reason);

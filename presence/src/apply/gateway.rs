@@ -116,6 +116,9 @@ impl<R: Relations> Transaction<'_, R> {
             (StreamCommand::PutStatus(status, text, meta, expires_in_s), _) => {
                 self.execute(&Intent::PutStatus { status, text, meta, expires_in_s })
             }
+            (StreamCommand::PutLastingStatus(status, text, meta, expires_in_s), _) => {
+                self.execute(&Intent::PutLastingStatus { status, text, meta, expires_in_s })
+            }
             (StreamCommand::ClearStatus, _) => self.execute(&Intent::ClearStatus),
         }?;
         if let CommandReply::Session(opened) = &reply {

@@ -1,7 +1,7 @@
 //! Writes the user's history, and drops old entries.
 //!
 //! There is one entry for each change of the manual status, and for each change of the aggregate session state: connected or not,
-//! session status, activity, devices.
+//! do not disturb, session status, activity, devices.
 
 use super::{Relations, Transaction};
 use crate::{
@@ -43,8 +43,8 @@ impl<R: Relations> Transaction<'_, R> {
     /// Writes a history entry with the record's current status.
     pub(super) fn append_history(&mut self, reason: Reason) {
         let status = public::true_status(&self.record);
-        let text: Option<Box<str>> =
-            if status == TrueStatus::Offline { None } else { public::text(&self.record).map(Into::into) };
+        let has_text = status != TrueStatus::Offline || self.record.setting.show_offline;
+        let text: Option<Box<str>> = public::text(&self.record).filter(|_| has_text).map(Into::into);
         let seq = self.record.history_next;
         self.record.history_next += 1;
         let is_batched = self.relations.protocol_version() >= PROTOCOL_WITH_BATCHED_TRIMS;
@@ -76,7 +76,7 @@ impl<R: Relations> Transaction<'_, R> {
     }
 }
 
-/// How the aggregate session state changed. In order of precedence: connect or disconnect, session status, activity, devices.
+/// How the aggregate session state changed. By precedence: connect or disconnect, do not disturb, session status, activity, devices.
 fn aggregate_change(was: &UserRecord, is: &UserRecord, intent: &Intent) -> Option<Reason> {
     let devices = |r: &UserRecord| -> Vec<Device> { public::devices(r) };
     let session_status_changed =
@@ -89,6 +89,7 @@ fn aggregate_change(was: &UserRecord, is: &UserRecord, intent: &Intent) -> Optio
             EndCause::Expired => Reason::Expired,
             EndCause::NodeLost => Reason::NodeLost,
         }),
+        (false, false) if was.is_dnd_active() != is.is_dnd_active() => Some(Reason::DndChanged),
         (false, false) if session_status_changed => Some(Reason::SessionStatus),
         (false, false) => match (public::any_active(was), public::any_active(is)) {
             (true, false) => Some(Reason::Idle),

@@ -35,8 +35,9 @@ impl<R: Relations> Transaction<'_, R> {
         let is_in = |part: &&RestorePart| {
             (part.history_first > 0 && kept.shown.since.is_some()) || part.history.iter().any(shows_session)
         };
-        let had_session =
-            self.record.last_session.ended_at().is_some() || kept.last_contact.is_some() || parts.iter().any(is_in);
+        let had_session = self.record.last_session.ended_at().is_some()
+            || kept.last_contact.is_some()
+            || kept.extension.had_session.unwrap_or_else(|| parts.iter().any(is_in));
         // An item with only a group mark must not make its user exist.
         if had_session || self.record != UserRecord::unknown() {
             self.set_last_session(had_session.then_some(self.now));

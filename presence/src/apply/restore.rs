@@ -130,6 +130,9 @@ impl<R: Relations> Transaction<'_, R> {
         self.set_profile(kept.profile.clone(), self.now / 1_000);
         let is_expired = kept.setting.expires_at.is_some_and(|at| at <= self.now);
         self.record.setting = if is_expired { StatusSetting::automatic() } else { kept.setting.clone() };
+        let is_current = |setting: &StatusSetting| !is_expired && setting.expires_at.is_none_or(|at| at > self.now);
+        self.record.before_invisible = kept.extension.before_invisible.clone().filter(is_current).map(Box::new);
+        self.set_dnd(kept.extension.dnd.clone(), &kept.extension.window);
         if !self.record.sessions.is_empty() {
             // Live sessions continue under the restored manual status.
             self.append_history(Reason::StatusSet);

@@ -4,7 +4,7 @@ use super::{Relations, Transaction};
 use crate::{
     UnixMs,
     command::{EndCause, Intent},
-    displacement::Displaceable,
+    displacement::{Displaceable, Opening},
     id::SessionId,
     last_session::LastSession,
     outcome::{Capacity, CommandReply, Rejection},
@@ -43,6 +43,15 @@ impl<R: Relations> Transaction<'_, R> {
             }
             _ => Ok(CommandReply::Done),
         }
+    }
+
+    pub(super) fn open_displacing(
+        &mut self,
+        opening: &Opening,
+        displaceable: &[Displaceable],
+    ) -> Result<CommandReply, Rejection> {
+        self.displaceable = displaceable.to_vec();
+        self.execute(&opening.clone().into())
     }
 
     pub(super) fn add_session(&mut self, opened: Session) -> Result<CommandReply, Rejection> {
@@ -101,6 +110,18 @@ impl<R: Relations> Transaction<'_, R> {
             session_status: update.session_status.unwrap_or(session.session_status),
             last_contact: self.now,
             ..session
+        }
+    }
+
+    pub(super) fn end_by_connection(
+        &mut self,
+        held_by: &ConnectionRef,
+        last_contact: UnixMs,
+    ) -> Result<CommandReply, Rejection> {
+        let held = self.record.sessions.iter().find(|s| s.held_by.as_ref() == Some(held_by));
+        match held.map(|s| s.id.clone()) {
+            Some(session) => self.end(&session, None, EndCause::Expired, last_contact),
+            None => Ok(CommandReply::Done),
         }
     }
 

@@ -11,6 +11,7 @@ use crate::{
     last_session::LastSession,
     outcome::ChangedRow,
     record::UserRecord,
+    status::TrueStatus,
 };
 use alloc::vec::Vec;
 
@@ -32,6 +33,7 @@ impl<R: Relations> Transaction<'_, R> {
             clamp(&mut session.opened_at);
             clamp(&mut session.last_contact);
         }
+        self.clamp_dnd_times();
         let ahead = self.entries_ahead();
         // Finds when the manual status was set. Its history entry may have been dropped since. If all retained entries are in the future,
         // the oldest one is used instead: otherwise the status would last until real time catches up.
@@ -39,6 +41,13 @@ impl<R: Relations> Transaction<'_, R> {
         let set = ahead.iter().find(|entry| entry.reason.is_manual_status_change()).or(oldest);
         if let (Some(set), Some(expires_at)) = (set, &mut self.record.setting.expires_at) {
             *expires_at = expires_at.saturating_sub(set.at - now);
+        }
+        if let Some(before) = &mut self.record.before_invisible {
+            let mut earlier = ahead.iter().filter(|entry| entry.reason.is_manual_status_change()).skip(1);
+            if let Some(set) = earlier.find(|entry| entry.status != TrueStatus::Invisible && entry.text == before.text)
+            {
+                before.expires_at = before.expires_at.map(|at| at.saturating_sub(set.at - now));
+            }
         }
         self.rows
             .extend(ahead.into_iter().map(|entry| ChangedRow::HistoryTimeCorrected(HistoryEntry { at: now, ..entry })));

@@ -48,6 +48,7 @@ fn a_setting() -> StatusSetting {
         text: Some("lunch".into()),
         meta: meta(r#"{"a":1}"#),
         expires_at: Some(1_732_400_000_000),
+        show_offline: false,
     }
 }
 

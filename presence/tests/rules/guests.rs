@@ -82,6 +82,20 @@ fn an_imported_time_is_no_session_after_the_history_was_trimmed() {
 }
 
 #[test]
+fn a_backup_tells_who_had_a_session_after_the_history_was_trimmed() {
+    let (mut old, mut new) = (visitor_and_imported_user(), World::new());
+    for (who, expected) in [(0, EndedAt(new.clock)), (1, Never)] {
+        for status in [ManualStatus::Away, ManualStatus::Dnd].repeat(5) {
+            old.put(who, put_status(status));
+        }
+        for part in parts(&old.users[who], 1, false) {
+            new.put(who, Intent::Restore(Box::new(part)));
+        }
+        assert_eq!(new.users[who].known().last_session, expected);
+    }
+}
+
+#[test]
 fn an_end_from_a_wrong_clock_is_corrected() {
     let mut world = visitor_and_imported_user();
     world.clock -= 60_000;

@@ -7,13 +7,13 @@ use crate::{
 use proptest::{collection::vec, prelude::*};
 use rollcall_presence::{EndCause, Intent, ManualStatus, Meta, PublicPresence, SessionId, codec};
 
-const ALICE: usize = 0;
+pub(crate) const ALICE: usize = 0;
 
-fn step(wish: Wish) -> Step {
+pub(crate) fn step(wish: Wish) -> Step {
     Step { user: ALICE, after_ms: 0, key: None, wish }
 }
 
-fn shown(world: &World) -> Vec<u8> {
+pub(crate) fn shown(world: &World) -> Vec<u8> {
     codec::encode(&PublicPresence::of(&user(ALICE), &world.users[ALICE].known()))
 }
 
@@ -24,7 +24,7 @@ fn turn_invisible(world: &mut World) {
 }
 
 /// Closes every session now. The last one gets the revision that turning invisible would get.
-fn sign_off(world: &mut World) {
+pub(crate) fn sign_off(world: &mut World) {
     let sessions: Vec<SessionId> = world.users[ALICE].known().sessions.iter().map(|s| s.id.clone()).collect();
     let revision = world.ledger.revision;
     for session in sessions {

@@ -17,10 +17,17 @@ fn a_part() -> RestorePart {
         reason: Reason::StatusExpired,
     };
     let kept = BackupRecord {
-        setting: StatusSetting { status: ManualStatus::Dnd, text: None, meta: meta("{}"), expires_at: Some(4) },
+        setting: StatusSetting {
+            status: ManualStatus::Dnd,
+            text: None,
+            meta: meta("{}"),
+            expires_at: Some(4),
+            show_offline: false,
+        },
         privacy: Privacy { last_seen: Audience::Nobody, devices: Audience::Contacts },
         shown: Shown { status: Status::Dnd, since: Some(10), last_seen: Some(11), version: 12 },
         last_contact: Some(13),
+        extension: Default::default(),
         profile: Some(Profile { name: Some("A".into()), meta: meta("{}") }),
     };
     RestorePart {

@@ -96,6 +96,9 @@ async fn is_all_there(server: &Server, build: &str) {
         if was["groups"].is_null() {
             was["groups"] = is["groups"].clone(); // the build had no groups
         }
+        if was["status"]["setting"]["show_offline"].is_null() {
+            was["status"]["setting"]["show_offline"] = json!(false); // the build had no such field
+        }
         if was["status"]["setting"]["expires_at"].as_u64().is_some_and(|at| at <= now_ms()) {
             for part in ["status", "presence", "history"] {
                 (was[part], is[part]) = (json!(null), json!(null)); // the status has expired since

@@ -32,7 +32,10 @@ async fn nothing_that_a_user_had_set_is_left() {
         }
     }
     let setting = alice.get("/v1/users/me/status").await.must(200)["setting"].clone();
-    assert_eq!(setting, json!({"status": "online", "text": null, "meta": {}, "expires_at": null}));
+    assert_eq!(
+        setting,
+        json!({"status": "online", "text": null, "meta": {}, "expires_at": null, "show_offline": false})
+    );
     for reader in [&alice, &bob, &server().service()] {
         assert_eq!(reader.sees(&alice.id).await["version"], 0, "{}", reader.id);
     }

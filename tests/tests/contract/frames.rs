@@ -119,7 +119,11 @@ async fn a_status_frame_is_a_put_and_clear_status_a_delete() {
     assert_eq!(set["presence"], alice.sees("me").await);
     socket.must(json!({"type": "status", "status": "away"})).await;
     let setting = alice.get("/v1/users/me/status").await.must(200)["setting"].clone();
-    assert_eq!(setting, json!({"status": "away", "text": null, "meta": {}, "expires_at": null}), "as a whole");
+    assert_eq!(
+        setting,
+        json!({"status": "away", "text": null, "meta": {}, "expires_at": null, "show_offline": false}),
+        "as a whole"
+    );
     socket.must(json!({"type": "clear_status"})).await;
     socket.must(json!({"type": "clear_status"})).await;
     let setting = alice.get("/v1/users/me/status").await.must(200)["setting"].clone();

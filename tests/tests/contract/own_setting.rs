@@ -31,7 +31,10 @@ async fn the_own_setting_comes_after_the_welcome_and_whenever_it_changes_whoever
     assert_eq!(told(&mut observer).await, by_frame["setting"]);
     let cleared = alice.delete("/v1/users/me/status").await.must(200);
     assert_eq!(told(&mut observer).await, cleared["setting"]);
-    assert_eq!(cleared["setting"], json!({"status": "online", "text": null, "meta": {}, "expires_at": null}));
+    assert_eq!(
+        cleared["setting"],
+        json!({"status": "online", "text": null, "meta": {}, "expires_at": null, "show_offline": false})
+    );
 }
 
 #[tokio::test]
@@ -46,7 +49,10 @@ async fn a_setting_that_expires_is_told_as_a_change() {
     if setting == set["setting"] {
         setting = told(&mut socket).await;
     }
-    assert_eq!(setting, json!({"status": "online", "text": null, "meta": {}, "expires_at": null}));
+    assert_eq!(
+        setting,
+        json!({"status": "online", "text": null, "meta": {}, "expires_at": null, "show_offline": false})
+    );
 }
 
 #[tokio::test]

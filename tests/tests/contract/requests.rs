@@ -8,13 +8,16 @@ use rollcall_tests::befriend;
 use serde_json::{Value, json};
 
 /// The routes under `/v1` with their methods, except backups, restores and changes of the cluster's nodes.
-const ROUTES: [(&str, &[&str]); 17] = [
+const ROUTES: [(&str, &[&str]); 20] = [
     ("/v1/users/me", &["DELETE"]),
     ("/v1/users/me/presence", &["GET"]),
     ("/v1/users/me/history", &["GET"]),
     ("/v1/users/me/sessions", &["GET", "POST"]),
     ("/v1/users/me/sessions/some-session", &["PUT", "DELETE"]),
     ("/v1/users/me/status", &["GET", "PUT", "DELETE"]),
+    ("/v1/users/me/dnd", &["GET", "DELETE"]),
+    ("/v1/users/me/dnd/snooze", &["PUT"]),
+    ("/v1/users/me/dnd/schedule", &["PUT", "DELETE"]),
     ("/v1/users/me/contacts", &["GET", "POST"]),
     ("/v1/users/me/contacts/somebody", &["PUT", "DELETE"]),
     ("/v1/users/me/blocks", &["GET", "POST"]),

@@ -42,7 +42,11 @@ async fn a_session_in_a_call_is_shown_as_dnd_while_it_lives() {
     let seen = friend.until_status(&alice.id, "dnd").await;
     assert_eq!((&seen["text"], &seen["devices"]), (&json!("in a call"), &json!(["call", "web"])));
     let setting = alice.get("/v1/users/me/status").await.must(200)["setting"].clone();
-    assert_eq!(setting, json!({"status": "online", "text": null, "meta": {}, "expires_at": null}), "untouched");
+    assert_eq!(
+        setting,
+        json!({"status": "online", "text": null, "meta": {}, "expires_at": null, "show_offline": false}),
+        "untouched"
+    );
     alice.close(&session).await;
     let seen = friend.until_status(&alice.id, "online").await;
     assert_eq!(seen["text"], NONE);

@@ -33,7 +33,10 @@ async fn a_put_replaces_the_whole_setting() {
     assert!((begun + 3_600_000..=now_ms() + 3_600_000).contains(&expires), "{set}");
     assert_eq!(alice.get(STATUS).await.must(200), set, "GET answers the same");
     let bare = alice.set_status(json!({"status": "away"})).await;
-    assert_eq!(bare["setting"], json!({"status": "away", "text": null, "meta": {}, "expires_at": null}));
+    assert_eq!(
+        bare["setting"],
+        json!({"status": "away", "text": null, "meta": {}, "expires_at": null, "show_offline": false})
+    );
     assert_eq!((&bare["presence"]["text"], &bare["presence"]["meta"]), (&Value::Null, &json!({})));
     let nulls = json!({"status": "away", "text": null, "meta": null, "expires_in_s": null});
     assert_eq!(alice.set_status(nulls).await, bare, "null is as absent");
@@ -47,7 +50,10 @@ async fn deleting_returns_to_automatic_as_often_as_it_is_asked() {
     alice.open("web", "active").await;
     alice.set_status(json!({"status": "dnd", "text": "x", "meta": {"a": 1}})).await;
     let cleared = alice.delete(STATUS).await.must(200);
-    assert_eq!(cleared["setting"], json!({"status": "online", "text": null, "meta": {}, "expires_at": null}));
+    assert_eq!(
+        cleared["setting"],
+        json!({"status": "online", "text": null, "meta": {}, "expires_at": null, "show_offline": false})
+    );
     assert_eq!(cleared["presence"]["status"], "online");
     assert_eq!(alice.delete(STATUS).await.must(200), cleared);
     assert_eq!(alice.get(STATUS).await.must(200), cleared);
@@ -71,7 +77,10 @@ async fn a_setting_ends_at_its_time_and_watchers_are_told() {
     assert_eq!((&over["status"], &over["text"]), (&json!("online"), &Value::Null));
     assert!(over["since"].as_u64() >= set["setting"]["expires_at"].as_u64(), "{set}, then {over}");
     let setting = alice.get(STATUS).await.must(200)["setting"].clone();
-    assert_eq!(setting, json!({"status": "online", "text": null, "meta": {}, "expires_at": null}));
+    assert_eq!(
+        setting,
+        json!({"status": "online", "text": null, "meta": {}, "expires_at": null, "show_offline": false})
+    );
     assert_eq!(alice.reasons().await, ["connected", "status_set", "status_expired"]);
 }
 

@@ -230,6 +230,9 @@ impl Executor {
             ClientRequest::Write(Intent::PutStatus { status, text, meta, expires_in_s }) => {
                 StreamCommand::PutStatus(status, text, meta, expires_in_s)
             }
+            ClientRequest::Write(Intent::PutLastingStatus { status, text, meta, expires_in_s }) => {
+                StreamCommand::PutLastingStatus(status, text, meta, expires_in_s)
+            }
             ClientRequest::Write(Intent::ClearStatus) => StreamCommand::ClearStatus,
             other => return client.execute(id, other).await,
         };

@@ -13,7 +13,7 @@ use rollcall_api::{
     change_feed::{FeedStart, FeedUpdate},
     rooms::{MemberPage, RoomPage, RoomSummary, RoomTotal},
     service::{
-        ConnectRequest, ConnectedGateway, Connection, Disconnect, Explanation, GatewayRequest, GoodbyeReason,
+        ConnectRequest, ConnectedGateway, Connection, Disconnect, DndState, Explanation, GatewayRequest, GoodbyeReason,
         GroupPage, GroupScope, HistoryQuery, LiveSession, Page, PresenceService, PrivateData, RestoreCounts,
         ServiceError, StatusQuery, UserActivity, UserPosition, VisiblePresence, Welcome,
     },
@@ -23,7 +23,8 @@ use rollcall_api::{
 use rollcall_presence::{
     Activity, CommandReply, Device, GroupId, HistoryEntry, Intent, ListKind, ManualStatus, MemberId, Meta, NodeName,
     PROTOCOL_VERSION, PartitionId, Privacy, Profile, PublicPresence, RequestKey, RoomId, SessionId, SessionKind,
-    SessionUpdate, StatusSetting, UnixMs, UserId, Viewer, groups::ActiveGroups, restrictions::UserToken,
+    SessionUpdate, StatusSetting, UnixMs, UserId, Viewer, dnd::DndChange, groups::ActiveGroups,
+    restrictions::UserToken,
 };
 use std::{
     collections::BTreeMap,
@@ -222,6 +223,18 @@ impl PresenceService for Fake {
     }
 
     async fn private_data(&self, _: &UserId) -> Result<PrivateData, ServiceError> {
+        unreachable!("{NOT_REQUESTED}")
+    }
+
+    async fn dnd(&self, _: &UserId) -> Result<DndState, ServiceError> {
+        unreachable!("{NOT_REQUESTED}")
+    }
+
+    async fn change_dnd(&self, _: &UserId, _: DndChange, _: Option<RequestKey>) -> Result<DndState, ServiceError> {
+        unreachable!("{NOT_REQUESTED}")
+    }
+
+    fn has_time_zone(&self, _: &str) -> bool {
         unreachable!("{NOT_REQUESTED}")
     }
 

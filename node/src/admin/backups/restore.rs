@@ -14,6 +14,7 @@ use rollcall_api::service::{RestoreCounts, ServiceError};
 use rollcall_cluster::backup::{Item, Wrapper};
 use rollcall_presence::{
     EventReport, Intent, RequestKey, RestoreOutcome, RestorePart, UnixMs, UserId,
+    dnd::PROTOCOL_WITH_DND,
     restored::SKIPPED_USERS_NAMED_MAX,
     restrictions::{RestrictionChange, Restrictions},
 };
@@ -32,6 +33,9 @@ pub(crate) async fn restore(
     key: Option<&RequestKey>,
 ) -> Result<RestoreCounts, ServiceError> {
     let users = users(body, overwrite, node.clock.unix_ms()).map_err(ServiceError::Malformed)?;
+    if users.iter().flat_map(|user| &user.parts).any(RestorePart::is_extended) {
+        node.require_protocol(PROTOCOL_WITH_DND)?;
+    }
     if !users.is_empty() {
         node.homes.peers().links().report(EventReport::Restoring { overwrite }).await;
     }
@@ -86,7 +90,7 @@ fn users(mut body: &[u8], overwrite: bool, now: UnixMs) -> Result<Vec<RestoredUs
             return Err(format!("{user}: {fault}"));
         }
         let metas = part.last.iter().flat_map(|kept| {
-            [Some(&kept.setting.meta), kept.profile.as_ref().map(|profile| &profile.meta)].into_iter().flatten()
+            kept.settings().map(|setting| &setting.meta).chain(kept.profile.as_ref().map(|profile| &profile.meta))
         });
         if metas.into_iter().any(|meta| serde_json::from_str::<serde_json::Map<_, _>>(meta.as_json()).is_err()) {
             return Err(format!("{user}: `meta` is not a JSON object"));

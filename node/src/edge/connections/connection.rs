@@ -315,6 +315,7 @@ impl Connection for LiveConnection {
                 }
                 OutboxItem::Turn(Turn::Room(room)) => room.delivery(self.at.number),
                 OutboxItem::Turn(Turn::Roster(group)) => self.groups.delivery(&self.node.rosters, &self.outbox, &group),
+                OutboxItem::Dnd(dnd) => dnd.delivery(self.node.clock.unix_ms()),
                 OutboxItem::Review => {
                     self.groups.review(&self.node.rosters, &self.outbox);
                     None

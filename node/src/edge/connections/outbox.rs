@@ -3,7 +3,7 @@
 //! An outbox stores no presences. A pending user is only marked, and its state is read from the subject when the socket is ready to send.
 //! A slow client therefore costs no more memory than a fast one, and always gets the latest state.
 
-use super::own_status::OwnManualStatus;
+use super::own_status::{OwnDnd, OwnManualStatus};
 use crate::{
     base::limits::DELIVERY_MAX,
     edge::{
@@ -103,6 +103,8 @@ pub(crate) enum OutboxItem {
     /// Contact changes, which must be handled first.
     Follows(BTreeMap<UserId, ContactChange>),
     Turn(Turn),
+    /// The user's snooze or schedule has changed.
+    Dnd(Box<OwnDnd>),
     /// The viewer's groups, or the watches that depend on them, have changed.
     Review,
 }
@@ -454,6 +456,9 @@ impl Outbox {
         }
         if let Some(setting) = inner.setting.as_mut().and_then(|own| own.take()) {
             return Poll::Ready(OutboxItem::Delivery(Delivery::ManualStatus(setting)));
+        }
+        if let Some(dnd) = inner.setting.as_mut().and_then(|own| own.take_dnd()) {
+            return Poll::Ready(OutboxItem::Dnd(dnd));
         }
         if !inner.contacts.unwatched.is_empty() {
             return Poll::Ready(OutboxItem::Delivery(Delivery::Unwatched(std::mem::take(

@@ -10,7 +10,7 @@ use crate::{
     wire::request::CheckedUser,
 };
 use rollcall_api::service::GoodbyeReason;
-use rollcall_presence::{StatusSetting, UserId};
+use rollcall_presence::{StatusSetting, UserId, dnd::DndRules};
 use std::collections::{BTreeSet, HashSet};
 
 impl OutboxState {
@@ -201,11 +201,11 @@ impl Outbox {
         self.inner.lock().setting.is_some()
     }
 
-    /// Applies the user's manual status as it was at `revision` of the user's partition.
-    pub fn set_manual_status(&self, setting: StatusSetting, revision: u64) {
+    /// Applies the user's manual status and do not disturb as they were at `revision` of the user's partition.
+    pub fn set_manual_status(&self, setting: StatusSetting, dnd: Option<&DndRules>, revision: u64) {
         let mut inner = self.inner.lock();
         let Some(own) = &mut inner.setting else { return };
-        own.set(setting, revision);
+        own.set(setting, dnd, revision);
         if own.is_new() {
             inner.wake();
         }

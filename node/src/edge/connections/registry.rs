@@ -531,9 +531,9 @@ impl ConnectionRegistry {
     }
 
     /// Applies the state of a tracked user.
-    pub(crate) fn set_user_state(&self, UserState { user, revision, setting, connections, snapshot }: UserState) {
+    pub(crate) fn set_user_state(&self, UserState { user, revision, setting, connections, snapshot, dnd }: UserState) {
         for outbox in connections.into_iter().filter_map(|number| self.outbox(number)) {
-            outbox.set_manual_status(setting.clone(), revision);
+            outbox.set_manual_status(setting.clone(), dnd.as_deref(), revision);
         }
         self.tracked.set(&user, snapshot, revision);
     }

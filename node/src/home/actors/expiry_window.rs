@@ -1,4 +1,4 @@
-//! Paces the expiry of a partition's sessions, by additive increase and multiplicative decrease.
+//! Paces the expiry of a partition's sessions and its transitions of do not disturb, by additive increase and multiplicative decrease.
 //!
 //! All partitions expire their sessions at the same time, so any fixed pace either starves Raft on a small machine or is slow on a large one.
 
@@ -31,7 +31,7 @@ impl ExpiryWindow {
         self.size.saturating_sub(in_flight)
     }
 
-    /// Counts a session's timer, even if a pause only sets it again.
+    /// Counts a paced timer, even if a pause only sets it again.
     pub(super) fn count_timer(&mut self) {
         self.fired += 1;
     }

@@ -16,7 +16,7 @@ use crate::{
         partition::HomePartition,
         reads::list_changes,
         rooms::Moment,
-        term::{Context, TermEffect, TermEvent, TermState, UserTimer},
+        term::{Context, TermEffect, TermEvent, TermState},
     },
     wire::{
         announcement::HeldSession,
@@ -203,7 +203,7 @@ impl Leader {
                     Err(_) => {} // the replica was dropped, and the home with it
                 },
                 TermEffect::ReadRecord { user, timer } => {
-                    if matches!(timer, UserTimer::Session(_)) {
+                    if timer.is_paced() {
                         self.ending.count_timer();
                     }
                     match self.home.record(&user) {
@@ -215,8 +215,7 @@ impl Leader {
                     if self.users.is_full(&user) {
                         self.on(TermEvent::TimerFailed { user, timer });
                     } else {
-                        let is_session = matches!(timer, UserTimer::Session(_));
-                        let permit = is_session.then(|| self.ending.permit()).flatten();
+                        let permit = timer.is_paced().then(|| self.ending.permit()).flatten();
                         self.send_to_user(&user, UserMsg::Expire { timer, intent: *intent, permit });
                     }
                 }

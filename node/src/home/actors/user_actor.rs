@@ -6,10 +6,15 @@
 
 use super::{
     messages::{AfterCommit, Heartbeat, LeaderMsg, UserMsg},
+    quiet_window::with_quiet_window,
     responder::{self, Responder},
 };
 use crate::{
-    home::{partition::HomePartition, storage::growth::has_room_for, term::TermEvent},
+    home::{
+        partition::HomePartition,
+        storage::growth::has_room_for,
+        term::{TermEvent, UserTimer},
+    },
     wire::{
         announcement::HeldSession,
         request::{HomeError, HomeReply},
@@ -149,8 +154,9 @@ impl UserState {
         {
             self.changing.push(session.clone());
         }
-        let intent = intent.displacing(&self.displaceable);
-        let command = Command { user: user.clone(), term, at: home.clock.unix_ms(), key, intent };
+        let at = home.clock.unix_ms();
+        let intent = with_quiet_window(intent.displacing(&self.displaceable), &self.record, at);
+        let command = Command { user: user.clone(), term, at, key, intent };
         then.mark_proposed();
         let (group, myself) = (home.group.clone(), self.myself.clone());
         self.in_flight += 1;
@@ -173,16 +179,15 @@ impl UserState {
     fn respond(&mut self, result: &Result<Arc<Outcome>, ProposeError>, then: AfterCommit) {
         let (home, user) = (&self.args.home, &self.args.user);
         match (then, responder::response(result)) {
-            (
-                AfterCommit::Reschedule { timer, .. },
-                Err(HomeError::Busy | HomeError::NoHome | HomeError::OutcomeUnknown),
-            ) => {
-                home.mailbox.tell_term(
-                    self.args.number,
-                    LeaderMsg::Event(TermEvent::TimerFailed { user: user.clone(), timer }),
-                );
+            (AfterCommit::Reschedule { timer, .. }, response) => {
+                let has_failed =
+                    matches!(response, Err(HomeError::Busy | HomeError::NoHome | HomeError::OutcomeUnknown));
+                // Only a changed record sets the timer of the next transition.
+                if has_failed || (timer == UserTimer::Dnd && !changes_record(result)) {
+                    let failed = TermEvent::TimerFailed { user: user.clone(), timer };
+                    home.mailbox.tell_term(self.args.number, LeaderMsg::Event(failed));
+                }
             }
-            (AfterCommit::Reschedule { .. }, _) => {}
             (AfterCommit::Connected { at, resumes, mut reply, .. }, Ok(CommandReply::Session(session))) => {
                 let held = HeldSession { id: session.id.clone(), attachment: session.attachment };
                 // If the leader term has ended, the next home learns of the connection from its node.

@@ -1,7 +1,7 @@
 //! Summarizes a user's sessions for the activity query.
 
-use crate::wire::activity::ActivityReport;
-use rollcall_presence::{Activity, ManualStatus, Session, UserRecord, public::dnd_session};
+use crate::{time::quiet_hours, wire::activity::ActivityReport};
+use rollcall_presence::{Activity, ManualStatus, Session, UnixMs, UserRecord, public::dnd_session};
 
 /// What is known about the connection of a session.
 #[derive(Debug, Clone, Copy)]
@@ -21,9 +21,15 @@ impl Connectivity {
     }
 }
 
-/// The activity of a user with this record.
-pub(crate) fn report(record: &UserRecord, connectivity: impl Fn(&Session) -> Connectivity) -> ActivityReport {
-    let dnd = record.setting.status == ManualStatus::Dnd || dnd_session(record).is_some();
+/// The activity of a user with this record. It does not wait for a transition of do not disturb to be committed.
+pub(crate) fn report(
+    record: &UserRecord,
+    now: UnixMs,
+    connectivity: impl Fn(&Session) -> Connectivity,
+) -> ActivityReport {
+    let dnd = record.setting.status == ManualStatus::Dnd
+        || dnd_session(record).is_some()
+        || record.dnd_rules().is_some_and(|rules| quiet_hours::is_active(rules, now));
     let mut report = ActivityReport { dnd, ..ActivityReport::default() };
     for session in &record.sessions {
         let Connectivity { is_connected, is_confirmed } = connectivity(session);

@@ -26,7 +26,7 @@ use crate::{
 };
 use rollcall_presence::{
     Activity, EndCause, GatewayId, Intent, NodeInstance, Session, SessionId, SessionKind, SessionStatus, UnixMs,
-    UserId, UserRecord, deadline::Deadlines, displacement::Displaceable, limits::DISPLACEABLE_MAX,
+    UserId, UserRecord, deadline::Deadlines, displacement::Displaceable, dnd::QuietWindow, limits::DISPLACEABLE_MAX,
 };
 use std::collections::HashMap;
 
@@ -54,6 +54,8 @@ pub(crate) struct Sessions {
     graces: HashMap<Slot, Grace>,
     /// When manual statuses expire. This uses the wall clock, as the API guarantees, so a pause of this process does not delay them.
     expiries: Deadlines<UserId>,
+    /// The same for do not disturb. Expiries must not queue behind the quiet hours of a whole time zone.
+    dnd_transitions: Deadlines<UserId>,
     reports: ReportSchedule,
     has_quorum: bool,
     /// How many sessions of the previous home were not seen again yet.
@@ -73,6 +75,7 @@ impl Sessions {
             table: SessionTable::default(),
             timers: Deadlines::new(now.monotonic_ms, TICK_MS),
             expiries: Deadlines::new(0, u64::MAX), // no tick counts as late
+            dnd_transitions: Deadlines::new(0, u64::MAX),
             reports: ReportSchedule::new(now.monotonic_ms),
             has_quorum: true,
             graces: HashMap::new(),
@@ -311,11 +314,15 @@ impl Sessions {
         !self.timers.is_empty()
     }
 
-    /// Sets the timer for the expiry of the user's manual status, or clears it.
+    /// Sets the timers for the user's manual status and do not disturb, or clears them.
     pub(crate) fn schedule_status(&mut self, user: &UserId, record: &UserRecord) {
-        match record.setting.expires_at {
+        match record.next_expiry() {
             Some(at) => self.expiries.set(user.clone(), at),
             None => self.expiries.clear(user),
+        }
+        match record.next_dnd_transition() {
+            Some(at) => self.dnd_transitions.set(user.clone(), at),
+            None => self.dnd_transitions.clear(user),
         }
     }
 
@@ -328,10 +335,11 @@ impl Sessions {
                 }
             }
             UserTimer::ManualStatus => self.expiries.set(user, now.unix_ms + TIMER_RETRY_MS),
+            UserTimer::Dnd => self.dnd_transitions.set(user, now.unix_ms + TIMER_RETRY_MS),
         }
     }
 
-    /// Advances the timers, and returns those that have fired, with at most `may_end` of sessions. The others stay due.
+    /// Advances the timers, and returns those that have fired, with at most `may_end` paced ones, sessions first. The others stay due.
     pub(crate) fn tick(&mut self, is_clock_trusted: bool, may_end: usize, now: Moment) -> Vec<(UserId, UserTimer)> {
         let mut fired = Vec::new();
         if self.has_quorum {
@@ -340,6 +348,8 @@ impl Sessions {
             self.timers.pause_until(now.monotonic_ms);
         }
         if is_clock_trusted {
+            let due = self.dnd_transitions.tick(now.unix_ms, may_end.saturating_sub(fired.len()));
+            fired.extend(due.into_iter().map(|user| (user, UserTimer::Dnd)));
             let expired = self.expiries.tick(now.unix_ms, DUE_PER_TICK);
             fired.extend(expired.into_iter().map(|user| (user, UserTimer::ManualStatus)));
         }
@@ -380,11 +390,20 @@ impl Sessions {
 
     /// The intent that ends the user's manual status, if its time has come. Otherwise sets the timer again.
     pub(crate) fn expire_status(&mut self, user: &UserId, record: &UserRecord, now: Moment) -> Option<Intent> {
-        let expired = record.setting.expires_at.filter(|at| *at <= now.unix_ms);
+        let expired = record.next_expiry().filter(|at| *at <= now.unix_ms);
         if expired.is_none() {
             self.schedule_status(user, record);
         }
         expired.map(|expires_at| Intent::ExpireStatus { expires_at })
+    }
+
+    /// The same for the start or end of do not disturb. The user's actor fills in the window.
+    pub(crate) fn advance_dnd(&mut self, user: &UserId, record: &UserRecord, now: Moment) -> Option<Intent> {
+        let is_due = record.next_dnd_transition().is_some_and(|at| at <= now.unix_ms);
+        if !is_due {
+            self.schedule_status(user, record);
+        }
+        is_due.then(|| Intent::AdvanceDnd(QuietWindow::default()))
     }
 
     fn last_contact(&self, user: &UserId, session: &Session) -> UnixMs {

@@ -16,9 +16,13 @@ fn is_dispensable(intent: &Intent) -> bool {
         | Intent::PutProfile(_)
         | Intent::ClaimProfile(_)
         | Intent::MirrorProfile(..) => true,
-        Intent::PutStatus { status, .. } => *status != ManualStatus::Invisible,
+        Intent::PutStatus { status, .. } | Intent::PutLastingStatus { status, .. } => {
+            *status != ManualStatus::Invisible
+        }
         Intent::Stream(_, command) => match &**command {
-            StreamCommand::PutStatus(status, ..) => *status != ManualStatus::Invisible,
+            StreamCommand::PutStatus(status, ..) | StreamCommand::PutLastingStatus(status, ..) => {
+                *status != ManualStatus::Invisible
+            }
             other => matches!(other, StreamCommand::Update(_)),
         },
         _ => false,
@@ -53,6 +57,8 @@ fn is_growth(replica: &Replica, user: &UserId, record: &UserRecord, intent: &Int
         Intent::PutProfile(_) | Intent::ClaimProfile(_) | Intent::MirrorProfile(..) => !record.has_profile,
         // Rejecting the groups of a token would fail every request of a connected user.
         Intent::PutStatus { .. }
+        | Intent::PutLastingStatus { .. }
+        | Intent::ChangeDnd(..)
         | Intent::PutPrivacy(_)
         | Intent::ImportLastSeen(_)
         | Intent::SetGroups { .. }

@@ -38,6 +38,15 @@ pub(crate) enum UserTimer {
     Session(SessionId),
     /// The manual status expires.
     ManualStatus,
+    /// A snooze or quiet hours may start or end.
+    Dnd,
+}
+
+impl UserTimer {
+    /// Whether the timers of all users may be due together, so that they must adapt to the pace of commits.
+    pub(crate) fn is_paced(&self) -> bool {
+        matches!(self, Self::Session(_) | Self::Dnd)
+    }
 }
 
 /// The outcome of a command, with what the store held right after its log entry.
@@ -86,7 +95,7 @@ pub(crate) enum TermEvent {
     Touched { user: UserId, session: SessionId, at: UnixMs },
     /// A heartbeat has arrived for a session that is in the store, but was not recovered yet.
     Found { user: UserId, session: Box<Session> },
-    /// Time has passed. Manual statuses expire only while the wall clock can be trusted. At most `may_end` sessions expire.
+    /// Time has passed. Manual statuses expire only while the wall clock can be trusted. At most `may_end` paced timers fire.
     Tick { is_clock_trusted: bool, may_end: usize },
     /// The home could confirm its lease, or not. Without a quorum it receives no liveness signals, so session timers pause.
     QuorumChecked { has_quorum: bool },

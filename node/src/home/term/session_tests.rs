@@ -5,7 +5,7 @@ use super::{
     *,
 };
 use crate::base::limits::{DUE_PER_TICK, LAST_SEEN_INTERVAL_MS, LAST_SEEN_SLICE, TICK_MS};
-use rollcall_presence::Outcome;
+use rollcall_presence::{Outcome, dnd::StoredDnd};
 use std::collections::HashMap;
 
 fn user(number: usize) -> UserId {
@@ -63,6 +63,19 @@ fn ten_thousand_sessions_expire_at_a_limited_pace() {
     let mut home = recovered(10_000);
     let per_tick: Vec<_> = expired(&mut home, 2 * TTL_MS).iter().map(Vec::len).filter(|count| *count > 0).collect();
     assert_eq!(per_tick, [DUE_PER_TICK; 10_000 / DUE_PER_TICK]);
+}
+
+#[test]
+fn a_new_home_paces_the_quiet_hours_of_users_with_sessions_and_lets_expiries_pass() {
+    let (mut home, mut reported) = (Home::new(), ReportedLastSeen::default());
+    let dnd = Some(Box::new(StoredDnd { window: home.now.unix_ms..u64::MAX, ..StoredDnd::default() }));
+    let quiet = UserRecord { dnd: dnd.clone(), ..UserRecord::clone(&online(None, 0)) };
+    let mut offline = UserRecord { dnd, ..UserRecord::unknown() };
+    offline.setting.expires_at = Some(home.now.unix_ms + 1);
+    home.with(|state, cx| state.recover(&alice(), &offline, &mut reported, cx));
+    (0..2 * DUE_PER_TICK).for_each(|n| home.with(|state, cx| state.recover(&user(n), &quiet, &mut reported, cx)));
+    let per_tick: Vec<_> = expired(&mut home, 3 * TICK_MS).iter().map(Vec::len).collect();
+    assert_eq!(per_tick, [DUE_PER_TICK + 1, DUE_PER_TICK, 0]);
 }
 
 #[test]

@@ -32,6 +32,7 @@ fn state_for(
         setting: record.setting.clone(),
         connections,
         snapshot: UserSnapshot::new(record),
+        dnd: record.dnd_rules().cloned().map(Box::new),
     }
 }
 
@@ -66,7 +67,7 @@ impl TrackedUsers {
         let Some(tracked) = self.0.get_mut(&outcome.user) else { return Vec::new() };
         let snapshot = UserSnapshot::new(record);
         tracked.has_sessions = !snapshot.sessions.is_empty();
-        let hash = hasher.hash_one(codec::encode(&(&record.setting, snapshot)));
+        let hash = hasher.hash_one(codec::encode(&(&record.setting, snapshot, record.dnd_rules())));
         if tracked.published.replace(hash) == Some(hash) {
             return Vec::new();
         }

@@ -167,7 +167,7 @@ impl<'a> OpenConnection<'a> {
             Delivery::Roster(list) => self.take_roster(&list),
             Delivery::RosterChanges(changes) => self.take_roster_changes(&changes),
             Delivery::Unfollowed(group) => self.take_unfollowed(&group),
-            Delivery::ManualStatus(_) | Delivery::Contacts(_) => {}
+            Delivery::ManualStatus(_) | Delivery::Dnd(_) | Delivery::Contacts(_) => {}
             Delivery::Goodbye { reason, .. } => return Some(Ending::Goodbye(reason)),
         }
         None

@@ -1,0 +1,24 @@
+//! Sets and expires the manual status, and keeps the text that viewers still see of an invisible user.
+
+use super::{Relations, Transaction};
+use crate::{UnixMs, outcome::CommandReply, public::PublicPresence, record::StatusSetting, status::ManualStatus};
+use alloc::boxed::Box;
+
+impl<R: Relations> Transaction<'_, R> {
+    pub(super) fn set_manual_status(&mut self, setting: StatusSetting) -> CommandReply {
+        let is_invisible = setting.status == ManualStatus::Invisible;
+        self.record.before_invisible = self.record.offline_setting().filter(|_| is_invisible).cloned().map(Box::new);
+        self.record.setting = setting.clone();
+        // `build_outcome` fills in the real presence later.
+        CommandReply::Status { setting, presence: PublicPresence::never_seen(self.user.clone()) }
+    }
+
+    /// Has no effect on a status that was set in the meantime.
+    pub(super) fn expire_status(&mut self, expires_at: UnixMs) -> CommandReply {
+        if self.record.setting.expires_at == Some(expires_at) {
+            return self.set_manual_status(StatusSetting::automatic());
+        }
+        self.record.before_invisible.take_if(|setting| setting.expires_at == Some(expires_at));
+        CommandReply::Done
+    }
+}
