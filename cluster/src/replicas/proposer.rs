@@ -145,7 +145,10 @@ fn size_of_command(command: &Command) -> usize {
             Intent::ChangeGroups { add, remove, .. } => add.iter().chain(remove).map(|id| id.len() + 2).sum(),
             Intent::SetGroups { groups, .. } => groups.iter().map(|id| id.len() + 2).sum(),
             Intent::UseGroups { claim, .. } => claim.groups.iter().map(|id| id.len() + 2).sum(),
-            Intent::PutStatus { text, meta, .. } => text.as_ref().map_or(0, |t| t.len()) + meta.as_json().len(),
+            Intent::ChangeDnd(change, _) => rollcall_presence::codec::encode(change).len(),
+            Intent::PutStatus { text, meta, .. } | Intent::PutLastingStatus { text, meta, .. } => {
+                text.as_ref().map_or(0, |t| t.len()) + meta.as_json().len()
+            }
             Intent::OpenSessionWithStatus { session_status, .. } | Intent::SetSessionStatus { session_status, .. } => {
                 session_status.text.as_ref().map_or(0, |t| t.len())
             }

@@ -6,6 +6,7 @@ mod leader;
 pub(crate) mod mailbox;
 pub mod messages;
 pub mod partition_actor;
+mod quiet_window;
 pub(crate) mod responder;
 pub mod supervisor;
 pub(super) mod tick_schedule;
