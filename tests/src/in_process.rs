@@ -131,12 +131,11 @@ impl TestCluster {
     /// If the cluster does not form.
     pub async fn restart_all(&mut self, ahead: Duration) {
         futures::future::join_all(self.nodes.drain(..).map(RunningNode::stop)).await;
-        let starting = self.launches.iter().enumerate().map(|(at, (settings, dial))| {
+        let starting = self.settings.iter().enumerate().map(|(at, settings)| {
             self.set_clock(at, ahead);
-            start_node(settings.clone(), dial.clone(), self.clocks[at].clone())
+            start_node(&self.hosts, at, settings.clone())
         });
-        let started = futures::future::try_join_all(starting).await;
-        self.nodes = started.unwrap_or_else(|e| panic!("a node did not start again: {e}"));
+        self.nodes = futures::future::join_all(starting).await;
         self.await_formed(FORMING_MAX).await;
     }
 
