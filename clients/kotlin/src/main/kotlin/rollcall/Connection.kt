@@ -229,6 +229,7 @@ internal class Connection(
             tokens.onWelcome(welcome.user)
             resume = welcome.resume
             link.value = Link(socket, welcome, tokenSerial, requestsIdle)
+            listener.onFrame(welcome)
             serve(socket, welcome.pingMs.milliseconds)
         } catch (e: RollcallException) {
             // Nodes before 0.4.0 reject `activity`, and those before 0.2.0 also `ping_ms`.

@@ -27,8 +27,9 @@ internal sealed interface Frame {
         val resumed: Boolean,
         val resume: String,
         @SerialName("ping_ms") val pingMs: Long,
-        /** Nodes before 0.4.0 omit it. */
+        /** Nodes before 0.4.0 omit these two. */
         val protocol: Int = 0,
+        val now: Long? = null,
     ) : Frame
 
     @Serializable
@@ -69,6 +70,10 @@ internal sealed interface Frame {
     @Serializable
     @SerialName("setting")
     class Setting(val setting: ManualStatus) : Frame
+
+    @Serializable
+    @SerialName("dnd")
+    class DndChange(val dnd: Dnd) : Frame
 
     @Serializable
     @SerialName("members")

@@ -37,6 +37,7 @@ public class JavaRollcall private constructor(private val client: Rollcall, exec
     public val connectionState: ConnectionState get() = client.connectionState.value
     public val friends: List<Presence> get() = client.friends.value
     public val myStatus: ManualStatus? get() = client.myStatus.value
+    public val dnd: Dnd? get() = client.dnd.value
     public val sessionMeta: JsonObject get() = client.sessionMeta.value
     public val closeCause: RollcallException? get() = client.closeCause
 
@@ -65,6 +66,8 @@ public class JavaRollcall private constructor(private val client: Rollcall, exec
 
     public fun onMyStatus(listener: Listener<in ManualStatus>): Subscription = listeners.add(listener) { client.myStatus }
 
+    public fun onDnd(listener: Listener<in Dnd>): Subscription = listeners.add(listener) { client.dnd }
+
     public fun onPresence(user: String, listener: Listener<in Presence>): Subscription =
         listeners.add(listener) { client.presence(user, it) }
 
@@ -89,11 +92,32 @@ public class JavaRollcall private constructor(private val client: Rollcall, exec
         text: String? = null,
         meta: Map<String, *> = EMPTY,
         expiresIn: Duration? = null,
+    ): CompletableFuture<Void?> = setStatus(status, text, meta, expiresIn, false)
+
+    public fun setStatus(
+        status: Status,
+        text: String?,
+        meta: Map<String, *>,
+        expiresIn: Duration?,
+        showOffline: Boolean,
     ): CompletableFuture<Void?> {
         val json = JsonMaps.toJson(meta)
         val lifetime = expiresIn?.toKotlinDuration()
-        return voidFuture { client.setStatus(status, text, json, lifetime) }
+        return voidFuture { client.setStatus(status, text, json, lifetime, showOffline) }
     }
+
+    public fun fetchDnd(): CompletableFuture<Dnd> = future { client.fetchDnd() }
+
+    public fun snooze(duration: Duration): CompletableFuture<Dnd> {
+        val length = duration.toKotlinDuration()
+        return future { client.snooze(length) }
+    }
+
+    public fun setDndSchedule(schedule: DndSchedule): CompletableFuture<Dnd> = future { client.setDndSchedule(schedule) }
+
+    public fun deleteDndSchedule(): CompletableFuture<Dnd> = future { client.deleteDndSchedule() }
+
+    public fun endDnd(): CompletableFuture<Dnd> = future { client.endDnd() }
 
     @JvmOverloads
     public fun setProfile(name: String?, meta: Map<String, *> = EMPTY): CompletableFuture<Void?> {

@@ -28,6 +28,8 @@ import kotlinx.coroutines.launch
 import kotlinx.coroutines.sync.Mutex
 import kotlinx.serialization.json.JsonObject
 import kotlinx.serialization.json.JsonPrimitive
+import kotlinx.serialization.json.encodeToJsonElement
+import kotlinx.serialization.json.jsonObject
 import kotlinx.serialization.json.put
 import okhttp3.HttpUrl.Companion.toHttpUrlOrNull
 import okhttp3.OkHttpClient
@@ -71,6 +73,7 @@ public class Rollcall(
     private val connection =
         Connection(urls.map(::parseUrl), device, pingInterval, httpClient.withReadTimeout(), tokens, confined, Router())
     private val statusWriter = StatusWriter(connection, ::closedError)
+    private val dndState = DndState(connection)
     private val session = Session(connection, statusWriter)
     private val presences = Presences(connection)
     private val profiles = Profiles(connection)
@@ -96,6 +99,9 @@ public class Rollcall(
     /** The user's manual status, or null until it is known. */
     public val myStatus: StateFlow<ManualStatus?> = statusWriter.current.asStateFlow()
 
+    /** The user's snooze and quiet hours. It is null before the first connection, and with a cluster older than 0.4.0. */
+    public val dnd: StateFlow<Dnd?> = dndState.current.asStateFlow()
+
     /** This session's rich presence. If the server rejects a value, it returns to the last accepted one. */
     public val sessionMeta: StateFlow<JsonObject> = session.meta.wanted.asStateFlow()
 
@@ -113,6 +119,7 @@ public class Rollcall(
             // The next user of the device must not see this one's data.
             presences.friends.value = emptyList()
             statusWriter.current.value = null
+            dndState.current.value = null
             session.meta.wanted.value = EMPTY
             connection.state.value = ConnectionState.CLOSED
         }
@@ -158,7 +165,37 @@ public class Rollcall(
         text: String? = null,
         meta: JsonObject = EMPTY,
         expiresIn: Duration? = null,
-    ): Unit = statusWriter.set(ManualStatus(status, text?.ifEmpty { null }, meta), expiresIn?.takeIf { it.isFinite() })
+    ): Unit = setStatus(status, text, meta, expiresIn, showOffline = false)
+
+    /** With [showOffline], [text] and [meta] stay visible while the user is offline. */
+    public suspend fun setStatus(
+        status: Status,
+        text: String? = null,
+        meta: JsonObject = EMPTY,
+        expiresIn: Duration? = null,
+        showOffline: Boolean,
+    ) {
+        val value = ManualStatus(status, text?.ifEmpty { null }, meta, showOffline = showOffline)
+        statusWriter.set(value, expiresIn?.takeIf { it.isFinite() })
+    }
+
+    /** Requests the current value of [dnd] from the server. */
+    public suspend fun fetchDnd(): Dnd = call { dndState.call("GET") }
+
+    /** Turns do not disturb on for at most a year. It replaces an earlier snooze, and leaves the manual status alone. */
+    public suspend fun snooze(duration: Duration): Dnd =
+        call { dndState.call("PUT", "/snooze", JsonObject(mapOf("expires_in_s" to JsonPrimitive(duration.secondsRoundedUp)))) }
+
+    /** Replaces the weekly quiet hours. */
+    public suspend fun setDndSchedule(schedule: DndSchedule): Dnd {
+        val body = json.encodeToJsonElement(schedule).jsonObject
+        return call { dndState.call("PUT", "/schedule", body) }
+    }
+
+    public suspend fun deleteDndSchedule(): Dnd = call { dndState.call("DELETE", "/schedule") }
+
+    /** Ends the snooze and the periods that are running. The next period applies again. */
+    public suspend fun endDnd(): Dnd = call { dndState.call("DELETE") }
 
     /** Fetches and sends a new token, for example after the user's permissions have changed. Waits for a connection. */
     public suspend fun refreshToken(): Unit = call { connection.withLink { tokens.refresh(it.socket, fresh = true) } }
@@ -294,6 +331,8 @@ public class Rollcall(
         override fun onFrame(frame: Frame) {
             when (frame) {
                 is Frame.Setting -> statusWriter.current.value = frame.setting
+                is Frame.Welcome -> dndState.onWelcome(frame)
+                is Frame.DndChange -> dndState.receive(frame.dnd)
                 is Frame.Members -> rooms[frame.room]?.receive(frame)
                 is Frame.RoomChanges -> rooms[frame.room]?.receive(frame)
                 is Frame.Removed -> rooms[frame.room]?.receive(frame)

@@ -26,6 +26,9 @@ private val FLUSH_TIMEOUT = 10.seconds
 private val FLUSH_ATTEMPT_TIMEOUT = 3.seconds
 private val FLUSH_RETRY_DELAY = 0.5.seconds
 
+/** The server accepts only whole seconds. */
+internal val Duration.secondsRoundedUp: Long get() = ceil(this / 1.seconds).toLong()
+
 /** Sets the manual status. Of several waiting calls, only the newest is sent, and all share its success. */
 internal class StatusWriter(private val connection: Connection, private val closedError: () -> RollcallException) {
     private class Write(val value: ManualStatus, val expiresIn: Duration?) {
@@ -37,8 +40,9 @@ internal class StatusWriter(private val connection: Connection, private val clos
             put("status", value.status.name.lowercase())
             put("text", value.text)
             put("meta", value.meta)
-            // The server accepts only whole seconds.
-            expiresIn?.let { put("expires_in_s", ceil(it / 1.seconds).toLong()) }
+            // Older nodes reject the field, even if it is false.
+            if (value.showOffline) put("show_offline", true)
+            expiresIn?.let { put("expires_in_s", it.secondsRoundedUp) }
         }
     }
 

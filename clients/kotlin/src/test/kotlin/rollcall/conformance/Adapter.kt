@@ -16,16 +16,17 @@ import kotlinx.serialization.json.decodeFromJsonElement
 import kotlinx.serialization.json.encodeToJsonElement
 import kotlinx.serialization.json.jsonObject
 import kotlinx.serialization.json.put
+import rollcall.DndSchedule
 import rollcall.Presence
 import rollcall.Rollcall
 import rollcall.RollcallException
 import rollcall.Room
 import rollcall.Roster
 import rollcall.SessionActivity
-import rollcall.Status
 import java.io.File
 import kotlin.system.exitProcess
 import kotlin.time.Duration.Companion.milliseconds
+import kotlin.time.Duration.Companion.seconds
 
 private val json = Json { encodeDefaults = true }
 
@@ -34,19 +35,27 @@ fun main(): Unit = runBlocking {
     val apps = mutableMapOf<String, App>()
     while (true) {
         val request = json.parseToJsonElement(withContext(Dispatchers.IO) { readlnOrNull() } ?: exitProcess(0)).jsonObject
-        val response = buildJsonObject {
-            put("id", request.getValue("id"))
-            val name = request.field<String>("client")
-            when (request.field<String>("op")) {
-                "hello" -> Unit
-                "connect" -> apps[name] = App(request, this@runBlocking)
-                "view" -> put("result", apps.getValue(name).view())
-                else -> apps[name]?.execute(request)
-            }
-        }
-        println(response)
+        launch(start = CoroutineStart.UNDISPATCHED) { println(respond(request, apps, this@runBlocking)) }
     }
 }
+
+private suspend fun respond(request: JsonObject, apps: MutableMap<String, App>, scope: CoroutineScope) = buildJsonObject {
+    put("id", request.getValue("id"))
+    val name = request.field<String>("client")
+    try {
+        when (request.field<String>("op")) {
+            "hello" -> Unit
+            "connect" -> apps[name] = App(request, scope)
+            "view" -> put("result", apps.getValue(name).view())
+            "get_dnd", "snooze", "set_dnd_schedule", "end_dnd" -> encode("result", apps.getValue(name).callDnd(request))
+            else -> apps[name]?.execute(request)
+        }
+    } catch (e: RollcallException) {
+        put("error", e.code)
+    }
+}
+
+private inline fun <reified T> JsonObjectBuilder.encode(name: String, value: T) = put(name, json.encodeToJsonElement(value))
 
 private inline fun <reified T> JsonObject.field(name: String): T = json.decodeFromJsonElement(get(name) ?: JsonNull)
 
@@ -73,7 +82,7 @@ private class App(options: JsonObject, private val scope: CoroutineScope) {
             "network_changed" -> rollcall.networkChanged()
             "set_activity" -> rollcall.setActivity(SessionActivity.valueOf(field<String>("activity").uppercase()))
             "set_meta" -> rollcall.setSessionMeta(field("meta"))
-            "set_status" -> scope.launch(start = CoroutineStart.UNDISPATCHED) { setStatus(field("status"), field("text")) }
+            "set_status" -> scope.launch(start = CoroutineStart.UNDISPATCHED) { setStatus(request) }
             "watch" -> field<List<String>>("users").mapTo(watched) { rollcall.presence(it, scope) }
             "join" -> rooms.put(field("room"), rollcall.join(field("room"), scope, field<JsonObject?>("state")))?.leave()
             "set_state" -> rooms.getValue(field("room")).setState(field("state"))
@@ -83,20 +92,28 @@ private class App(options: JsonObject, private val scope: CoroutineScope) {
         }
     }
 
+    suspend fun callDnd(request: JsonObject) = when (request.field<String>("op")) {
+        "get_dnd" -> rollcall.fetchDnd()
+        "snooze" -> rollcall.snooze(request.field<Long>("expires_in_s").seconds)
+        "end_dnd" -> rollcall.endDnd()
+        else -> request.field<DndSchedule?>("schedule")?.let { rollcall.setDndSchedule(it) } ?: rollcall.deleteDndSchedule()
+    }
+
     fun view() = buildJsonObject {
         put("state", rollcall.connectionState.value.name.lowercase())
         put("error", (rollcall.closeCause ?: error)?.code)
         encode("my_status", rollcall.myStatus.value?.status)
+        encode("show_offline", rollcall.myStatus.value?.showOffline)
+        encode("dnd", rollcall.dnd.value)
         encode("presences", (watched.mapNotNull { it.value } + rollcall.friends.value).associateBy { it.user })
         encode("rooms", rooms.mapValues { (_, room) -> room.snapshot.value.members.associate { it.user to it.state } })
         encode("rosters", rosters.mapValues { (_, roster) -> roster.value.members.associate { it.user to it.status } })
     }
 
-    private suspend fun setStatus(status: Status, text: String?) = try {
-        rollcall.setStatus(status, text)
+    private suspend fun setStatus(request: JsonObject) = try {
+        val showOffline = request.field<Boolean?>("show_offline") == true
+        rollcall.setStatus(request.field("status"), request.field("text"), showOffline = showOffline)
     } catch (e: RollcallException) {
         error = e
     }
-
-    private inline fun <reified T> JsonObjectBuilder.encode(name: String, value: T) = put(name, json.encodeToJsonElement(value))
 }
