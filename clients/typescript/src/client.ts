@@ -1,5 +1,6 @@
 import { Activity, type ActivityOptions } from './activity.js';
 import { Connection, type ConnectionOptions, type ConnectionState } from './connection.js';
+import { DndState, toDnd, type Dnd, type DndSchedule } from './dnd.js';
 import { closed, RollcallError } from './errors.js';
 import type { Group, MemberPage, PageOptions } from './group.js';
 import { Groups } from './groups.js';
@@ -25,6 +26,8 @@ import { announceSignOut, observeSignOuts } from './tabs.js';
 const FRAME_MAX_USERS = 500;
 /** The first protocol version in which a join can resume a membership. */
 const ROOM_RESUME_PROTOCOL = 8;
+/** The first protocol version with snoozes and quiet hours. */
+const DND_PROTOCOL = 8;
 
 export interface Options extends ConnectionOptions, AppOptions, IdleOptions {}
 
@@ -35,6 +38,8 @@ export interface StatusOptions {
   meta?: Record<string, unknown>;
   /** Seconds until the status expires. Default: never. */
   expiresIn?: number;
+  /** Keeps `text` and `meta` visible while the user is offline. */
+  showOffline?: boolean | undefined;
 }
 
 export interface Events {
@@ -44,6 +49,8 @@ export interface Events {
   friends: readonly Presence[];
   /** The user's manual status, emitted when it changes on any device. */
   status: MyStatus;
+  /** The user's snooze and quiet hours, emitted when they are changed on any device, start or end. */
+  dnd: Dnd;
   connection: ConnectionState;
   /** The user has changed or signed out. The client has dropped the earlier user's data, and ended their watches, rooms and groups. */
   reset: undefined;
@@ -106,6 +113,7 @@ export class Rollcall {
   readonly #profiles: Profiles;
   readonly #meta: SessionMeta;
   readonly #status: ManualStatus;
+  readonly #dnd: DndState;
   readonly #activity: Activity;
   /** Set from `suspend()` to `resume()`. The user is idle meanwhile. */
   #suspension: Suspension | undefined;
@@ -150,31 +158,11 @@ export class Rollcall {
     this.#profiles = new Profiles(this.#connection, this.#rooms, () => this.#touch());
     this.#meta = new SessionMeta(this.#connection, () => this.#activity.sync());
     this.#status = new ManualStatus(this.#connection, (status) => this.#emit('status', status));
+    this.#dnd = new DndState(this.#connection, (dnd) => this.#emit('dnd', dnd));
     this.#notifyProxy = publish(this, () => ({ connectionState: this.#state, revision: this.#revision }));
-    bind<Rollcall>(this, ['friends', 'presence', 'myStatus', 'profile', 'now'], 'revision');
-    bind<Rollcall>(this, [
-      'connect',
-      'close',
-      'signOut',
-      'suspend',
-      'resume',
-      'networkChanged',
-      'refreshToken',
-      'on',
-      'watch',
-      'room',
-      'leaveRoom',
-      'group',
-      'groupMembers',
-      'setStatus',
-      'setActivity',
-      'reportInput',
-      'setSessionMeta',
-      'watchProfile',
-      'fetchProfiles',
-      'setProfile',
-      'deleteProfile',
-    ]);
+    const methods = Object.getOwnPropertyNames(Rollcall.prototype).filter((name) => name !== 'constructor');
+    bind<Rollcall>(this, methods as (keyof Rollcall)[]);
+    bind<Rollcall>(this, ['friends', 'presence', 'myStatus', 'dnd', 'profile', 'now'], 'revision');
   }
 
   /** Connects, and reconnects until `close()` is called. */
@@ -322,12 +310,43 @@ export class Rollcall {
   }
 
   /** Sets the manual status on all devices. Resolves once it is durable. Waits for a connection if necessary. */
-  setStatus(status: SettableStatus, { text, meta, expiresIn }: StatusOptions = {}): Promise<void> {
+  setStatus(status: SettableStatus, { text, meta, expiresIn, showOffline }: StatusOptions = {}): Promise<void> {
     if (this.connectionState === 'disconnected') return Promise.reject(closed());
-    const expiresAt = expiresIn ? this.now() + expiresIn * 1_000 : null;
-    const setting = { status, text: text === '' ? null : (text ?? null), meta: meta ?? {}, expiresAt };
+    const expires_at = expiresIn ? this.now() + expiresIn * 1_000 : null;
+    // Older nodes reject the field, even if it is false.
+    const body = { status, text, meta, ...(showOffline && { show_offline: true }) };
+    const setting = toMyStatus({ ...body, text: text === '' ? null : (text ?? null), meta: meta ?? {}, expires_at });
     // The server accepts only whole seconds.
-    return this.#status.set(setting, { status, text, meta, expires_in_s: expiresIn && Math.ceil(expiresIn) });
+    return this.#status.set(setting, { ...body, expires_in_s: expiresIn && Math.ceil(expiresIn) });
+  }
+
+  /** The user's snooze and quiet hours. It is `null` before the first connection, and with a cluster older than 0.4.0. */
+  dnd(): Dnd | null {
+    return this.#dnd.value;
+  }
+
+  /** Requests the current value of `dnd()` from the server. */
+  fetchDnd(): Promise<Dnd> {
+    return this.#dnd.call('GET');
+  }
+
+  /** Turns do not disturb on for at most a year. It replaces an earlier snooze, and leaves the manual status alone. */
+  snooze(seconds: number): Promise<Dnd> {
+    return this.#dnd.call('PUT', '/snooze', { expires_in_s: Math.ceil(seconds) });
+  }
+
+  /** Replaces the weekly quiet hours. */
+  setDndSchedule({ timeZone, periods }: DndSchedule): Promise<Dnd> {
+    return this.#dnd.call('PUT', '/schedule', { time_zone: timeZone, periods });
+  }
+
+  deleteDndSchedule(): Promise<Dnd> {
+    return this.#dnd.call('DELETE', '/schedule');
+  }
+
+  /** Ends the snooze and the periods that are running. The next period applies again. */
+  endDnd(): Promise<Dnd> {
+    return this.#dnd.call('DELETE');
   }
 
   /**
@@ -492,6 +511,7 @@ export class Rollcall {
       // The frame has no id. An error then ends the connection, and the next one sends the list again.
       this.#connection.send({ type: 'watch', contacts, more: friends.length > 0 });
     } while (friends.length);
+    if (protocol >= DND_PROTOCOL) this.#dnd.onConnected();
   }
 
   /** Requests `contacts` frames. No other frame shows that an explicitly watched user has become a friend, or ceased to be one. */
@@ -551,6 +571,8 @@ export class Rollcall {
         return this.#merge([]);
       case 'setting':
         return this.#status.receive(toMyStatus(frame.setting));
+      case 'dnd':
+        return this.#dnd.receive(toDnd(frame.dnd));
       case 'members':
       case 'room':
         return this.#rooms.get(frame.room)?.receive(frame);
@@ -720,7 +742,8 @@ export class Rollcall {
     this.#list = this.#listBeforeLoss = [];
     this.#listIsOutdated = true;
     this.#complete = false;
-    this.#status.value = null;
+    this.#status.value = this.#dnd.value = null;
+    this.#dnd.stop();
     this.#activity.onUserChanged();
     this.#meta.onUserChanged();
     this.#profiles.onUserChanged();
@@ -740,6 +763,7 @@ export class Rollcall {
     this.#activity.onClosed();
     this.#endSuspension();
     this.#status.onClosed();
+    this.#dnd.stop();
   }
 }
 

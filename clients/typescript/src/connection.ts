@@ -89,7 +89,7 @@ export interface ConnectionOptions {
 export interface HttpRequest {
   method?: string;
   query?: Record<string, string>;
-  body?: object;
+  body?: object | undefined;
 }
 
 /** The callbacks of a connection. */

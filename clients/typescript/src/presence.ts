@@ -29,6 +29,8 @@ export interface MyStatus {
   readonly meta: Readonly<Record<string, unknown>>;
   /** When the status expires, in Unix milliseconds. */
   readonly expiresAt: number | null;
+  /** Present if `text` and `meta` stay visible while the user is offline. */
+  readonly showOffline?: boolean;
 }
 
 const known = (status: string) => (STATUSES.includes(status) ? status : 'other');
@@ -37,8 +39,14 @@ export function toPresence({ last_seen, ...wire }: WirePresence): Presence {
   return { ...wire, status: known(wire.status) as Status, lastSeen: last_seen };
 }
 
-export function toMyStatus({ status, text, meta, expires_at }: WireSetting): MyStatus {
-  return { status: known(status) as MyStatus['status'], text, meta, expiresAt: expires_at };
+export function toMyStatus({ status, text, meta, expires_at, show_offline }: WireSetting): MyStatus {
+  return {
+    status: known(status) as MyStatus['status'],
+    text,
+    meta,
+    expiresAt: expires_at,
+    ...(show_offline && { showOffline: true }),
+  };
 }
 
 /** Whether a received presence has to replace the stored one. */

@@ -17,6 +17,23 @@ export interface WireSetting {
   text: string | null;
   meta: Record<string, unknown>;
   expires_at: number | null;
+  show_offline?: boolean;
+}
+
+export type Weekday = 'mon' | 'tue' | 'wed' | 'thu' | 'fri' | 'sat' | 'sun';
+
+/** It starts on each of its `days`, and ends on the next day unless `to` is after `from`. Times are local, such as `22:00`. */
+export interface DndPeriod {
+  readonly days: readonly Weekday[];
+  readonly from: string;
+  readonly to: string;
+}
+
+export interface WireDnd {
+  active: boolean;
+  until: number | null;
+  snooze_until: number | null;
+  schedule: { time_zone: string; periods: DndPeriod[] } | null;
 }
 
 export interface Welcome {
@@ -108,6 +125,7 @@ export type ServerFrame =
   | { type: 'unwatched'; users: string[] }
   | { type: 'contacts'; added: string[]; removed: string[] }
   | { type: 'setting'; setting: WireSetting }
+  | { type: 'dnd'; dnd: WireDnd }
   | GroupFrame
   | RoomChange
   | { type: 'removed'; room: string };

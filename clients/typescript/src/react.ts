@@ -17,6 +17,7 @@ import { toId, type Id } from './ids.js';
 import {
   Rollcall,
   type ConnectionState,
+  type Dnd,
   type MyStatus,
   type Options,
   type Presence,
@@ -167,6 +168,17 @@ export function useMyStatus(): readonly [MyStatus | null, Rollcall['setStatus']]
   );
   const setStatus = useCallback<Rollcall['setStatus']>((...status) => rollcall.setStatus(...status), [rollcall]);
   return [status, setStatus];
+}
+
+/** Returns the user's snooze and quiet hours, or `null` until they are known. The client's methods change them. */
+export function useDnd(): Dnd | null {
+  const rollcall = useRollcall();
+  const subscribe = useMemo(() => acrossUsers(rollcall, (changed) => rollcall.on('dnd', changed)), [rollcall]);
+  return useSyncExternalStore(
+    subscribe,
+    () => rollcall.dnd(),
+    () => null,
+  );
 }
 
 /**

@@ -127,6 +127,28 @@ describe.runIf(executablePath)('the custom elements', () => {
     expect(logged).toEqual([]);
   });
 
+  test('the picker pauses notifications, and a friend keeps their text while offline', async () => {
+    const [alice, bob] = [someone('alice'), someone('bob')];
+    await server.befriend(alice, bob);
+    await server.call('PUT', `/v1/users/${bob}/status`, { status: 'away', text: HOSTILE, show_offline: true });
+    const { page, logged } = await open(`
+      <rollcall-provider token="${token(alice)}"><rollcall-friends></rollcall-friends></rollcall-provider>
+      <rollcall-provider id="b" token="${token(bob)}"><rollcall-status-picker></rollcall-status-picker></rollcall-provider>`);
+    await define(page);
+    for (const [label, shown] of [
+      ['Online', 'Online'],
+      ['30 minutes', 'Do not disturb'],
+      ['Resume notifications', 'Online'],
+    ] as const) {
+      await page.getByRole('combobox').selectOption({ label });
+      await image(page, shown).waitFor();
+    }
+    await page.evaluate("b.token = ''");
+    await image(page, 'Offline').waitFor();
+    expect(await page.locator('[part=text]').textContent()).toBe(HOSTILE);
+    expect(logged).toEqual([]);
+  });
+
   test('properties apply before the upgrade, parts can be styled, and pictures are retried', async () => {
     const { page } = await open(`
       <style>::part(avatar) { width: 50px }</style>

@@ -102,11 +102,16 @@ test.each([
   expect(await runCommonJs(join(folder, 'app.js'))).toBe('chat useRoom StatusDot');
 });
 
-test('a session fixture written for 0.2.0 still compiles', async () => {
+test('fixtures written for earlier releases still compile', async () => {
   const folder = join(project, 'fixture');
   await mkdir(folder);
   const fixture = `
-    import type { Session } from 'rollcall-client/server';
+    import type { MyStatus } from 'rollcall-client';
+    import type { Labels } from 'rollcall-client/react/ui';
+    import type { Session, StatusSetting } from 'rollcall-client/server';
+    export const mine: MyStatus = { status: 'away', text: null, meta: {}, expiresAt: null };
+    export const setting: StatusSetting = { status: 'away', text: null, meta: {}, expires_at: null };
+    export const labels = (old: Omit<Labels, 'pauseFor' | 'paused' | 'resume'>): Labels => old;
     export const session: Session = { session: 's', device: 'web', activity: 'active', status: 'online', text: null,
       meta: {}, kind: 'http', opened: 1, last_heartbeat: 1 };`;
   await writeFile(join(folder, 'fixture.ts'), fixture);

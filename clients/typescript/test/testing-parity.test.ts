@@ -43,6 +43,25 @@ describe.each(['in-memory', 'real'])('the %s server', (kind) => {
     await until(() => client.presence(cy)?.status).toBe('away');
   });
 
+  test('a snooze keeps the text, and invisible keeps the one that stays while offline', async () => {
+    const { tab, me } = start();
+    const client = await tab();
+    client.watch(me);
+    const shows = (status: string, text: string | null) =>
+      until(() => client.presence(me)).toMatchObject({ status, text });
+    await client.setStatus('online', { text: 'Lisbon', showOffline: true });
+    await client.snooze(3_600);
+    await shows('dnd', 'Lisbon');
+    await client.snooze(1);
+    await shows('online', 'Lisbon');
+    await until(() => client.dnd()?.active).toBe(false);
+    await client.setStatus('invisible', { text: 'secret', showOffline: true });
+    await shows('offline', 'Lisbon');
+    await expect(client.snooze(NaN)).rejects.toMatchObject(INVALID);
+    const periods = [{ days: ['mon'], from: '22:00', to: '24:00' }] as const;
+    await expect(client.setDndSchedule({ timeZone: 'UTC', periods })).rejects.toMatchObject(INVALID);
+  });
+
   test('a version changes only with the presence', async () => {
     const { world, tab, me } = start();
     const client = await tab();

@@ -149,7 +149,7 @@ test.each(
     Avatar: [Avatar, { user: 'ben', room: undefined }],
     AvatarStack: [AvatarStack, { users: undefined, room: { users: ['ben'] }, max: 1 }],
     TypingIndicator: [TypingIndicator, { room: {}, max: 1 }],
-    StatusPicker: [StatusPicker, { statuses: undefined }],
+    StatusPicker: [StatusPicker, { statuses: undefined, pauses: undefined }],
   } as const),
 )('no prop of %s throws', async (_, [component, props]) => {
   const nested = ODD_VALUES.map((odd) => ({ status: odd, lastSeen: odd, id: odd, users: odd }));

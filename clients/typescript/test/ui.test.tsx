@@ -248,3 +248,32 @@ test('numeric IDs work in components and hooks', async () => {
   expect(labels()).toEqual(['Do not disturb']);
   expect(typists()).toBe('Seven is typing…');
 });
+
+test('the picker pauses and resumes notifications, and keeps a text that stays while offline', async () => {
+  await show(
+    <>
+      <StatusPicker pauses={[45, 120]} />
+      <StatusPicker pauses={[]} />
+      <StatusPicker statuses={['online', 'away']} />
+    </>,
+  );
+  const select = page.firstElementChild as HTMLSelectElement;
+  const shown = () => select.options[select.selectedIndex]?.textContent;
+  const choose = (value: string) =>
+    act(async () => {
+      select.value = value;
+      select.dispatchEvent(new Event('change', { bubbles: true }));
+      await pass(0);
+    });
+  expect([...page.querySelectorAll('optgroup option')].map((each) => each.textContent)).toEqual([
+    '45 minutes',
+    '2 hours',
+  ]);
+  await act(() => rollcall.setStatus('away', { text: 'On leave', showOffline: true }));
+  await choose('online');
+  await choose('45');
+  expect([shown(), server.dnd().until]).toEqual(['Online (paused)', Date.now() + 45 * 60_000]);
+  await choose('resume');
+  expect([shown(), server.dnd().active]).toEqual(['Online', false]);
+  expect(server.myStatus()).toMatchObject({ status: 'online', text: 'On leave', showOffline: true });
+});

@@ -42,13 +42,19 @@ export class FriendsElement extends ViewElement {
 function createRow(user: string): (presence: Presence) => HTMLElement {
   const status = create('rollcall-status', { exportparts: 'dot' });
   const lastSeen = create('rollcall-last-seen', { part: 'last-seen' }, { ...TRUNCATED, fontSize: '0.8em' });
+  const text = create('span', { part: 'text' }, { ...MUTED, ...TRUNCATED, fontSize: '0.8em' });
   const row = setChildren(create('li', { part: 'friend' }, ROW), [
     create('rollcall-avatar', { user, exportparts: 'avatar', 'aria-hidden': 'true' }),
     status,
-    setChildren(create('span', {}, COLUMN), [create('rollcall-name', { user, part: 'name' }, TRUNCATED), lastSeen]),
+    setChildren(create('span', {}, COLUMN), [
+      create('rollcall-name', { user, part: 'name' }, TRUNCATED),
+      text,
+      lastSeen,
+    ]),
   ]);
   return (presence) => {
     if (status.presence !== presence) status.presence = lastSeen.presence = presence;
+    setText(text, presence.text ?? '');
     return row;
   };
 }

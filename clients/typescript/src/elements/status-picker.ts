@@ -1,6 +1,7 @@
 import type { Rollcall } from '../client.js';
 import type { SettableStatus } from '../presence.js';
-import { keptOptions, shownStatus, toChoices } from '../ui/statuses.js';
+import { applyChoice, pickerOptions, type PickerOption } from '../ui/picker.js';
+import { shownStatus } from '../ui/statuses.js';
 import { toList, type Optional } from './base.js';
 import { create, patch, setChildren, setText, type Children } from './dom.js';
 import type { Context } from './provider.js';
@@ -8,46 +9,51 @@ import { ViewElement } from './view.js';
 
 /** The last choice until it is confirmed. Without it, the selection would jump back, and arrow keys could not pass an option. */
 interface Write {
-  last?: { status: SettableStatus } | 'failed' | undefined;
+  last?: { value: string } | 'failed' | undefined;
 }
 
-/** `<rollcall-status-picker>`: a native `<select>` for the user's manual status. */
+/** `<rollcall-status-picker>`: a native `<select>` for the user's manual status and snooze. */
 export class StatusPickerElement extends ViewElement {
-  static override observedAttributes = ['statuses'];
+  static override observedAttributes = ['statuses', 'pauses'];
 
   declare statuses: Optional<string | readonly SettableStatus[]>;
+  declare pauses: Optional<string | readonly number[]>;
 
   readonly #select = create('select', { part: 'select' }, { font: 'inherit' });
+  readonly #group = create('optgroup');
   readonly #alert = create('span', { role: 'alert', part: 'error' });
 
   protected render({ client, labels }: Context): Children {
     this.renderOn('status');
+    this.renderOn('dnd');
     const mine = client?.myStatus();
     const write = this.keep<Write>('write', () => ({}));
     const pending = write.last === 'failed' ? undefined : write.last;
-    const current = shownStatus((pending ?? mine)?.status);
-    const choices: (typeof current)[] = toChoices(toList(this.statuses));
-    const options = (choices.includes(current) ? choices : [current, ...choices]).map((value) => {
+    const current = shownStatus(mine?.status);
+    const inputs = { statuses: toList(this.statuses), pauses: this.pauses === '' ? [] : toList(this.pauses) };
+    const [options, lengths] = pickerOptions(inputs, this.context, current, client?.dnd());
+    const toOption = ([value, label, disabled]: PickerOption) => {
       const option = this.keep(`option ${value}`, () => create('option', { value }));
-      option.disabled = !choices.includes(value);
-      return setText(option, labels[value]);
-    });
-    const select = setChildren(this.#select, options);
+      option.disabled = !!disabled;
+      return setText(option, label);
+    };
+    const group = setChildren(patch(this.#group, { label: labels.pauseFor }), lengths.map(toOption));
+    const select = setChildren(this.#select, [...options.map(toOption), lengths.length > 0 && group]);
     patch(select, { 'aria-label': labels.yourStatus, 'aria-busy': String(!!pending) });
     select.disabled = !mine;
-    select.value = current;
-    select.onchange = client && (() => this.#choose(client, write, select.value as SettableStatus));
+    select.value = pending?.value ?? current;
+    select.onchange = client && (() => this.#choose(client, write, select.value));
     return [select, write.last === 'failed' && setText(this.#alert, labels.statusFailed)];
   }
 
-  #choose(client: Rollcall, write: Write, status: SettableStatus): void {
-    const choice = (write.last = { status });
+  #choose(client: Rollcall, write: Write, value: string): void {
+    const choice = (write.last = { value });
     const settle = (result?: 'failed') => {
       if (write.last === choice) write.last = result;
       this.invalidate();
     };
     this.invalidate();
-    client.setStatus(status, keptOptions(client.myStatus())).then(
+    applyChoice(client, value).then(
       () => settle(),
       () => settle('failed'),
     );

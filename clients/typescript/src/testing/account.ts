@@ -1,17 +1,17 @@
 // The signed-in user's sessions and manual status, and the presence that follows from them.
 import type { WirePresence, WireSetting } from '../protocol.js';
 import { isSame } from './changes.js';
+import { DoNotDisturb } from './dnd.js';
 import type { Participant } from './rooms.js';
 import type { Store } from './store.js';
-import { checkChoice, checkCount, checkObject, checkText } from './validation.js';
-
-const YEAR_S = 31_536_000;
+import { checkChoice, checkCount, checkObject, checkText, YEAR_S } from './validation.js';
 
 export interface StatusRequest {
   status: string;
   text?: unknown;
   meta?: unknown;
   expires_in_s?: number | null;
+  show_offline?: boolean;
 }
 
 export interface SessionOwner {
@@ -35,15 +35,22 @@ export class Account {
   setting: WireSetting = { status: 'online', text: null, meta: {}, expires_at: null };
   /** In the order in which their `meta` last changed. */
   readonly sessions = new Set<Session>();
+  readonly dnd: DoNotDisturb;
 
   readonly #store: Store;
   readonly #graceMs: number;
   #cancelExpiry: (() => void) | undefined;
+  /** The last setting that was not `invisible`. Others see its text while the user appears offline. */
+  #published = this.setting;
   #lastSeen = 0;
 
   constructor(store: Store, graceMs: number) {
     this.#store = store;
     this.#graceMs = graceMs;
+    this.dnd = new DoNotDisturb(store.deadlines, () => {
+      for (const each of store.subscribers) each.onDnd();
+      this.#publish();
+    });
   }
 
   open(owner: SessionOwner, device: string, isIdle: boolean): Session {
@@ -88,14 +95,18 @@ export class Account {
     this.#publish();
   }
 
-  setStatus({ status, text, meta, expires_in_s }: StatusRequest): void {
+  setStatus({ status, text, meta, expires_in_s, show_offline = false }: StatusRequest): void {
     const { deadlines, rooms, subscribers, user } = this.#store;
     this.setting = {
       status: checkChoice('status', status, ['online', 'away', 'dnd', 'invisible']),
       text: checkText('text', text, 512),
       meta: checkObject('meta', meta, 2_048),
       expires_at: expires_in_s == null ? null : Date.now() + checkCount('expires_in_s', expires_in_s, YEAR_S) * 1_000,
+      show_offline,
     };
+    if (status !== 'invisible') this.#published = this.setting;
+    else if (this.#published.show_offline && this.#published.expires_at)
+      deadlines.add(this.#published.expires_at, () => this.#publish());
     this.#cancelExpiry?.();
     if (this.setting.expires_at !== null)
       this.#cancelExpiry = deadlines.add(this.setting.expires_at, () => this.setStatus({ status: 'online' }));
@@ -109,14 +120,24 @@ export class Account {
     const sessions = [...this.sessions];
     const { status, text, meta } = this.setting;
     if (sessions.length && status !== 'invisible') {
+      const activity = sessions.every(({ isIdle }) => isIdle) ? 'away' : 'online';
+      const automatic = this.dnd.state.active ? 'dnd' : activity;
       store.setPresence(store.user, {
-        status: status === 'online' && sessions.every(({ isIdle }) => isIdle) ? 'away' : status,
+        status: status === 'online' ? automatic : status,
         text,
         meta: Object.assign({}, ...sessions.map((session) => session.meta), meta) as WirePresence['meta'],
         devices: sessions.map(({ device }) => device),
       });
-    } else if (store.presence(store.user).status !== 'offline') {
-      store.setPresence(store.user, { status: 'offline', ...(!sessions.length && { last_seen: this.#lastSeen }) });
+    } else {
+      const kept = this.#published;
+      const stays = kept.show_offline && (kept.expires_at ?? Infinity) > Date.now();
+      const signsOff = !sessions.length && store.presence(store.user).status !== 'offline';
+      store.setPresence(store.user, {
+        status: 'offline',
+        text: stays ? kept.text : null,
+        meta: stays ? kept.meta : {},
+        ...(signsOff && { last_seen: this.#lastSeen }),
+      });
     }
   }
 }

@@ -64,6 +64,8 @@ export class Handler implements Subscriber, SessionOwner {
     this.#store.subscribers.add(this);
     this.#push({ type: 'welcome', user, resumed, ping_ms, resume, now: Date.now(), protocol: PROTOCOL });
     this.onSetting();
+    const { active, schedule } = this.#store.account.dnd.state;
+    if (active || schedule) this.onDnd();
     this.#store.deadlines.runDue();
   }
 
@@ -112,6 +114,10 @@ export class Handler implements Subscriber, SessionOwner {
 
   onSetting(): void {
     this.#push({ type: 'setting', setting: this.#store.account.setting });
+  }
+
+  onDnd(): void {
+    this.#push({ type: 'dnd', dnd: this.#store.account.dnd.state });
   }
 
   onRoom(room: string): void {

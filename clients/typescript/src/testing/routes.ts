@@ -1,4 +1,5 @@
 // The HTTP routes that the client calls.
+import type { WireDnd } from '../protocol.js';
 import type { StatusRequest } from './account.js';
 import type { Store } from './store.js';
 import { checkChoice, checkCount, checkObject, checkText, Rejection } from './validation.js';
@@ -33,6 +34,16 @@ function dispatch(store: Store, method: string, url: URL, body: object): Result 
     case 'PUT /v1/users/me/status':
       store.account.setStatus(body as StatusRequest);
       return [204];
+    case 'GET /v1/users/me/dnd':
+      return [200, store.account.dnd.state];
+    case 'DELETE /v1/users/me/dnd':
+      return [200, store.account.dnd.end()];
+    case 'PUT /v1/users/me/dnd/snooze':
+      return [200, store.account.dnd.snooze((body as { expires_in_s: number }).expires_in_s)];
+    case 'PUT /v1/users/me/dnd/schedule':
+      return [200, store.account.dnd.setSchedule(body as WireDnd['schedule'])];
+    case 'DELETE /v1/users/me/dnd/schedule':
+      return [200, store.account.dnd.setSchedule(null)];
     case 'PUT /v1/users/me/sessions/deletion-check':
       throw new Rejection('unknown_session', 'no such session');
     default:

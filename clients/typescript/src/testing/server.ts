@@ -1,6 +1,7 @@
 // The calls with which a test plays the other users, the backend and the network.
 import { connect, type Options, type Rollcall } from '../client.js';
 import type { FetchLike } from '../connection.js';
+import { toDnd, type Dnd } from '../dnd.js';
 import { toId, type Id } from '../ids.js';
 import { toMyStatus, toPresence, type MyStatus, type Presence } from '../presence.js';
 import type { Profile } from '../profiles.js';
@@ -168,6 +169,11 @@ export class TestServer {
   /** The manual status that the app has set. */
   myStatus(): MyStatus {
     return toMyStatus(copy(this.#current().account.setting));
+  }
+
+  /** The snooze and the quiet hours that the app has set. Periods never start in a test server. */
+  dnd(): Dnd {
+    return toDnd(copy(this.#current().account.dnd.state));
   }
 
   /** A user's presence. That of the signed-in user reflects the app's status, activity and session `meta`. */

@@ -10,6 +10,7 @@ import { copy, Rejection } from './validation.js';
 export interface Subscriber {
   onPresence(user: string): void;
   onSetting(): void;
+  onDnd(): void;
   onRoom(room: string): void;
   onGroup(group: string): void;
   onFriend(user: string): void;

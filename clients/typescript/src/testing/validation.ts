@@ -1,5 +1,7 @@
 // The server's checks of the values that an app writes.
 
+export const YEAR_S = 31_536_000;
+
 /** An error response. */
 export class Rejection extends Error {
   constructor(

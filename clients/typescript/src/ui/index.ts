@@ -3,7 +3,7 @@
 export { Avatar, AvatarStack, type AvatarProps, type AvatarStackProps } from './avatars.js';
 export { RollcallUiProvider, type RollcallUiProviderProps } from './config.js';
 export type { ResolvedUser, ResolveUsers } from './directory.js';
-export type { Labels } from './labels.js';
+export type { AppLabels as Labels } from './labels.js';
 export { LastSeen, type LastSeenProps } from './last-seen.js';
 export { UserName, type UserNameProps } from './user-name.js';
 export { StatusDot, type StatusDotProps } from './status-dot.js';

@@ -20,10 +20,17 @@ export const LABELS = {
   severalTyping: 'Several people are typing…',
   yourStatus: 'Your status',
   statusFailed: 'Your status was not saved.',
+  pauseFor: 'Pause notifications for…',
+  /** The selected status during a snooze or quiet hours. */
+  paused: (status: string) => `${status} (paused)`,
+  resume: 'Resume notifications',
 };
 
 /** Every text that the components show. */
 export type Labels = typeof LABELS;
+
+/** The texts that an app provides. Those that are newer than 0.3.0 are optional, so that its translations still compile. */
+export type AppLabels = Omit<Labels, 'pauseFor' | 'paused' | 'resume'> & Partial<Labels>;
 
 type Format = (...values: unknown[]) => unknown;
 

@@ -1,62 +1,66 @@
 import { useState, type ReactNode } from 'react';
 import type { SettableStatus } from '../presence.js';
-import { RollcallProvider, useMyStatus } from '../react.js';
+import { RollcallProvider, useDnd, useMyStatus, useRollcall } from '../react.js';
 import { styled, useConfig, type ElementProps } from './config.js';
 import { useClient } from './hooks.js';
-import { keptOptions, shownStatus, toChoices } from './statuses.js';
+import { applyChoice, pickerOptions, type PickerOption } from './picker.js';
+import { shownStatus } from './statuses.js';
 
 export interface StatusPickerProps extends ElementProps {
   /** The choices. Default: all four. */
   statuses?: readonly SettableStatus[];
+  /** The minutes for which notifications can be paused. Default: 30 minutes to a day, if `dnd` is a choice. */
+  pauses?: readonly number[];
 }
 
-/** A native `<select>` for the user's manual status. It is disabled until that is known, and for a visitor. */
+/** A native `<select>` for the user's manual status and snooze. It is disabled until they are known, and for a visitor. */
 export function StatusPicker(props: StatusPickerProps): ReactNode {
   const picker = <Picker {...props} />;
   return useClient() ? picker : <RollcallProvider client={null}>{picker}</RollcallProvider>;
 }
 
-function Picker({ statuses, ...element }: StatusPickerProps) {
-  const { labels } = useConfig();
-  const [mine, setStatus] = useMyStatus();
+const toOption = ([value, label, disabled]: PickerOption) => (
+  <option key={value} value={value} disabled={disabled}>
+    {label}
+  </option>
+);
+
+function Picker({ statuses, pauses, ...element }: StatusPickerProps) {
+  const config = useConfig();
+  const { labels } = config;
+  const client = useRollcall();
+  const [mine] = useMyStatus();
+  const dnd = useDnd();
   // Without it, the selection would jump back until the write is confirmed, and arrow keys could not pass an option.
-  const [last, setLast] = useState<{ status: SettableStatus } | 'failed'>();
+  const [last, setLast] = useState<{ value: string } | 'failed'>();
   // The user has signed out.
   if (last && !mine) setLast(undefined);
   const pending = last === 'failed' ? undefined : last;
 
-  function choose(status: SettableStatus) {
-    const choice = { status };
+  function choose(value: string) {
+    const choice = { value };
     const settle = (result?: 'failed') => setLast((latest) => (latest === choice ? result : latest));
     setLast(choice);
-    setStatus(status, keptOptions(mine)).then(
+    applyChoice(client, value).then(
       () => settle(),
       () => settle('failed'),
     );
   }
 
-  const choices = toChoices(statuses);
-  const current = (pending ?? mine)?.status ?? 'other';
+  const current = shownStatus(mine?.status);
+  const [options, lengths] = pickerOptions({ statuses, pauses }, config, current, dnd);
   return (
     <>
       <select
         aria-label={labels.yourStatus}
         aria-busy={!!pending}
         disabled={!mine}
-        value={current}
-        onChange={({ target }) => choose(target.value as SettableStatus)}
+        value={pending?.value ?? current}
+        onChange={({ target }) => choose(target.value)}
         {...styled(element)}
       >
-        {!choices.some((status) => status === current) && (
-          <option value={current} disabled>
-            {labels[shownStatus(current)]}
-          </option>
-        )}
-        {choices.map((status) => (
-          <option key={status} value={status}>
-            {labels[status]}
-          </option>
-        ))}
+        {options.map(toOption)}
+        {lengths.length > 0 && <optgroup label={labels.pauseFor}>{lengths.map(toOption)}</optgroup>}
       </select>
       {last === 'failed' && <span role="alert">{labels.statusFailed}</span>}
     </>

@@ -1,11 +1,6 @@
-// The statuses that the components show and offer.
-import type { StatusOptions } from '../client.js';
-import type { MyStatus, SettableStatus } from '../presence.js';
-import { toArray, warn } from './input.js';
+// The statuses that the components show.
 import type { Labels } from './labels.js';
 import { dotStyle } from './styles.js';
-
-const SETTABLE: readonly SettableStatus[] = ['online', 'away', 'dnd', 'invisible'];
 
 const DISC = 'M6 0a6 6 0 1 0 0 12A6 6 0 1 0 6 0z';
 const RING = 'M6 0a6 6 0 1 0 0 12A6 6 0 1 0 6 0zM6 2.5a3.5 3.5 0 1 0 0 7 3.5 3.5 0 1 0 0-7z';
@@ -24,18 +19,6 @@ const ICONS = {
 /** The key of a status's icon and label. */
 export const shownStatus = (status: unknown) =>
   (Object.keys(ICONS).find((known) => known === status) ?? 'unknown') as keyof typeof ICONS;
-
-/** The choices of a status picker, without those that the server would reject. */
-export function toChoices(statuses: unknown): SettableStatus[] {
-  const given = [...new Set(toArray(statuses ?? SETTABLE))];
-  const valid = given.flatMap((each) => SETTABLE.filter((status) => status === each));
-  if (valid.length < given.length) warn(`statuses may contain only ${SETTABLE.join(', ')}.`, statuses);
-  return valid;
-}
-
-/** What a picker's choice keeps. The choice does not expire, so it must not make a temporary text permanent. */
-export const keptOptions = (mine: MyStatus | null): StatusOptions =>
-  mine?.expiresAt === null ? { text: mine.text, meta: mine.meta } : {};
 
 /** The attributes, style and SVG path of a status dot. */
 export function dotOf(presence: { status: unknown; stale?: boolean } | null | undefined, labels: Labels) {

@@ -10,7 +10,15 @@ export const LINGER_MS = 30_000;
 export type RecordedEvents = { [E in keyof Events]: Events[E][] };
 
 export function record(rollcall: Rollcall): RecordedEvents {
-  const events: RecordedEvents = { presence: [], friends: [], status: [], connection: [], reset: [], error: [] };
+  const events: RecordedEvents = {
+    presence: [],
+    friends: [],
+    status: [],
+    dnd: [],
+    connection: [],
+    reset: [],
+    error: [],
+  };
   for (const event of Object.keys(events) as (keyof Events)[]) {
     rollcall.on(event, (value) => (events[event] as unknown[]).push(value));
   }

@@ -1,0 +1,110 @@
+// The user's snooze and quiet hours. Frames report only edits, so the client follows the passing of time itself.
+import type { Connection } from './connection.js';
+import { closed } from './errors.js';
+import { overHttp } from './http.js';
+import type { DndPeriod, WireDnd } from './protocol.js';
+
+const DAY_MS = 86_400_000;
+/** A longer wait is computed again halfway through this time, because clocks change. */
+const WAIT_MAX_MS = 3_600_000;
+/** A new connection gets no frame if the snooze and the schedule are gone. The client asks after this time. */
+const FRAME_WAIT_MS = 2_000;
+/** Spreads the requests of users whose quiet hours start together. It is also the delay of a retry. */
+const SPREAD_MS = 30_000;
+
+export interface DndSchedule {
+  /** An IANA name, such as `Europe/Berlin`. */
+  readonly timeZone: string;
+  /** 1 to 28 periods. */
+  readonly periods: readonly DndPeriod[];
+}
+
+/** The snooze and the quiet hours. A manual status of `dnd` is not part of it. Times are Unix milliseconds. */
+export interface Dnd {
+  readonly active: boolean;
+  /** `null` if it is not active or never ends. */
+  readonly until: number | null;
+  readonly snoozeUntil: number | null;
+  readonly schedule: DndSchedule | null;
+}
+
+const OFF: Dnd = { active: false, until: null, snoozeUntil: null, schedule: null };
+
+export const toDnd = ({ active, until, snooze_until, schedule }: WireDnd): Dnd => ({
+  active,
+  until,
+  snoozeUntil: snooze_until,
+  schedule: schedule && { timeZone: schedule.time_zone, periods: schedule.periods },
+});
+
+export class DndState {
+  value: Dnd | null = null;
+  /** Counts the events that make a pending response obsolete. */
+  #epoch = 0;
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  readonly #connection: Connection;
+  readonly #onChange: (dnd: Dnd) => void;
+
+  constructor(connection: Connection, onChange: (dnd: Dnd) => void) {
+    this.#connection = connection;
+    this.#onChange = onChange;
+  }
+
+  async call(method: string, path = '', body?: object): Promise<Dnd> {
+    if (this.#connection.state === 'disconnected') throw closed();
+    const epoch = this.#epoch;
+    const response = await overHttp(this.#connection, 'dnd', (send) =>
+      send(`/v1/users/me/dnd${path}`, { method, body }),
+    );
+    const dnd = toDnd(response as WireDnd);
+    if (epoch === this.#epoch) this.receive(dnd);
+    return dnd;
+  }
+
+  receive(dnd: Dnd): void {
+    this.stop();
+    this.#plan(dnd);
+    if (JSON.stringify(dnd) !== JSON.stringify(this.value)) this.#onChange((this.value = dnd));
+  }
+
+  onConnected(): void {
+    if (this.value?.active || this.value?.schedule) this.#refreshIn(FRAME_WAIT_MS);
+    else this.receive(OFF);
+  }
+
+  stop(): void {
+    this.#epoch++;
+    clearTimeout(this.#timer);
+  }
+
+  #plan(dnd: Dnd): void {
+    const { active, until, schedule } = dnd;
+    const now = this.#connection.now();
+    const wait = active ? until && until - now : schedule && untilNextStart(schedule, now);
+    if (wait === null) return;
+    if (wait > WAIT_MAX_MS) this.#timer = setTimeout(() => this.#plan(dnd), WAIT_MAX_MS / 2);
+    else if (active) this.#timer = setTimeout(() => this.receive({ ...OFF, schedule }), wait);
+    else this.#refreshIn(wait + FRAME_WAIT_MS + Math.random() * SPREAD_MS);
+  }
+
+  #refreshIn(ms: number): void {
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => {
+      // A response cancels this retry.
+      this.#refreshIn(SPREAD_MS);
+      if (this.#connection.state === 'connected') this.call('GET').catch(() => {});
+    }, ms);
+  }
+}
+
+/** The time until the next `from` on any day. The server decides whether a period starts then. */
+function untilNextStart({ timeZone, periods }: DndSchedule, now: number): number {
+  const toMs = (time: string) => Date.parse(`1970-01-01T${time}Z`);
+  try {
+    const local = toMs(new Date(now).toLocaleTimeString('en-GB', { timeZone }));
+    return Math.min(...periods.map(({ from }) => DAY_MS - ((local - toMs(from) + DAY_MS) % DAY_MS))) || WAIT_MAX_MS;
+  } catch {
+    // The runtime does not know the zone.
+    return WAIT_MAX_MS;
+  }
+}
