@@ -52,7 +52,7 @@ describe.runIf(executablePath)('the workspace example', () => {
   });
   beforeEach(async () => {
     // All users share one browser profile, as they do for someone who tries the example.
-    context = await browser.newContext();
+    context = await browser.newContext({ timezoneId: 'Asia/Tokyo' });
     // Shortens the random waits.
     await context.addInitScript('{ const { random } = Math; Math.random = () => random() / 10; }');
   });
@@ -121,6 +121,25 @@ describe.runIf(executablePath)('the workspace example', () => {
     expect(frank.received.join()).toContain('"erin"');
     expect(frank.received.join()).not.toMatch(/"(alice|bob)"/);
     expect([...alice.received, ...bob.received].join()).not.toContain('"frank"');
+  });
+
+  test("quiet hours default to the browser's zone, and leave the status text alone", async () => {
+    const page = await signIn('quinn', 'wayne');
+    const click = (name: string) => page.getByRole('button', { name, exact: true }).click();
+    const shows = (status: string) =>
+      page.locator(`#online li[data-status=${status}]`, { hasText: 'On leave' }).waitFor();
+    await page.locator('#me select:enabled').waitFor();
+    await page.getByLabel('Status text').fill('On leave');
+    await page.getByLabel('Show while I am offline').check();
+    await click('Quiet hours: off');
+    await page.getByLabel('To', { exact: true }).fill('22:00');
+    expect(await accessibilityViolations(page)).toEqual([]);
+    await click('Save');
+    await shows('dnd');
+    await until(() => page.received.join()).toMatch(/"show_offline":true.*"time_zone":"Asia\/Tokyo"/);
+    await click('Quiet hours: on');
+    await click('Turn off');
+    await shows('online');
   });
 
   test('the page is accessible, and a phone shows the channel', async () => {

@@ -28,8 +28,9 @@ function ago(then) {
 }
 
 function detail({ status, text, lastSeen }) {
+  if (text) return text;
   if (status === 'offline') return lastSeen ? `last seen ${ago(lastSeen)}` : 'offline';
-  return text ?? words[status] ?? '';
+  return words[status] ?? '';
 }
 
 function showFriends() {
@@ -66,7 +67,9 @@ rollcall.on('status', (mine) => {
   // The user may be typing in this field.
   if (document.activeElement !== text) text.value = mine.text ?? '';
 });
-$('#me').addEventListener('change', () => rollcall.setStatus(status.value, { text: text.value }));
+$('#me').addEventListener('change', () =>
+  rollcall.setStatus(status.value, { text: text.value, showOffline: rollcall.myStatus()?.showOffline }),
+);
 $('#me').addEventListener('submit', (event) => event.preventDefault());
 
 // The room shows who is typing.

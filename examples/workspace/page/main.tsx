@@ -6,6 +6,7 @@ import { Channel } from './channel.js';
 import { CHANNELS } from './config.js';
 import { Me } from './me.js';
 import { Members } from './members.js';
+import { QuietHours } from './quiet-hours.js';
 import { getToken, signIn, useUser } from './session.js';
 
 function App() {
@@ -69,6 +70,7 @@ function Layout({ me, workspaces }: { me: string; workspaces: string[] }) {
             </a>
           ))}
         <Me user={me} />
+        <QuietHours />
       </nav>
       {workspace ? (
         <Workspace key={workspace} id={workspace} channel={channel} />

@@ -1,5 +1,5 @@
 // The user's own status, which is the same in every tab and on every device.
-import { useEffect, type SubmitEvent } from 'react';
+import { useEffect, useRef, type SubmitEvent } from 'react';
 import { useMyStatus, useRollcall } from 'rollcall-client/react';
 import { Avatar, StatusDot, StatusPicker, UserName } from 'rollcall-client/react/ui';
 import { signOut } from './session.js';
@@ -9,11 +9,18 @@ export function Me({ user }: { user: string }) {
   const rollcall = useRollcall();
   // Each tab has its own login, and ends it when the user signs out in any of them.
   useEffect(() => rollcall.on('reset', () => void signOut()), [rollcall]);
+  const stays = useRef<HTMLInputElement>(null);
+  useEffect(() => {
+    if (stays.current) stays.current.checked = !!mine?.showOffline;
+  }, [mine?.showOffline]);
 
   function saveText(event: SubmitEvent<HTMLFormElement>) {
     event.preventDefault();
     if (!mine || mine.status === 'other') return;
-    setStatus(mine.status, { text: new FormData(event.currentTarget).get('text') as string }).catch(console.error);
+    const fields = new FormData(event.currentTarget);
+    setStatus(mine.status, { text: fields.get('text') as string, showOffline: fields.has('stays') }).catch(
+      console.error,
+    );
   }
 
   return (
@@ -38,6 +45,10 @@ export function Me({ user }: { user: string }) {
         maxLength={60}
         defaultValue={mine?.text ?? ''}
       />
+      <label>
+        <input ref={stays} type="checkbox" name="stays" onChange={({ target }) => target.form?.requestSubmit()} />
+        Show while I am offline
+      </label>
     </form>
   );
 }
