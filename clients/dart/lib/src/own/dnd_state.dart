@@ -1,0 +1,98 @@
+import '../connection/connection.dart';
+import '../model/json.dart';
+import '../model/message.dart';
+import '../model/values.dart';
+import '../tasks/cell.dart';
+import '../tasks/retry.dart';
+import '../tasks/scope.dart';
+
+const _firstProtocol = 8;
+
+/// A new connection gets no frame if the snooze and the schedule are gone. The client asks after this time.
+const _frameWait = Duration(seconds: 2);
+
+/// Spreads the requests of users whose quiet hours start together. It is also the delay of a retry.
+const _spread = Duration(seconds: 30);
+
+/// A longer wait is computed again after this time, because timers stop while a device sleeps.
+const _waitMax = Duration(hours: 1);
+
+/// Every time zone is a multiple of this from UTC.
+const _zoneStep = Duration(minutes: 15);
+
+/// Keeps the snooze and the quiet hours current. Frames report only edits, so it follows the passing of time itself.
+final class DndState {
+  DndState(this._connection);
+
+  final current = Cell<Dnd?>(null);
+  final Connection _connection;
+
+  /// Counts the updates, each of which makes a pending response obsolete.
+  int _epoch = 0;
+  Duration _clockOffset = Duration.zero;
+  Scope? _timer;
+
+  Future<Dnd> call(String method, [String? part, Json? body]) async {
+    final before = _epoch;
+    final response = await _connection.http.call(_connection.scope, method, ['users', 'me', 'dnd', ?part], body: body);
+    final dnd = response.toDnd();
+    if (before == _epoch) receive(dnd);
+    return dnd;
+  }
+
+  Future<Dnd> setSchedule(DndSchedule schedule) => call('PUT', 'schedule', {
+    'time_zone': schedule.timeZone,
+    'periods': [
+      for (final DndPeriod(:days, :from, :to) in schedule.periods)
+        {'days': days.map((day) => day.name).toList(), 'from': from, 'to': to},
+    ],
+  });
+
+  void onWelcome(Message welcome) {
+    if ((welcome.field<int?>('protocol') ?? 0) < _firstProtocol) return;
+    _clockOffset = welcome.time('now')?.difference(DateTime.now()) ?? Duration.zero;
+    if ((current.value ??= const Dnd()) != const Dnd()) _refreshIn(_frameWait);
+  }
+
+  void receive(Dnd dnd) {
+    _epoch++;
+    current.value = dnd;
+    _followTime(dnd);
+  }
+
+  void _followTime(Dnd dnd) {
+    final now = DateTime.now().add(_clockOffset);
+    switch (dnd) {
+      case Dnd(active: true, :final until?) when until.difference(now) > _waitMax:
+        _restartTimer().after(_waitMax, () => _followTime(dnd));
+      case Dnd(active: true, :final until?):
+        _restartTimer().after(until.difference(now), () => receive(Dnd(schedule: dnd.schedule)));
+      case Dnd(active: false, :final schedule?):
+        _refreshIn(_untilPossibleStart(schedule, now) + _frameWait + _spread * random.nextDouble());
+      default:
+        _timer?.cancel();
+    }
+  }
+
+  /// Without a connection it does nothing: the next one brings the state.
+  void _refreshIn(Duration delay) {
+    final timer = _restartTimer();
+    timer.spawn(() async {
+      await timer.sleep(delay);
+      while (_connection.link != null && await failureOf(call('GET')) != null) {
+        await timer.sleep(_spread);
+      }
+    });
+  }
+
+  Scope _restartTimer() {
+    _timer?.cancel();
+    return _timer = _connection.scope.child();
+  }
+}
+
+/// The time until it is a period's `from` in any time zone. The SDK has no zone data, so the server decides the rest.
+Duration _untilPossibleStart(DndSchedule schedule, DateTime now) => schedule.periods.fold(_zoneStep, (soonest, period) {
+  final minuteMs = (int.tryParse(period.from.split(':').last) ?? 0) * Duration.millisecondsPerMinute;
+  return shorter(soonest, Duration(milliseconds: (minuteMs - now.millisecondsSinceEpoch) % _zoneStep.inMilliseconds));
+});

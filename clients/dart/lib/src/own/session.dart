@@ -1,0 +1,64 @@
+import '../connection/connection.dart';
+import '../connection/link.dart';
+import '../model/json.dart';
+import '../model/values.dart';
+import '../tasks/scope.dart';
+import 'status_writer.dart';
+import 'synced.dart';
+
+/// An app has little time before the system freezes it.
+const _suspendTimeout = Duration(seconds: 1);
+
+/// What the user reports about themselves: activity and rich presence.
+final class Session {
+  Session(this._connection, StatusWriter status)
+    : meta = Synced(const {}, status, _connection.report),
+      _activity = Synced(SessionActivity.active, status, _connection.report) {
+    _connection.onEachLink(_connection.scope, _serve);
+  }
+
+  final Synced<Json> meta;
+  final Connection _connection;
+  final Synced<SessionActivity> _activity;
+  SessionActivity _foregroundActivity = SessionActivity.active;
+  Scope? _suspension;
+
+  bool get isIdle => _activity.wanted.value == SessionActivity.idle;
+
+  void setActivity(SessionActivity activity) {
+    _foregroundActivity = activity;
+    if (_suspension == null) _activity.wanted.value = activity;
+  }
+
+  void suspend() {
+    if (_suspension != null) return;
+    _activity.wanted.value = SessionActivity.idle;
+    final suspension = _suspension = _connection.scope.child();
+    if (_connection.link == null) return _connection.suspend();
+    suspension.spawn(() async {
+      // What the app has just set is sent first, even if the session is idle already.
+      await suspension.sleep(Duration.zero);
+      final stored = _activity.stored;
+      await suspension.until([stored], () => stored.value == SessionActivity.idle, timeout: _suspendTimeout);
+      _connection.suspend();
+    });
+  }
+
+  void resume() {
+    _suspension?.cancel();
+    _suspension = null;
+    _activity.wanted.value = _foregroundActivity;
+    _connection.resume();
+  }
+
+  Future<void> _serve(Link link) {
+    if (!link.handshake.resumed) {
+      _activity.stored.value = link.handshake.requestedIdle ? SessionActivity.idle : SessionActivity.active;
+      meta.stored.value = const {};
+    }
+    return Future.wait([
+      _activity.keepInSync(link.scope, (activity) => link.request({'type': 'activity', 'state': activity.name})),
+      meta.keepInSync(link.scope, (meta) => link.request({'type': 'activity', 'meta': meta})),
+    ]);
+  }
+}

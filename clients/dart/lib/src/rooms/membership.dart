@@ -1,0 +1,176 @@
+import '../connection/connection.dart';
+import '../connection/link.dart';
+import '../model/exception.dart';
+import '../model/json.dart';
+import '../model/message.dart';
+import '../model/values.dart';
+import '../own/status_writer.dart';
+import '../own/synced.dart';
+import '../tasks/cell.dart';
+import '../tasks/mutex.dart';
+import '../tasks/retry.dart';
+import '../tasks/scope.dart';
+import 'member_list.dart';
+import 'typing.dart';
+
+/// The first protocol version in which `join` can resume a member.
+const _resumableJoins = 8;
+
+/// The client's membership in one room: it joins, rejoins and sends the member's state.
+final class Membership {
+  Membership(this.id, this._scope, this._connection, this._statusWriter, this._rejoining, this.list)
+    : state = Synced(const {}, _statusWriter, _connection.report),
+      typing = TypingSender(_scope);
+
+  final String id;
+  final MemberList list;
+  final Synced<Json> state;
+  final TypingSender typing;
+
+  final Scope _scope;
+  final Connection _connection;
+  final StatusWriter _statusWriter;
+
+  /// All rooms share it, and so the request for a new token.
+  final Mutex _rejoining;
+
+  /// Whether each handle wants the member to be listed.
+  final _handles = <Scope, bool>{};
+  final _isListed = Cell(false);
+
+  /// Whether the server has accepted the current join. Frames before that are about an earlier membership.
+  bool _isJoined = false;
+
+  bool get isRejoining => list.status == RoomStatus.reconnecting;
+
+  /// Adds a [handle], and cancels it when the membership ends.
+  void hold(Scope handle, Json? initial, {required bool listed}) {
+    if (initial != null) state.wanted.value = initial;
+    _handles[handle] = listed;
+    _isListed.value = _handles.containsValue(true);
+    handle.onCancel(() {
+      typing.release(handle);
+      _handles.remove(handle);
+      _isListed.value = _handles.containsValue(true);
+    });
+    if (_handles.length != 1) return;
+    state.accepted = state.wanted.value;
+    _connection.onEachLink(_scope, _serve);
+  }
+
+  void receive(Message frame) {
+    if (!_isJoined) return;
+    switch (frame.type) {
+      case 'members':
+        list.receiveList(frame);
+      case 'room':
+        list.receiveChanges(frame);
+      case 'removed':
+        final message = 'The user was removed from room $id, or the token does not permit it.';
+        _end(RoomStatus.removed, RollcallException('forbidden', message));
+    }
+  }
+
+  Future<void> _serve(Link link) async {
+    link.scope.onCancel(() {
+      _isJoined = false;
+      if (list.status == RoomStatus.joined) list.setStatus(RoomStatus.reconnecting);
+    });
+    while (true) {
+      final (listed, turn) = (_isListed.value, link.within(_scope));
+      turn.scope.spawn(() async {
+        final error = await failureOf(isRejoining ? _rejoin(turn, listed: listed) : _join(turn, listed: listed));
+        if (error != null) return _end(RoomStatus.rejected, error);
+        await _sendStates(turn, listed ? typing.overlay : Cell(const {}));
+      });
+      await link.scope.until([_isListed], () => _isListed.value != listed);
+      turn.scope.cancel();
+    }
+  }
+
+  /// Access may have been revoked since the last join, so it takes a new token unless the server still has the member.
+  Future<void> _rejoin(Link link, {required bool listed}) async {
+    final Link(:scope, :handshake) = link;
+    var since = handshake.tokenSerial;
+    if (listed && handshake.resumed && handshake.protocol >= _resumableJoins) {
+      since = _connection.tokens.serial;
+      final error = await failureOf(_retryJoin(link, listed: listed, resume: true));
+      if (error == null) return;
+      if (error.code != 'conflict' && error.code != 'forbidden') throw error;
+    }
+    Future<void> refresh() => _connection.tokens.refresh(link, fresh: false, since: since);
+    await _rejoining.run(scope, () => scope.retryWithBackoff(refresh, onRetry: _connection.report));
+    await _join(link, listed: listed);
+  }
+
+  Future<void> _join(Link link, {required bool listed}) =>
+      _connection.tokens.retryForbidden(link, () => _retryJoin(link, listed: listed, resume: false));
+
+  Future<void> _retryJoin(Link link, {required bool listed, required bool resume}) => link.scope.retryTransient(
+    () => _sendJoin(link, listed: listed, resume: resume),
+    onRetry: (error) => list.setStatus(list.status, error),
+  );
+
+  Future<void> _sendJoin(Link link, {required bool listed, required bool resume}) async {
+    await _statusWriter.awaitInvisible(link.scope);
+    _isJoined = false;
+    list.expectNewList();
+    final sent = state.wanted.value;
+    final frame = {'type': 'join', 'room': id, 'state': sent, 'listed': listed, if (resume) 'resume': true};
+    try {
+      await link.request(frame, (part) {
+        _isJoined = true;
+        state.onAccepted(sent);
+        receive(part);
+      });
+    } on RollcallException catch (error) {
+      // Neither an invalid state that was set without a connection nor a full list may remove a member from the room.
+      final hasOtherState = !deepEquals(sent, state.accepted) || !deepEquals(sent, state.wanted.value);
+      final isBadState = error.code == 'invalid_request' && hasOtherState;
+      final isListFull = error.code == 'limit_exceeded' && listed && _handles.containsValue(false);
+      if (!isBadState && !isListFull) rethrow;
+      if (isBadState) state.onRejected(sent);
+      _connection.report(error);
+      await _sendJoin(link, listed: listed && !isListFull, resume: resume);
+    }
+  }
+
+  /// Sends the app's state with the typing keys over it. They take turns, so that typing never restores an older state.
+  Future<void> _sendStates(Link link, Cell<Json> overlay) async {
+    final (scope, sending) = (link.scope, Mutex());
+    Json sentKeys = const {};
+    Future<void> request(Json state) => link.request({'type': 'state', 'room': id, 'state': state});
+    Future<void> send(Json own) async {
+      await _statusWriter.awaitInvisible(scope);
+      final keys = overlay.value;
+      if (await failureOf(request({...own, ...keys})) case final error?) {
+        if (error.code != 'invalid_request' || keys.isEmpty) throw error;
+        // The app's state may fit only without the typing keys.
+        await request(own);
+        _connection.report(error);
+      }
+      sentKeys = keys;
+    }
+
+    Future<void> sendKeys() => sending.run(scope, () async {
+      if (!deepEquals(overlay.value, sentKeys)) await send(state.accepted);
+    });
+
+    scope.spawn(() => state.keepInSync(scope, (own) => sending.run(scope, () => send(own))));
+    final hasNewKeys = Cell(true);
+    overlay.observe(scope, () => hasNewKeys.value = true);
+    while (true) {
+      await scope.until([hasNewKeys], () => hasNewKeys.value);
+      hasNewKeys.value = false;
+      if (await failureOf(scope.retryTransient(sendKeys)) case final error?) _connection.report(error);
+    }
+  }
+
+  void _end(RoomStatus status, RollcallException error) {
+    list.snapshot.value = RoomSnapshot(status, error: error);
+    _connection.report(error);
+    for (final handle in [..._handles.keys]) {
+      handle.cancel();
+    }
+  }
+}
