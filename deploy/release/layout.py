@@ -34,7 +34,7 @@ SITE = {
     "docs/SUMMARY.md": "contents.md",
     "README.md": "index.md",
     **{name: name for name in ("CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md")},
-    **{f"clients/{name}/README.md": f"clients/{name}.md" for name in ("conformance", "go", "kotlin", "rust")},
+    **{f"clients/{name}/README.md": f"clients/{name}.md" for name in ("conformance", "dart", "go", "kotlin", "rust")},
 }
 # These work only in a checkout.
 EXCLUDED = ("docs/book.toml", "docs/check")
