@@ -16,15 +16,18 @@ Future<void> main(List<String> arguments) async {
     final token = await programs.run([rollcall, 'token', 'alice', '--rooms', 'lobby']);
     final bobToken = await programs.run([rollcall, 'token', 'bob', '--rooms', 'lobby']);
     final defines = ['-DROLLCALL_URL=$url', '-DROLLCALL_TOKEN=$token', '-DBOB_TOKEN=$bobToken'];
-    Future<Program> start(String path) =>
-        browser?.open(path, defines) ?? programs.start([dart, 'run', '--enable-asserts', ...defines, path]);
+    Future<Program> start(String path, [String target = 'js']) =>
+        browser?.open(path, defines, target) ?? programs.start([dart, 'run', '--enable-asserts', ...defines, path]);
 
-    final suite = await start(File('test/suite.dart').absolute.path);
-    await suite.prints(RegExp(r'\d+ tests passed'));
-    stdout.write(suite.output);
-    await suite.prints(', 0 failed', within: Duration.zero);
-    // A timer or socket that outlives its client would keep the VM running.
-    await (browser == null ? suite.succeeds() : suite.stop());
+    // Each compiler orders microtasks in its own way.
+    for (final target in browser == null ? ['vm'] : ['js', 'wasm']) {
+      final suite = await start(File('test/suite.dart').absolute.path, target);
+      await suite.prints(RegExp(r'\d+ tests passed'));
+      stdout.write('-- $target\n${suite.output}');
+      await suite.prints(', 0 failed', within: Duration.zero);
+      // A timer or socket that outlives its client would keep the VM running.
+      await (browser == null ? suite.succeeds() : suite.stop());
+    }
 
     await programs.start([rollcall, 'connect', 'bob', 'alice', '--url', url]);
     final example = await start(await installReadmeExample(programs));

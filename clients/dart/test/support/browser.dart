@@ -12,10 +12,20 @@ const _page = '''
   window.dartPrint = (line) => (sent = sent.then(() => fetch('/print', { method: 'POST', body: line })));
   window.onerror = (message) => dartPrint(message);
 </script>
-<script src="/main.js"></script>
 ''';
 
-/// Compiles a program to JavaScript, and runs it in Chromium. One runs at a time.
+const _loaders = {
+  'js': '<script src="/main.js"></script>',
+  'wasm': '''
+<script type="module">
+  import { compileStreaming } from '/main.mjs';
+  const compiled = await compileStreaming(fetch('/main.wasm'));
+  (await compiled.instantiate({})).invokeMain();
+</script>
+''',
+};
+
+/// Compiles a program to `js` or `wasm`, and runs it in Chromium. One runs at a time.
 final class Browser {
   Browser._(this._programs, this._server) {
     _server.listen((request) => _respond(request).ignore());
@@ -30,18 +40,16 @@ final class Browser {
 
   String get origin => 'http://localhost:${_server.port}';
 
-  String get _script => '${_programs.directory.path}/main.js';
-
-  Future<Program> open(String path, List<String> defines) async {
+  Future<Program> open(String path, List<String> defines, String target) async {
     await _programs.run([
       Platform.resolvedExecutable,
       'compile',
-      'js',
-      '-O2',
+      target,
+      target == 'js' ? '-O2' : '-O0',
       '--no-source-maps',
       ...defines,
       '-o',
-      _script,
+      'main.$target',
       path,
     ]);
     final profile = _programs.directory.createTempSync('chromium-').path;
@@ -54,7 +62,7 @@ final class Browser {
         // Chromium does not start as root with its sandbox.
         if (await _programs.run(['id', '-u']) == '0') '--no-sandbox',
         '--user-data-dir=$profile',
-        origin,
+        '$origin/?$target',
       ],
       {'TMPDIR': _programs.directory.path},
     );
@@ -64,15 +72,16 @@ final class Browser {
 
   Future<void> _respond(HttpRequest request) async {
     final response = request.response;
-    switch (request.uri.path) {
+    final Uri(:path, :query) = request.uri;
+    switch (path) {
       case '/print':
         _chromium?.output.writeln(await utf8.decodeStream(request));
-      case '/main.js':
-        response.headers.contentType = ContentType('text', 'javascript');
-        response.add(File(_script).readAsBytesSync());
+      case '/main.js' || '/main.mjs' || '/main.wasm':
+        response.headers.set('content-type', path.endsWith('wasm') ? 'application/wasm' : 'text/javascript');
+        response.add(File('${_programs.directory.path}$path').readAsBytesSync());
       default:
         response.headers.contentType = ContentType.html;
-        response.write(_page);
+        response.writeAll([_page, ?_loaders[query]]);
     }
     await response.close();
   }

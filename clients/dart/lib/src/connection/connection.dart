@@ -194,7 +194,7 @@ final class Connection {
     var requestsIdle = false;
     try {
       final tokenSerial = tokens.serial;
-      final token = await tokens.forHandshake(attempt);
+      final token = await attempt.wait(tokens.forHandshake(attempt));
       requestsIdle = mayRequestIdle && isIdle();
       final socket = _open(attempt, token, tokenSerial, ping, requestsIdle: requestsIdle);
       await _awaitWelcome(attempt, socket);

@@ -37,6 +37,8 @@ Uri _parse(String text) {
 RollcallException unreachable(Uri url, [Object? cause]) {
   // A browser does not tell why a request has failed.
   const origins = bool.fromEnvironment('dart.library.js_interop') ? " with this page's origin in --allow-origin" : '';
-  final message = 'Cannot reach ${url.authority}. Check the network, and that the server is running$origins.';
+  final certificate = url.isScheme('https') ? ' that the certificate is trusted,' : '';
+  final message =
+      'Cannot reach ${url.authority}. Check the network,$certificate and that the server is running$origins.';
   return RollcallException('unreachable', message, cause: cause);
 }

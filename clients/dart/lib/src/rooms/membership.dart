@@ -149,6 +149,8 @@ final class Membership {
         await request(own);
         _connection.report(error);
       }
+      // Recorded before the next turn, which can start before this function's caller continues.
+      state.accepted = own;
       sentKeys = keys;
     }
 

@@ -17,7 +17,7 @@ abstract interface class Observable {
 /// The lifetime of some tasks, timers and subscriptions, such as those of a connection or a room.
 ///
 /// Dart cannot cancel a future, so every task waits through its scope. The code after such a wait runs only while the
-/// scope is active.
+/// scope is active. That does not extend to its callers: in WebAssembly, other tasks can run while an `async` function returns.
 final class Scope {
   /// A scope that ends with the first of its [parents].
   Scope([List<Scope> parents = const []]) {
