@@ -306,7 +306,8 @@ impl Sessions {
 
     /// Until when a [`tick`](Self::tick) has nothing to do. `None` while session timers run or are paused.
     pub(crate) fn idle_until(&self) -> Option<UnixMs> {
-        (self.has_quorum && !self.has_timers()).then(|| self.expiries.first().unwrap_or(UnixMs::MAX))
+        let due = self.expiries.first().into_iter().chain(self.dnd_transitions.first());
+        (self.has_quorum && !self.has_timers()).then(|| due.min().unwrap_or(UnixMs::MAX))
     }
 
     /// Whether any session has a timer.
