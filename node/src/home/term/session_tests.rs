@@ -79,6 +79,15 @@ fn a_new_home_paces_the_quiet_hours_of_users_with_sessions_and_lets_expiries_pas
 }
 
 #[test]
+fn a_home_is_idle_only_until_quiet_hours_start() {
+    let mut home = Home::new();
+    let start = home.now.unix_ms + TTL_MS;
+    let dnd = Some(Box::new(StoredDnd { window: start..u64::MAX, ..StoredDnd::default() }));
+    home.state.sessions.schedule_status(&alice(), &UserRecord { dnd, ..UserRecord::clone(&online(None, 0)) });
+    assert_eq!(home.state.sessions.idle_until(), Some(start));
+}
+
+#[test]
 fn after_a_failover_silent_sessions_do_not_wait_behind_the_others() {
     const SESSIONS: usize = 31_000;
     let mut home = recovered(SESSIONS);
