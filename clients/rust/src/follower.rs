@@ -16,14 +16,13 @@ mod tokens;
 pub use options::Following;
 
 use crate::{
-    Answer, Backoff, Event, Frame, SessionUpdate, Socket, SocketError, SocketEvent, Update, command,
-    identity::Identity, view::View,
+    Answer, Backoff, Event, Frame, SessionUpdate, Socket, SocketError, SocketEvent, Update, Welcome, command,
+    identity::Identity, socket::WelcomeDetails, token::HandshakeToken, view::View,
 };
 use futures::future::BoxFuture;
 use handshakes::Handshakes;
 use liveness::Liveness;
 use pending_status::{FIRST_STATUS_ID, PendingStatus};
-use reconnect::Connected;
 use renewal::Renewal;
 use rollcall_presence::limits::WATCH_FRAME_MAX_IDS;
 use std::{
@@ -39,6 +38,14 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 const PING_ID: u64 = (1 << 32) - 2;
 /// The id of the frames that watch the users of [`Following::users`].
 const WATCH_ID: u64 = 1;
+
+/// A new connection, on which the users to watch have been sent.
+struct Connected {
+    socket: Socket,
+    welcome: Welcome,
+    details: WelcomeDetails,
+    token: HandshakeToken,
+}
 
 /// A WebSocket connection that delivers presence, room and group events, and reconnects automatically.
 ///

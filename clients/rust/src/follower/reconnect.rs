@@ -1,19 +1,18 @@
 //! Opens a follower's connections, and decides what follows when one fails or ends.
 
 use super::{
-    Follower, FollowerState, Following, WATCH_ID,
+    Connected, Follower, FollowerState, Following, WATCH_ID,
     handshakes::{HELD_TIMEOUT, Handshakes},
     liveness::{BACKOFF_AFTER_TIMEOUT, Liveness},
     renewal::Renewal,
 };
 use crate::{
-    ClientError, Ending, Event, SessionUpdate, Socket, SocketError, SocketOptions, Welcome,
+    ClientError, Ending, Event, SessionUpdate, Socket, SocketError, SocketOptions,
     backoff::fraction,
     identity::{Identity, UserChanged},
     rooms::Rooms,
     rosters::Rosters,
-    socket::WelcomeDetails,
-    token::{HandshakeToken, fetch_or_reuse},
+    token::fetch_or_reuse,
 };
 use futures::future::BoxFuture;
 use rollcall_presence::limits::WATCH_FRAME_MAX_IDS;
@@ -25,14 +24,6 @@ use tokio::time::Instant;
 
 /// The first protocol version in which `join` can resume a member.
 const RESUMABLE_JOINS: u32 = 8;
-
-/// A new connection, on which the users to watch have been sent.
-pub(super) struct Connected {
-    socket: Socket,
-    welcome: Welcome,
-    details: WelcomeDetails,
-    token: HandshakeToken,
-}
 
 impl Follower {
     /// Connects, and sends the users to watch. The attempt needs nothing of this follower, so it can be kept in its state.
