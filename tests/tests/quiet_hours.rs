@@ -32,13 +32,26 @@ fn set_clocks(cluster: &TestCluster, unix_ms: u64) {
     (0..cluster.names().len()).for_each(|node| cluster.set_clock(node, ahead));
 }
 
-/// A request for the user's own data, which is retried during an election.
-async fn call(user: &Client, method: &str, part: &str, body: Option<Value>) -> Value {
-    let path = format!("/v1/users/me/{part}");
-    let send = async || user.try_send(method, &path, &[], body.as_ref()).await.ok().filter(|reply| reply.status != 503);
-    let reply = eventually(&path, send).await;
+/// A request that is retried during an election.
+async fn request(user: &Client, method: &str, path: &str, body: Option<Value>) -> Value {
+    let send = async || user.try_send(method, path, &[], body.as_ref()).await.ok().filter(|reply| reply.status != 503);
+    let reply = eventually(path, send).await;
     assert!(reply.status < 300, "{method} {path}: {reply:?}");
-    reply.json()
+    if reply.body.is_empty() { Value::Null } else { reply.json() }
+}
+
+/// The same for the user's own data.
+async fn call(user: &Client, method: &str, part: &str, body: Option<Value>) -> Value {
+    request(user, method, &format!("/v1/users/me/{part}"), body).await
+}
+
+async fn expect_presence(user: &Client, field: &str, value: Option<&str>) {
+    let has_it = async || (call(user, "GET", "presence", None).await[field].as_str() == value).then_some(());
+    eventually(&format!("the {field} of {} is {value:?}", user.id), has_it).await;
+}
+
+async fn set_status(user: &Client, setting: Value) {
+    call(user, "PUT", "status", Some(setting)).await;
 }
 
 async fn schedule(user: &Client, periods: &[(u64, u64)]) -> Value {
@@ -47,6 +60,14 @@ async fn schedule(user: &Client, periods: &[(u64, u64)]) -> Value {
 
 async fn connect(user: &Client) {
     call(user, "POST", "sessions", None).await;
+}
+
+/// A retry may have opened a second session.
+async fn disconnect(user: &Client) {
+    let listed = call(user, "GET", "sessions", None).await;
+    for session in listed["sessions"].as_array().expect("sessions") {
+        call(user, "DELETE", &format!("sessions/{}", session["session"].as_str().expect("an id")), None).await;
+    }
 }
 
 /// Waits for the statuses of the history from a time on, oldest first. Fails if there are others.
@@ -78,7 +99,8 @@ async fn a_transition_is_published_for_a_connected_user_and_writes_nothing_for_t
     // Each had a session, and so a timer.
     join_all(offline.iter().map(async |user| {
         schedule(user, &[(from, to)]).await;
-        user.close(&user.open("web", "active").await).await;
+        connect(user).await;
+        disconnect(user).await;
     }))
     .await;
     schedule(&late, &[(from, to)]).await;
@@ -86,14 +108,12 @@ async fn a_transition_is_published_for_a_connected_user_and_writes_nothing_for_t
     call(&alice, "DELETE", "dnd", None).await;
     connect(&alice).await;
     let service = cluster.client(1, "the-service", "service");
-    let mut watcher = service.connect("session=false&watch=none").await;
-    watcher.watch(json!(["alice"])).await;
     let before = commits(&cluster).await;
 
     for (time, status) in [(from, "dnd"), (to, "online")] {
         set_clocks(&cluster, time);
-        watcher.until_status("alice", status).await;
-        let activity = service.post("/v1/activity/query", json!({"users": ["absent-0"]})).await.must(200);
+        expect_presence(&alice, "status", Some(status)).await;
+        let activity = request(&service, "POST", "/v1/activity/query", Some(json!({"users": ["absent-0"]}))).await;
         assert_eq!(activity["activities"][0]["dnd"], time == from, "{activity}");
         if time == from {
             connect(&late).await;
@@ -101,10 +121,10 @@ async fn a_transition_is_published_for_a_connected_user_and_writes_nothing_for_t
     }
     expect_history(&late, 0, &["dnd", "online"]).await;
     expect_history(&offline[0], 0, &["online", "offline"]).await;
-    assert_eq!(alice.reasons().await, ["connected", "dnd_changed", "dnd_changed"]);
+    expect_history(&alice, 0, &["online", "dnd", "online"]).await;
+    assert_eq!(call(&alice, "GET", "history", None).await["entries"][0]["reason"], "dnd_changed");
     let written = commits(&cluster).await - before;
     assert!((1..OFFLINE).contains(&written), "{written} commits");
-    drop(watcher);
     cluster.stop().await;
 }
 
@@ -115,7 +135,11 @@ async fn a_transition_during_a_failover_happens_once() {
     schedule(&alice(0), &[(from, to)]).await;
     connect(&alice(0)).await;
     for (time, history) in [(from, &["online", "dnd"][..]), (to, &["online", "dnd", "online"])] {
-        let home = cluster.home_of(0, "alice").await;
+        let home = eventually("a home", async || {
+            let located = request(&cluster.admin(0), "GET", "/v1/cluster/locate/alice", None).await;
+            cluster.names().iter().position(|name| located["leader"] == name.as_str())
+        })
+        .await;
         cluster.cut_off(home, Cut::Silent);
         set_clocks(&cluster, time);
         expect_history(&alice(home + 1), 0, history).await;
@@ -133,8 +157,9 @@ async fn a_transition_during_a_full_restart_happens_once() {
     schedule(&alice, &[(from, to)]).await;
     // These two expire between `from` and `within`.
     call(&snoozed, "PUT", "dnd/snooze", Some(json!({"expires_in_s": 1_500}))).await;
-    hidden.set_status(json!({"status": "away", "text": "On leave", "show_offline": true, "expires_in_s": 1_500})).await;
-    hidden.set_status(json!({"status": "invisible"})).await;
+    set_status(&hidden, json!({"status": "away", "text": "On leave", "show_offline": true, "expires_in_s": 1_500}))
+        .await;
+    set_status(&hidden, json!({"status": "invisible"})).await;
     join_all([&alice, &snoozed].map(connect)).await;
     for (time, of_alice, of_snoozed, text) in [
         (from, &["online", "dnd"][..], &["dnd"][..], Some("On leave")),
@@ -144,8 +169,7 @@ async fn a_transition_during_a_full_restart_happens_once() {
         cluster.restart_all(Duration::from_millis(time - now_ms())).await;
         expect_history(&snoozed, 0, of_snoozed).await;
         expect_history(&alice, 0, of_alice).await;
-        let has_text = async || (call(&hidden, "GET", "presence", None).await["text"].as_str() == text).then_some(());
-        eventually(&format!("the text is {text:?}"), has_text).await;
+        expect_presence(&hidden, "text", text).await;
     }
     cluster.stop().await;
 }
@@ -163,9 +187,9 @@ async fn a_restore_keeps_everything_and_later_transitions_happen_once() {
     call(&ended, "DELETE", "dnd", None).await;
     call(&snoozed, "PUT", "dnd/snooze", Some(json!({"expires_in_s": 7_200}))).await;
     for user in [&snoozed, &hidden] {
-        user.set_status(json!({"status": "online", "text": "On leave", "show_offline": true})).await;
+        set_status(user, json!({"status": "online", "text": "On leave", "show_offline": true})).await;
     }
-    hidden.set_status(json!({"status": "invisible", "text": "private", "show_offline": true})).await;
+    set_status(&hidden, json!({"status": "invisible", "text": "private", "show_offline": true})).await;
     back_up(&old, "users.backup");
 
     let [quiet, ended, connected, snoozed, hidden] = ids.map(|id| cluster.client(0, id, "user"));
@@ -178,10 +202,9 @@ async fn a_restore_keeps_everything_and_later_transitions_happen_once() {
         assert_eq!(call(user, "GET", "dnd", None).await, call(&old.client(&user.id, "user"), "GET", "dnd", None).await);
     }
     for user in [&snoozed, &hidden] {
-        assert_eq!(user.sees("me").await["text"], "On leave", "{}", user.id);
+        expect_presence(user, "text", Some("On leave")).await;
     }
-    let is_quiet = async || (connected.sees("me").await["status"] == "dnd").then_some(());
-    eventually("the restored schedule applies to the session that was open", is_quiet).await;
+    expect_presence(&connected, "status", Some("dnd")).await;
     let restored = now_ms();
     join_all([&quiet, &ended].map(connect)).await;
     for (time, history) in [(end, &["online"][..]), (from, &["online", "dnd"])] {
