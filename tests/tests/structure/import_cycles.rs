@@ -6,7 +6,7 @@ use super::{
     read, root,
 };
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs,
     path::{Path, PathBuf},
 };
@@ -24,11 +24,12 @@ fn reachable<'a>(graph: &'a Graph, file: &Path) -> BTreeSet<&'a PathBuf> {
 
 /// The cycles of `graph`: its strongly connected components, each as a list of files.
 fn cycles(graph: &Graph) -> BTreeSet<String> {
+    let reached: BTreeMap<_, _> = graph.keys().map(|file| (file, reachable(graph, file))).collect();
     let component = |file: &PathBuf| {
-        let mutual = reachable(graph, file).into_iter().filter(|other| reachable(graph, other).contains(file));
+        let mutual = reached[file].iter().filter(|other| reached[**other].contains(file));
         mutual.map(|file| file.to_str().unwrap()).collect::<Vec<_>>().join(" ")
     };
-    let in_cycles = graph.keys().filter(|file| reachable(graph, file).contains(file));
+    let in_cycles = graph.keys().filter(|file| reached[*file].contains(file));
     in_cycles.map(component).collect()
 }
 
