@@ -23,6 +23,7 @@ SCHEMAS = [
     "Bans",
     "Blocks",
     "Contacts",
+    "DndFrame",
     "Goodbye",
     "GroupFrame",
     "GroupSize",
@@ -90,6 +91,8 @@ def used_schemas() -> dict[str, Any]:
     used["Meta"]["additionalProperties"] = {"nullable": True}
     # A 0.2.0 node omits this field, and so do the typed fixtures of programs written for that release.
     used["Session"]["required"].remove("connected")
+    # The same holds for 0.3.0 and this field.
+    used["StatusSetting"]["required"].remove("show_offline")
     components = {"schemas": dict(sorted(used.items()))}
     return {"openapi": document["openapi"], "info": document["info"], "paths": {}, "components": components}
 

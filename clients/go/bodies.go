@@ -14,22 +14,24 @@ const maxEntryBytes = 128 << 10
 
 // StatusUpdate is a new manual status.
 type StatusUpdate struct {
-	Status    ManualStatus
-	Text      string
-	Meta      Meta
-	ExpiresIn time.Duration // zero means never
+	Status      ManualStatus
+	Text        string
+	Meta        Meta
+	ExpiresIn   time.Duration // zero means never
+	ShowOffline bool          // keeps Text and Meta visible while the user is offline
 }
 
 // statusFields are the fields that HTTP calls and stream frames share.
 type statusFields struct {
-	Status    string `json:"status,omitzero"`
-	Text      string `json:"text,omitzero"`
-	Meta      Meta   `json:"meta,omitzero"`
-	ExpiresIn int64  `json:"expires_in_s,omitzero"`
+	Status      string `json:"status,omitzero"`
+	Text        string `json:"text,omitzero"`
+	Meta        Meta   `json:"meta,omitzero"`
+	ExpiresIn   int64  `json:"expires_in_s,omitzero"`
+	ShowOffline bool   `json:"show_offline,omitzero"`
 }
 
 func (u StatusUpdate) fields() statusFields {
-	return statusFields{string(u.Status), u.Text, u.Meta, seconds(u.ExpiresIn)}
+	return statusFields{string(u.Status), u.Text, u.Meta, seconds(u.ExpiresIn), u.ShowOffline}
 }
 
 // apply changes a session's values as the server does.

@@ -57,6 +57,7 @@ type Client struct {
 	Presences PresenceService
 	Activity  ActivityService
 	Status    StatusService
+	DND       DNDService
 	Profiles  ProfileService
 	Sessions  SessionService
 	Contacts  ListService[Contact]
@@ -117,6 +118,7 @@ func New(config Config) (*Client, error) {
 	c.Presences = PresenceService{c}
 	c.Activity = ActivityService{c}
 	c.Status = StatusService{c}
+	c.DND = DNDService{c}
 	c.Profiles = ProfileService{c}
 	c.Sessions = SessionService{c}
 	c.Contacts = ListService[Contact]{c, "contacts"}

@@ -13,7 +13,7 @@ type Event struct {
 	JSON json.RawMessage
 }
 
-// Reset means that the stream is open, or open again. Discard its presences, rosters and rooms: the current ones follow.
+// Reset means that the stream is open, or open again. Discard its presences, rosters, rooms and [DND]: current ones follow.
 type Reset struct{}
 
 // Stale means that the stream is interrupted until the next [Reset].
@@ -29,7 +29,7 @@ func newEvent(frame streamFrame) *sharedEvent {
 }
 
 // Decode returns a [Reset], [Stale], [SnapshotFrame], [PresenceFrame], [UnwatchedFrame], [SettingFrame], [RosterFrame],
-// [GroupFrame], [UnfollowedFrame], [MembersFrame], [RoomFrame] or [RemovedFrame], or nil for an unknown type.
+// [DNDFrame], [GroupFrame], [UnfollowedFrame], [MembersFrame], [RoomFrame] or [RemovedFrame], or nil for an unknown type.
 func (e Event) Decode() (any, error) {
 	if decoder, ok := decoders[e.Type]; ok {
 		return decoder(e.JSON)
@@ -44,6 +44,7 @@ var decoders = map[string]func([]byte) (any, error){
 	"presence":   decodeAs[PresenceFrame],
 	"unwatched":  decodeAs[UnwatchedFrame],
 	"setting":    decodeAs[SettingFrame],
+	"dnd":        decodeAs[DNDFrame],
 	"roster":     decodeAs[RosterFrame],
 	"group":      decodeAs[GroupFrame],
 	"unfollowed": decodeAs[UnfollowedFrame],

@@ -17,7 +17,7 @@ type StreamOptions struct {
 	Activity Activity `json:"activity,omitzero"`
 	// Watch defaults to [WatchContacts].
 	Watch Watch `json:"watch,omitzero"`
-	// Setting makes the stream receive the user's manual status.
+	// Setting makes the stream receive the user's manual status, snooze and quiet hours.
 	Setting bool `json:"setting,omitzero"`
 	// Rooms are the rooms that the user may join: IDs, or patterns such as "match-*".
 	Rooms []string `json:"rooms,omitzero"`

@@ -13,6 +13,7 @@ import (
 var changeLists = map[string][]string{
 	"presence": {"presences"},
 	"setting":  {},
+	"dnd":      {},
 	"room":     {"left", "changed", "joined"},
 	"group":    {"gone", "presences"},
 }

@@ -37,7 +37,9 @@ class Instance:
             try:
                 async for event in events:
                     if event["type"] == "reset":
-                        view.update(presences={}, resets=view["resets"] + 1)
+                        view.update(presences={}, dnd=None, resets=view["resets"] + 1)
+                    elif event["type"] == "dnd":
+                        view["dnd"] = event["dnd"]
                     elif event["type"] in ("snapshot", "presence"):
                         view["presences"] |= {each["user"]: each for each in event["presences"]}
             except Exception as error:
@@ -45,12 +47,22 @@ class Instance:
 
         self.cleanup.callback(asyncio.create_task(read(self.views[user])).cancel)
 
+    async def call_dnd(self, op: str, user: str, fields: dict[str, Any]) -> object:
+        dnd = self.rollcall.dnd
+        if op == "snooze":
+            return await dnd.snooze(user, fields["expires_in_s"])
+        if fields.get("schedule"):
+            return await dnd.set_schedule(user, fields["schedule"])
+        return await {"get_dnd": dnd.get, "end_dnd": dnd.end, "set_dnd_schedule": dnd.delete_schedule}[op](user)
+
     async def call(self, op: str, user: str = "", **fields: Any) -> object:
         match op:
             case "get_presence":
                 return await self.rollcall.presences.get(user)
             case "put_status":
                 return await self.rollcall.status.set(user, **fields)
+            case "get_dnd" | "snooze" | "set_dnd_schedule" | "end_dnd":
+                return await self.call_dnd(op, user, fields)
             case "create_token":
                 return AsyncRollcall(self.urls, key=fields["key"]).create_token(user, rooms=fields["rooms"])
             case "verify_webhook":
@@ -66,9 +78,10 @@ class Instance:
                 self.observe(user, stream)
                 await stream.wait_opened()
             case "stream_status":
-                call = asyncio.create_task(self.streams[user].set_status(fields["status"]))
-                if "close" in fields:
-                    await (self.gateway if fields["close"] == "gateway" else self.streams[user]).close()
+                close = fields.pop("close", None)
+                call = asyncio.create_task(self.streams[user].set_status(**fields))
+                if close:
+                    await (self.gateway if close == "gateway" else self.streams[user]).close()
                 await call
             case "stream_updates":
                 calls = (self.streams[user].update(**each) for each in fields["updates"])

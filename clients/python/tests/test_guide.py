@@ -122,10 +122,14 @@ def test_the_app_pushes_unless_the_user_is_active(app: App, backend: Rollcall) -
     until(lambda: not pushes(user))
     backend.sessions.heartbeat(user, session, activity="idle")
     assert pushes(user)
+    backend.dnd.snooze(user, 3600)
+    assert not pushes(user)
     assert pushes("rejected ID")
 
 
-@pytest.mark.parametrize("reply", [Reply(hangs=True), Reply(body='{"activities":[{"state":"active","stale":true}]}')])
+@pytest.mark.parametrize(
+    "reply", [Reply(hangs=True), Reply(body='{"activities":[{"state":"active","dnd":false,"stale":true}]}')]
+)
 def test_the_recipe_pushes_in_doubt_after_one_attempt(script: Script, reply: Reply) -> None:
     node = script(reply)
     [recipe] = re.findall(r"^async def needs_push.*?\n\n\n", GUIDE, re.MULTILINE | re.DOTALL)

@@ -10,6 +10,7 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"example.com/rollcall"
 )
@@ -25,6 +26,10 @@ type request struct {
 	Status                                                 rollcall.ManualStatus
 	Activity                                               rollcall.Activity
 	Meta, State                                            rollcall.Meta
+	Schedule                                               *rollcall.DNDSchedule
+	Setting                                                bool
+	ShowOffline                                            bool  `json:"show_offline"`
+	ExpiresIn                                              int64 `json:"expires_in_s"`
 }
 
 func main() {
@@ -91,7 +96,18 @@ func (in *instance) handle(r request) (any, error) {
 	case "get_presence":
 		return client.Presences.Get(ctx, r.User)
 	case "put_status":
-		return client.Status.Set(ctx, r.User, rollcall.StatusUpdate{Status: r.Status, Text: r.Text})
+		return client.Status.Set(ctx, r.User, rollcall.StatusUpdate{Status: r.Status, Text: r.Text, ShowOffline: r.ShowOffline})
+	case "get_dnd":
+		return client.DND.Get(ctx, r.User)
+	case "snooze":
+		return client.DND.Snooze(ctx, r.User, time.Duration(r.ExpiresIn)*time.Second)
+	case "set_dnd_schedule":
+		if r.Schedule == nil {
+			return client.DND.DeleteSchedule(ctx, r.User)
+		}
+		return client.DND.SetSchedule(ctx, r.User, *r.Schedule)
+	case "end_dnd":
+		return client.DND.End(ctx, r.User)
 	case "create_token":
 		signer, err := rollcall.New(rollcall.Config{URLs: []string{"http://unused.invalid"}, Key: []byte(r.Key)})
 		if err != nil {
@@ -117,7 +133,7 @@ func (in *instance) handle(r request) (any, error) {
 		in.gateway.Store(gateway)
 		return nil, err
 	case "stream_open":
-		opened, err := in.gateway.Load().Open(r.User, rollcall.StreamOptions{Rooms: r.Rooms})
+		opened, err := in.gateway.Load().Open(r.User, rollcall.StreamOptions{Rooms: r.Rooms, Setting: r.Setting})
 		if err != nil {
 			return nil, err
 		}
@@ -184,7 +200,7 @@ func (s *stream) handle(ctx context.Context, r request) (any, error) {
 		return nil, nil
 	case "stream_status", "stream_queue_status":
 		result := start(ctx, func(ctx context.Context) error {
-			return s.SetStatus(ctx, rollcall.StatusUpdate{Status: r.Status, Text: r.Text})
+			return s.SetStatus(ctx, rollcall.StatusUpdate{Status: r.Status, Text: r.Text, ShowOffline: r.ShowOffline})
 		})
 		if r.Op == "stream_queue_status" {
 			return nil, nil
@@ -209,6 +225,10 @@ func (s *stream) read(ctx context.Context) {
 		frame, decodeErr := event.Decode()
 		var presences []rollcall.Presence
 		switch frame := frame.(type) {
+		case rollcall.Reset:
+			s.dnd.Store(nil)
+		case rollcall.DNDFrame:
+			s.dnd.Store(&frame.DND)
 		case rollcall.SnapshotFrame:
 			presences = frame.Presences
 		case rollcall.PresenceFrame:
@@ -222,6 +242,7 @@ func (s *stream) read(ctx context.Context) {
 type view struct {
 	mu        sync.Mutex
 	presences []rollcall.Presence
+	dnd       atomic.Pointer[rollcall.DND]
 	resets    int
 	code      *string
 }
@@ -246,5 +267,5 @@ func (v *view) snapshot() any {
 	for _, presence := range v.presences {
 		latest[presence.User] = presence
 	}
-	return map[string]any{"presences": latest, "resets": v.resets, "error": v.code}
+	return map[string]any{"presences": latest, "dnd": v.dnd.Load(), "resets": v.resets, "error": v.code}
 }

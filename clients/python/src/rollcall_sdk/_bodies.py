@@ -30,8 +30,12 @@ def viewer_body(viewer: str, groups: Iterable[str] | None) -> dict[str, Any]:
     return {"as": user_id(viewer)} | without_none(groups=None if groups is None else to_list(groups, "groups"))
 
 
-def status_body(status: str, text: str | None, meta: dict[str, Any] | None, expires_in: float | None) -> dict[str, Any]:
-    return {"status": status, "text": text, "meta": meta, "expires_in_s": whole_seconds(expires_in)}
+def status_body(
+    status: str, text: str | None, meta: dict[str, Any] | None, expires_in: float | None, show_offline: bool
+) -> dict[str, Any]:
+    body = {"status": status, "text": text, "meta": meta, "expires_in_s": whole_seconds(expires_in)}
+    # Older nodes reject the field, even if it is false.
+    return body | without_none(show_offline=show_offline or None)
 
 
 def with_changes(values: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]:

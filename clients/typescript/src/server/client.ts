@@ -1,4 +1,5 @@
 // The entry point for backends: options, tokens, and the groups of calls.
+import { DoNotDisturb } from './dnd.js';
 import { Gateway, type GatewayOptions } from './gateway/gateway.js';
 import { Groups } from './groups.js';
 import { Activities, ManualStatuses, Presences, Profiles, Rooms, UserList } from './resources.js';
@@ -17,6 +18,8 @@ export class Rollcall {
   readonly presences: Presences;
   readonly activity: Activities;
   readonly status: ManualStatuses;
+  /** Snoozes and quiet hours. They never change the manual status. */
+  readonly dnd: DoNotDisturb;
   readonly profiles: Profiles;
   readonly sessions: Sessions;
   /** Adding bob to alice's contacts lets bob see alice. */
@@ -41,6 +44,7 @@ export class Rollcall {
     this.presences = new Presences(transport);
     this.activity = new Activities(transport);
     this.status = new ManualStatuses(transport);
+    this.dnd = new DoNotDisturb(transport);
     this.profiles = new Profiles(transport);
     this.sessions = new Sessions(transport);
     this.contacts = new UserList(transport, 'contacts');

@@ -15,6 +15,8 @@ export interface StatusOptions {
   meta?: Record<string, unknown> | undefined;
   /** Seconds until the status expires. Default: never. */
   expiresIn?: number | undefined;
+  /** Keeps `text` and `meta` visible while the user is offline. */
+  showOffline?: boolean | undefined;
 }
 
 /** Rounds up. JSON would turn NaN into null, which the server treats like an omitted field. */
@@ -23,8 +25,15 @@ export function wholeNumber(value: number | undefined, name: string, unit = 'sec
   return value && Math.ceil(value);
 }
 
-export function statusBody(status: wire.ManualStatus, { text, meta, expiresIn }: StatusOptions): object {
-  return { status, text, meta, expires_in_s: wholeNumber(expiresIn, 'expiresIn') };
+export function statusBody(status: wire.ManualStatus, { text, meta, expiresIn, showOffline }: StatusOptions): object {
+  // Older nodes reject `show_offline`, even if it is false.
+  return {
+    status,
+    text,
+    meta,
+    expires_in_s: wholeNumber(expiresIn, 'expiresIn'),
+    ...(showOffline && { show_offline: true }),
+  };
 }
 
 export interface ViewerOptions {

@@ -1,11 +1,19 @@
 // Maps the conformance suite's operations to the client.
 import { readFile } from 'node:fs/promises';
 import WebSocket from 'ws';
-import { connect, type Group, type Room } from '../../src/index.js';
+import { connect, type Dnd, type Group, type Room } from '../../src/index.js';
 import type { Operations, Request } from './request.js';
 
 const byUser = <T extends { user: string }>(list: readonly T[], select: (item: T) => unknown) =>
   Object.fromEntries(list.map((item) => [item.user, select(item)]));
+
+const toWire = (dnd: Dnd | null) =>
+  dnd && {
+    active: dnd.active,
+    until: dnd.until,
+    snooze_until: dnd.snoozeUntil,
+    schedule: dnd.schedule && { time_zone: dnd.schedule.timeZone, periods: dnd.schedule.periods },
+  };
 
 export function clientOperations({ urls, token_file, ping_ms }: Request): Operations {
   const client = connect({
@@ -29,10 +37,21 @@ export function clientOperations({ urls, token_file, ping_ms }: Request): Operat
         [...groups].map(([id, { members }]) => [id, byUser(members, ({ status }) => status)]),
       ),
       my_status: client.myStatus()?.status,
+      show_offline: !!client.myStatus()?.showOffline,
+      dnd: toWire(client.dnd()),
     }),
     set_activity: ({ activity }) => client.setActivity(activity),
     set_meta: ({ meta }) => client.setSessionMeta(meta),
-    set_status: ({ status, text }) => void client.setStatus(status, { text }).catch(() => {}),
+    set_status: ({ status, text, show_offline }) =>
+      void client.setStatus(status, { text, showOffline: show_offline }).catch(() => {}),
+    get_dnd: () => client.fetchDnd().then(toWire),
+    snooze: ({ expires_in_s }) => client.snooze(expires_in_s).then(toWire),
+    set_dnd_schedule: ({ schedule }) =>
+      (schedule
+        ? client.setDndSchedule({ ...schedule, timeZone: schedule.time_zone })
+        : client.deleteDndSchedule()
+      ).then(toWire),
+    end_dnd: () => client.endDnd().then(toWire),
     join: ({ room, state }) => void rooms.set(room, client.room(room, state)),
     set_state: ({ room, state }) => rooms.get(room)?.set(state),
     leave: ({ room }) => rooms.get(room)?.leave(),

@@ -1,5 +1,6 @@
 // The requests of the conformance suite: see clients/conformance/README.md.
 import type { SettableStatus } from '../../src/index.js';
+import type { DndSchedule } from '../../src/server/index.js';
 
 /** Each operation has only some of the fields. */
 export interface Request {
@@ -17,6 +18,10 @@ export interface Request {
   activity: 'active' | 'idle';
   status: SettableStatus;
   text: string;
+  show_offline?: boolean;
+  setting?: boolean;
+  expires_in_s: number;
+  schedule: DndSchedule | null;
   meta: Record<string, unknown>;
   state: Record<string, unknown>;
   updates: object[];

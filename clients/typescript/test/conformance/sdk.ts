@@ -1,11 +1,12 @@
 // Maps the conformance suite's operations to the server SDK.
 import { readFile } from 'node:fs/promises';
 import { Rollcall, verifyWebhook } from '../../src/server/index.js';
-import type { FeedEvent, Gateway, Presence, Stream, StreamEvent } from '../../src/server/index.js';
+import type { Dnd, FeedEvent, Gateway, Presence, Stream, StreamEvent } from '../../src/server/index.js';
 import { errorCode, type Operations, type Request } from './request.js';
 
 class View {
   presences: Record<string, Presence> = {};
+  dnd: Dnd | null = null;
   resets = 0;
   error: string | null = null;
 
@@ -13,6 +14,9 @@ class View {
     if (event.type === 'reset') {
       this.presences = {};
       this.resets++;
+      this.dnd = null;
+    } else if (event.type === 'dnd') {
+      this.dnd = event.dnd;
     } else if (event.type === 'snapshot' || event.type === 'presence') {
       for (const presence of event.presences) this.presences[presence.user] = presence;
     }
@@ -30,7 +34,13 @@ export function sdkOperations({ urls, token_file }: Request): Operations {
   };
   return {
     get_presence: ({ user }) => rollcall.presences.get(user),
-    put_status: ({ user, status, text }) => rollcall.status.set(user, status, { text }),
+    put_status: ({ user, status, text, show_offline }) =>
+      rollcall.status.set(user, status, { text, showOffline: show_offline }),
+    get_dnd: ({ user }) => rollcall.dnd.get(user),
+    snooze: ({ user, expires_in_s }) => rollcall.dnd.snooze(user, expires_in_s),
+    set_dnd_schedule: ({ user, schedule }) =>
+      schedule ? rollcall.dnd.setSchedule(user, schedule) : rollcall.dnd.deleteSchedule(user),
+    end_dnd: ({ user }) => rollcall.dnd.end(user),
     create_token: ({ key, user, rooms }) => new Rollcall({ url: urls, key }).createToken(user, { rooms }),
     verify_webhook: ({ body, headers, secret }) => verifyWebhook(body, headers, secret),
     feed: () => void follow().catch((error: unknown) => (feed.error = errorCode(error))),
@@ -38,9 +48,9 @@ export function sdkOperations({ urls, token_file }: Request): Operations {
     gateway: async () => {
       gateway = await rollcall.gateway();
     },
-    stream_open: ({ user, rooms }) => {
+    stream_open: ({ user, rooms, setting }) => {
       if (!gateway) throw new Error('Connect the gateway first.');
-      const [stream, view] = [gateway.open(user, { rooms }), new View()];
+      const [stream, view] = [gateway.open(user, { rooms, setting }), new View()];
       streams.set(user, { stream, view });
       stream.on('event', (event) => view.apply(event));
       stream.on('close', (error) => (view.error = error ? errorCode(error) : null));
@@ -52,9 +62,12 @@ export function sdkOperations({ urls, token_file }: Request): Operations {
     stream_join: ({ user, room, state }) => streams.get(user)?.stream.join(room, { state }),
     stream_leave: ({ user, room }) => streams.get(user)?.stream.leave(room),
     stream_unwatch: ({ user, users }) => streams.get(user)?.stream.unwatch(users),
-    stream_status: ({ user, status, close }) => {
+    stream_status: ({ user, status, text, show_offline, close }) => {
       const stream = streams.get(user)?.stream;
-      return Promise.all([stream?.setStatus(status), close && { stream, gateway }[close]?.close()]);
+      return Promise.all([
+        stream?.setStatus(status, { text, showOffline: show_offline }),
+        close && { stream, gateway }[close]?.close(),
+      ]);
     },
     stream_updates: ({ user, updates }) => {
       const stream = streams.get(user)?.stream;

@@ -102,6 +102,19 @@ test('after a restart of their gateway, users get a push until they return', asy
   await expectStatus(missing, 'online');
 });
 
+test('an offline user gets no push during a snooze or quiet hours', async () => {
+  const user = someone('bob');
+  await backend.dnd.snooze(user, 3_600);
+  await expectDecision(user, 'no push');
+  await backend.dnd.end(user);
+  await expectDecision(user, 'push');
+  await backend.dnd.setSchedule(user, {
+    time_zone: 'UTC',
+    periods: [{ days: ['mon', 'tue', 'wed', 'thu', 'fri', 'sat', 'sun'], from: '00:00', to: '00:00' }],
+  });
+  await expectDecision(user, 'no push');
+});
+
 test('a stale response causes a push', async () => {
   const { url } = await script({ body: JSON.stringify({ activities: [{ state: 'active', stale: true }] }) });
   await until(() => decide('bob', new Rollcall({ url, key }))).toEqual(['push']);

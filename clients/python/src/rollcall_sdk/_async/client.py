@@ -6,6 +6,7 @@ from typing import Any, Self
 import httpx
 
 from .._tokens import LIFETIME_S, Algorithm, Signer, load_key
+from .dnd import AsyncDoNotDisturb
 from .groups import AsyncGroups
 from .resources import AsyncActivities, AsyncManualStatuses, AsyncPresences, AsyncProfiles, AsyncRooms, AsyncUserList
 from .sessions import AsyncSessions
@@ -56,6 +57,7 @@ class AsyncRollcall:
         self.presences = AsyncPresences(self._transport)
         self.activity = AsyncActivities(self._transport)
         self.status = AsyncManualStatuses(self._transport)
+        self.dnd = AsyncDoNotDisturb(self._transport)
         self.profiles = AsyncProfiles(self._transport)
         self.sessions = AsyncSessions(self._transport)
         self.contacts = AsyncUserList(self._transport, "contacts")

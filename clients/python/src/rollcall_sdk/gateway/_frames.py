@@ -29,7 +29,7 @@ class GatewayWelcome(TypedDict):
 
 
 class Reset(TypedDict):
-    """The stream is open, or open again. Discard its presences, rosters and rooms: the current ones follow."""
+    """The stream is open, or open again. Discard its presences, rosters, rooms and `dnd`: current ones follow."""
 
     type: Literal["reset"]
 
@@ -48,6 +48,7 @@ StreamEvent = (
     | schemas.PresenceFrame
     | schemas.UnwatchedFrame
     | schemas.SettingFrame
+    | schemas.DndFrame
     | schemas.RosterFrame
     | schemas.GroupFrame
     | schemas.UnfollowedFrame

@@ -99,7 +99,7 @@ class Gateway:
             device: The device type that watchers see. Default: `unknown`.
             activity: Default: `active`.
             watch: Whether the stream watches the user's contacts.
-            setting: Whether the stream receives the user's manual status.
+            setting: Whether the stream receives the user's manual status, snooze and quiet hours.
             rooms: The rooms that the user may join: IDs, or patterns such as `match-*`.
             id: The `id` of this user's stream in the previous process, to take over its session.
         """

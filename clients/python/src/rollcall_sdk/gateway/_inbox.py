@@ -97,4 +97,4 @@ def _subject(event: Frame) -> str:
     kind: str = event["type"]
     if kind in ("room", "group"):
         return f"{kind} {event[kind]}"
-    return kind if kind in ("presence", "setting") else ""
+    return kind if kind in ("presence", "setting", "dnd") else ""

@@ -21,7 +21,7 @@ export interface GatewayWelcome {
 
 /** What a stream's user may see. Streams share these objects, so do not modify them. Ignore unknown types. */
 export type StreamEvent =
-  /** The stream is open, or open again. Discard its presences, rosters and rooms: the current ones follow. */
+  /** The stream is open, or open again. Discard its presences, rosters, rooms and `dnd`: current ones follow. */
   | { type: 'reset' }
   /** The stream is interrupted until the next `reset`. */
   | { type: 'stale' }
@@ -29,6 +29,7 @@ export type StreamEvent =
   | wire.PresenceFrame
   | wire.UnwatchedFrame
   | wire.SettingFrame
+  | wire.DndFrame
   | wire.RosterFrame
   | wire.GroupFrame
   | wire.UnfollowedFrame

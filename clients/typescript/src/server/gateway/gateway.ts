@@ -41,7 +41,7 @@ export interface StreamOptions {
   activity?: Activity | undefined;
   /** Whether the stream watches the user's contacts. Default: `contacts`. */
   watch?: 'contacts' | 'none' | undefined;
-  /** Whether the stream receives the user's manual status. Default: `false`. */
+  /** Whether the stream receives the user's manual status, snooze and quiet hours. Default: `false`. */
   setting?: boolean | undefined;
   /** The rooms that the user may join: IDs, or patterns such as `match-*`. */
   rooms?: Ids | undefined;

@@ -1,8 +1,17 @@
 // One stream's unread events. Changes are merged, so that a slow app gets fewer, newer events.
-import type { GroupFrame, Member, MemberState, Presence, PresenceFrame, RoomFrame, SettingFrame } from '../schemas.js';
+import type {
+  DndFrame,
+  GroupFrame,
+  Member,
+  MemberState,
+  Presence,
+  PresenceFrame,
+  RoomFrame,
+  SettingFrame,
+} from '../schemas.js';
 import type { StreamEvent } from './frames.js';
 
-type Change = PresenceFrame | GroupFrame | RoomFrame | SettingFrame;
+type Change = PresenceFrame | GroupFrame | RoomFrame | SettingFrame | DndFrame;
 
 /** The sum of consecutive changes. Streams share the events, so it never modifies one. */
 class Sum {
@@ -20,7 +29,7 @@ class Sum {
     if (change.type === 'room') {
       if (change.joined.some(({ member }) => this.#gone.has(member))) return false;
       this.#addToRoom(change);
-    } else if (change.type !== 'setting') {
+    } else if (change.type !== 'setting' && change.type !== 'dnd') {
       for (const user of change.type === 'group' ? change.gone : []) {
         this.#presences.delete(user);
         this.#gone.add(user);
@@ -36,7 +45,7 @@ class Sum {
 
   toEvent(): Change {
     const [last, presences, gone] = [this.last, [...this.#presences.values()], [...this.#gone]];
-    if (last.type === 'setting') return last;
+    if (last.type === 'setting' || last.type === 'dnd') return last;
     if (last.type === 'presence') return { ...last, presences };
     if (last.type === 'group') return { ...last, presences, gone };
     return { ...last, joined: [...this.#joined.values()], changed: [...this.#changed.values()], left: gone };
@@ -86,5 +95,5 @@ export class Inbox {
 function subjectOf(event: StreamEvent): string | undefined {
   if (event.type === 'room') return `room ${event.room}`;
   if (event.type === 'group') return `group ${event.group}`;
-  if (event.type === 'presence' || event.type === 'setting') return event.type;
+  if (event.type === 'presence' || event.type === 'setting' || event.type === 'dnd') return event.type;
 }
