@@ -80,6 +80,42 @@ type Contact struct {
 	Added int64 `json:"added"`
 }
 
+// DND: A user's snooze and quiet hours.
+type DND struct {
+	// Whether the snooze or a period is running.
+	Active bool `json:"active"`
+	// Null if the user has no quiet hours.
+	Schedule *DNDSchedule `json:"schedule"`
+	// The end of the running snooze, in Unix milliseconds.
+	SnoozeUntil *int64 `json:"snooze_until"`
+	// When neither is running anymore, in Unix milliseconds. Null if it is not active, or never ends.
+	Until *int64 `json:"until"`
+}
+
+// DNDFrame: The user's snooze and quiet hours. With setting=true, it is sent after the welcome if there are any,
+// and after each call that changes them.
+type DNDFrame struct {
+	Type string `json:"type"`
+	DND  DND    `json:"dnd"`
+}
+
+// DNDPeriod: A weekly recurring period, in local time.
+type DNDPeriod struct {
+	// The days on which it starts.
+	Days []Weekday `json:"days"`
+	// Its start, as HH:MM.
+	From string `json:"from"`
+	// Its end, which is on the next day unless it is after `from`.
+	To string `json:"to"`
+}
+
+// DNDSchedule: A user's quiet hours.
+type DNDSchedule struct {
+	// An IANA time zone.
+	TimeZone string      `json:"time_zone"`
+	Periods  []DNDPeriod `json:"periods"`
+}
+
 // GroupFrame: Changes of a roster.
 type GroupFrame struct {
 	Type      string     `json:"type"`
@@ -135,6 +171,7 @@ const (
 	HistoryReasonStatusExpired HistoryReason = "status_expired"
 	HistoryReasonDeviceChanged HistoryReason = "device_changed"
 	HistoryReasonSessionStatus HistoryReason = "session_status"
+	HistoryReasonDNDChanged    HistoryReason = "dnd_changed"
 )
 
 // HistoryStatus: The actual status at that time, including `invisible`. Only the user and services can read it.
@@ -211,7 +248,8 @@ type OpenedSession struct {
 type Presence struct {
 	User   string         `json:"user"`
 	Status PresenceStatus `json:"status"`
-	// The metadata of the manual status and of the live sessions. It is empty while the user is offline.
+	// The metadata of the manual status and of the live sessions. While the user is offline, only what was set with
+	// `show_offline`.
 	Meta    Meta     `json:"meta"`
 	Devices []string `json:"devices"`
 	// Increases with every change. Keep the presence with the higher version. An equal version replaces the stored
@@ -223,7 +261,7 @@ type Presence struct {
 	LastSeen *int64 `json:"last_seen"`
 	// When this status began, in Unix milliseconds.
 	Since *int64 `json:"since"`
-	// The status text. It is null while the user is offline.
+	// The status text. It is null while the user is offline, unless it was set with `show_offline`.
 	Text *string `json:"text"`
 }
 
@@ -412,11 +450,13 @@ type Status struct {
 // StatusSetting: The user's manual status.
 type StatusSetting struct {
 	Status ManualStatus `json:"status"`
-	// Shown while the user is not offline.
+	// Shown while the user is not offline, or with `show_offline`.
 	Meta Meta `json:"meta"`
+	// Whether `text` and `meta` stay in the presence while the user is offline.
+	ShowOffline bool `json:"show_offline"`
 	// When the manual status expires, in Unix milliseconds.
 	ExpiresAt *int64 `json:"expires_at"`
-	// Shown while the user is not offline.
+	// Shown while the user is not offline, or with `show_offline`.
 	Text *string `json:"text"`
 }
 
@@ -438,7 +478,7 @@ type UserActivity struct {
 	State ActivityState `json:"state"`
 	// The distinct devices of the active connected sessions, sorted.
 	Devices []string `json:"devices"`
-	// Whether the manual status or a session status is dnd.
+	// Whether the manual status or a session status is dnd, or a snooze or quiet hours are active.
 	DND bool `json:"dnd"`
 	// True if the user's partition leader cannot confirm this.
 	Stale bool `json:"stale"`
@@ -449,6 +489,7 @@ type UserExport struct {
 	User     string        `json:"user"`
 	Presence Presence      `json:"presence"`
 	Setting  StatusSetting `json:"setting"`
+	DND      DND           `json:"dnd"`
 	Privacy  Privacy       `json:"privacy"`
 	Profile  Profile       `json:"profile"`
 	Contacts []Contact     `json:"contacts"`
@@ -467,6 +508,8 @@ type UserExport struct {
 	InactiveSince *int64 `json:"inactive_since"`
 	// The stored last-seen time in Unix milliseconds, even if the presence hides it.
 	LastSeen *int64 `json:"last_seen"`
+	// While the user is invisible: the earlier manual status whose text viewers still see.
+	OfflineSetting *StatusSetting `json:"offline_setting"`
 	// Null unless tokens of the user are revoked.
 	Revocation *RevokedTokens `json:"revocation"`
 }
@@ -519,6 +562,20 @@ type Watch string
 const (
 	WatchContacts Watch = "contacts"
 	WatchNone     Watch = "none"
+)
+
+// Weekday: A day of the week.
+type Weekday string
+
+// Values of [Weekday]. A newer server may have more.
+const (
+	WeekdayMon Weekday = "mon"
+	WeekdayTue Weekday = "tue"
+	WeekdayWed Weekday = "wed"
+	WeekdayThu Weekday = "thu"
+	WeekdayFri Weekday = "fri"
+	WeekdaySat Weekday = "sat"
+	WeekdaySun Weekday = "sun"
 )
 
 // Welcome: The first frame to a gateway.

@@ -98,6 +98,7 @@ HistoryReason: TypeAlias = Literal[
     "status_expired",
     "device_changed",
     "session_status",
+    "dnd_changed",
 ]
 """
 Why the presence changed.
@@ -258,12 +259,16 @@ class StatusSetting(TypedDict):
     """
     meta: Meta
     """
-    Shown while the user is not offline.
+    Shown while the user is not offline, or with `show_offline`.
+    """
+    show_offline: NotRequired[bool]
+    """
+    Whether `text` and `meta` stay in the presence while the user is offline.
     """
     status: ManualStatus
     text: str | None
     """
-    Shown while the user is not offline.
+    Shown while the user is not offline, or with `show_offline`.
     """
 
 
@@ -338,6 +343,12 @@ The first rule that decides whether a viewer may see a user.
 """
 
 
+Weekday: TypeAlias = Literal["mon", "tue", "wed", "thu", "fri", "sat", "sun"]
+"""
+A day of the week.
+"""
+
+
 class BannedUser(TypedDict):
     """
     A user who is banned.
@@ -407,6 +418,28 @@ class Contacts(TypedDict):
     next: str | None
     """
     The cursor of the next page, or null at the end.
+    """
+
+
+DndPeriod = TypedDict(
+    "DndPeriod",
+    {
+        "days": list[Weekday],
+        "from": str,
+        "to": str,
+    },
+)
+
+
+class DndSchedule(TypedDict):
+    """
+    A user's quiet hours.
+    """
+
+    periods: list[DndPeriod]
+    time_zone: str
+    """
+    An IANA time zone.
     """
 
 
@@ -607,7 +640,7 @@ class Presence(TypedDict):
     """
     meta: Meta
     """
-    The metadata of the manual status and of the live sessions. It is empty while the user is offline.
+    The metadata of the manual status and of the live sessions. While the user is offline, only what was set with `show_offline`.
     """
     since: int | None
     """
@@ -620,7 +653,7 @@ class Presence(TypedDict):
     status: PresenceStatus
     text: str | None
     """
-    The status text. It is null while the user is offline.
+    The status text. It is null while the user is offline, unless it was set with `show_offline`.
     """
     user: UserId
     version: int
@@ -864,54 +897,13 @@ class UserActivity(TypedDict):
     """
     dnd: bool
     """
-    Whether the manual status or a session status is dnd.
+    Whether the manual status or a session status is dnd, or a snooze or quiet hours are active.
     """
     stale: bool
     """
     True if the user's partition leader cannot confirm this.
     """
     state: ActivityState
-    user: UserId
-
-
-class UserExport(TypedDict):
-    """
-    A user's stored data. Its lists are complete.
-    """
-
-    ban: Ban
-    blocks: list[Block]
-    contacts: list[Contact]
-    group_removals: list[GroupTime]
-    """
-    The removals from groups that are kept so that older tokens cannot undo them.
-    """
-    group_renewals: list[GroupTime]
-    """
-    When a token last renewed each membership that expires.
-    """
-    groups: list[UserGroup]
-    history: list[HistoryEntry]
-    """
-    Newest first.
-    """
-    inactive_since: int | None
-    """
-    When the last session ended, even an invisible one, in Unix milliseconds. Null during a session, or if no end is recorded.
-    """
-    last_seen: int | None
-    """
-    The stored last-seen time in Unix milliseconds, even if the presence hides it.
-    """
-    presence: Presence
-    privacy: Privacy
-    profile: Profile
-    revocation: RevokedTokens | None
-    """
-    Null unless tokens of the user are revoked.
-    """
-    sessions: list[Session]
-    setting: StatusSetting
     user: UserId
 
 
@@ -936,6 +928,38 @@ class Visibility(TypedDict):
     """
 
 
+class Dnd(TypedDict):
+    """
+    A user's snooze and quiet hours.
+    """
+
+    active: bool
+    """
+    Whether the snooze or a period is running.
+    """
+    schedule: DndSchedule | None
+    """
+    Null if the user has no quiet hours.
+    """
+    snooze_until: int | None
+    """
+    The end of the running snooze, in Unix milliseconds.
+    """
+    until: int | None
+    """
+    When neither is running anymore, in Unix milliseconds. Null if it is not active, or never ends.
+    """
+
+
+class DndFrame(TypedDict):
+    """
+    The user's snooze and quiet hours. With setting=true, it is sent after the welcome if there are any, and after each call that changes them.
+    """
+
+    dnd: Dnd
+    type: Literal["dnd"]
+
+
 class GroupFrame(TypedDict):
     """
     Changes of a roster.
@@ -949,3 +973,49 @@ class GroupFrame(TypedDict):
     """
     presences: list[Presence]
     type: Literal["group"]
+
+
+class UserExport(TypedDict):
+    """
+    A user's stored data. Its lists are complete.
+    """
+
+    ban: Ban
+    blocks: list[Block]
+    contacts: list[Contact]
+    dnd: Dnd
+    group_removals: list[GroupTime]
+    """
+    The removals from groups that are kept so that older tokens cannot undo them.
+    """
+    group_renewals: list[GroupTime]
+    """
+    When a token last renewed each membership that expires.
+    """
+    groups: list[UserGroup]
+    history: list[HistoryEntry]
+    """
+    Newest first.
+    """
+    inactive_since: int | None
+    """
+    When the last session ended, even an invisible one, in Unix milliseconds. Null during a session, or if no end is recorded.
+    """
+    last_seen: int | None
+    """
+    The stored last-seen time in Unix milliseconds, even if the presence hides it.
+    """
+    offline_setting: StatusSetting | None
+    """
+    While the user is invisible: the earlier manual status whose text viewers still see.
+    """
+    presence: Presence
+    privacy: Privacy
+    profile: Profile
+    revocation: RevokedTokens | None
+    """
+    Null unless tokens of the user are revoked.
+    """
+    sessions: list[Session]
+    setting: StatusSetting
+    user: UserId

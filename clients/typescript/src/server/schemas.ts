@@ -78,6 +78,53 @@ export interface components {
          * @example web
          */
         Device: string;
+        /** @description A user's snooze and quiet hours. */
+        Dnd: {
+            /** @description Whether the snooze or a period is running. */
+            active: boolean;
+            /** @description Null if the user has no quiet hours. */
+            schedule: components["schemas"]["DndSchedule"] | null;
+            /**
+             * @description The end of the running snooze, in Unix milliseconds.
+             * @example 1732400000000
+             */
+            snooze_until: number | null;
+            /**
+             * @description When neither is running anymore, in Unix milliseconds. Null if it is not active, or never ends.
+             * @example 1732400000000
+             */
+            until: number | null;
+        };
+        /** @description The user's snooze and quiet hours. With setting=true, it is sent after the welcome if there are any, and after each call that changes them. */
+        DndFrame: {
+            dnd: components["schemas"]["Dnd"];
+            /** @constant */
+            type: "dnd";
+        };
+        /** @description A weekly recurring period, in local time. */
+        DndPeriod: {
+            /** @description The days on which it starts. */
+            days: components["schemas"]["Weekday"][];
+            /**
+             * @description Its start, as HH:MM.
+             * @example 22:00
+             */
+            from: string;
+            /**
+             * @description Its end, which is on the next day unless it is after `from`.
+             * @example 07:00
+             */
+            to: string;
+        };
+        /** @description A user's quiet hours. */
+        DndSchedule: {
+            periods: components["schemas"]["DndPeriod"][];
+            /**
+             * @description An IANA time zone.
+             * @example Europe/Berlin
+             */
+            time_zone: string;
+        };
         /** @description The last frame before the server closes the connection. */
         Goodbye: {
             /** @description Milliseconds to wait before reconnecting. */
@@ -155,7 +202,7 @@ export interface components {
          * @description Why the presence changed.
          * @enum {string}
          */
-        HistoryReason: "connected" | "disconnected" | "expired" | "node_lost" | "idle" | "active" | "status_set" | "status_cleared" | "status_expired" | "device_changed" | "session_status";
+        HistoryReason: "connected" | "disconnected" | "expired" | "node_lost" | "idle" | "active" | "status_set" | "status_cleared" | "status_expired" | "device_changed" | "session_status" | "dnd_changed";
         /**
          * @description The actual status at that time, including `invisible`. Only the user and services can read it.
          * @enum {string}
@@ -248,7 +295,7 @@ export interface components {
              * @example 1732400000000
              */
             last_seen: number | null;
-            /** @description The metadata of the manual status and of the live sessions. It is empty while the user is offline. */
+            /** @description The metadata of the manual status and of the live sessions. While the user is offline, only what was set with `show_offline`. */
             meta: components["schemas"]["Meta"];
             /**
              * @description When this status began, in Unix milliseconds.
@@ -258,7 +305,7 @@ export interface components {
             /** @description True if this node cannot currently confirm the presence with the user's home. */
             stale: boolean;
             status: components["schemas"]["PresenceStatus"];
-            /** @description The status text. It is null while the user is offline. */
+            /** @description The status text. It is null while the user is offline, unless it was set with `show_offline`. */
             text: string | null;
             user: components["schemas"]["UserId"];
             /** @description Increases with every change. Keep the presence with the higher version. An equal version replaces the stored presence, and version 0 always does. */
@@ -464,10 +511,12 @@ export interface components {
              * @example 1732400000000
              */
             expires_at: number | null;
-            /** @description Shown while the user is not offline. */
+            /** @description Shown while the user is not offline, or with `show_offline`. */
             meta: components["schemas"]["Meta"];
+            /** @description Whether `text` and `meta` stay in the presence while the user is offline. */
+            show_offline?: boolean;
             status: components["schemas"]["ManualStatus"];
-            /** @description Shown while the user is not offline. */
+            /** @description Shown while the user is not offline, or with `show_offline`. */
             text: string | null;
         };
         /** @description The new size of a list. */
@@ -491,7 +540,7 @@ export interface components {
         UserActivity: {
             /** @description The distinct devices of the active connected sessions, sorted. */
             devices: components["schemas"]["Device"][];
-            /** @description Whether the manual status or a session status is dnd. */
+            /** @description Whether the manual status or a session status is dnd, or a snooze or quiet hours are active. */
             dnd: boolean;
             /** @description True if the user's partition leader cannot confirm this. */
             stale: boolean;
@@ -503,6 +552,7 @@ export interface components {
             ban: components["schemas"]["Ban"];
             blocks: components["schemas"]["Block"][];
             contacts: components["schemas"]["Contact"][];
+            dnd: components["schemas"]["Dnd"];
             /** @description The removals from groups that are kept so that older tokens cannot undo them. */
             group_removals: components["schemas"]["GroupTime"][];
             /** @description When a token last renewed each membership that expires. */
@@ -520,6 +570,8 @@ export interface components {
              * @example 1732400000000
              */
             last_seen: number | null;
+            /** @description While the user is invisible: the earlier manual status whose text viewers still see. */
+            offline_setting: components["schemas"]["StatusSetting"] | null;
             presence: components["schemas"]["Presence"];
             privacy: components["schemas"]["Privacy"];
             profile: components["schemas"]["Profile"];
@@ -569,6 +621,11 @@ export interface components {
          * @enum {string}
          */
         VisibilityReason: "self" | "blocked_by_user" | "blocked_by_viewer" | "everyone" | "contact" | "group" | "not_a_contact";
+        /**
+         * @description A day of the week.
+         * @enum {string}
+         */
+        Weekday: "mon" | "tue" | "wed" | "thu" | "fri" | "sat" | "sun";
     };
     responses: never;
     parameters: never;
@@ -587,6 +644,10 @@ export type Blocks = components['schemas']['Blocks'];
 export type Contact = components['schemas']['Contact'];
 export type Contacts = components['schemas']['Contacts'];
 export type Device = components['schemas']['Device'];
+export type Dnd = components['schemas']['Dnd'];
+export type DndFrame = components['schemas']['DndFrame'];
+export type DndPeriod = components['schemas']['DndPeriod'];
+export type DndSchedule = components['schemas']['DndSchedule'];
 export type Goodbye = components['schemas']['Goodbye'];
 export type GoodbyeReason = components['schemas']['GoodbyeReason'];
 export type GroupFrame = components['schemas']['GroupFrame'];
@@ -644,5 +705,6 @@ export type UserId = components['schemas']['UserId'];
 export type UserProfile = components['schemas']['UserProfile'];
 export type Visibility = components['schemas']['Visibility'];
 export type VisibilityReason = components['schemas']['VisibilityReason'];
+export type Weekday = components['schemas']['Weekday'];
 export type $defs = Record<string, never>;
 export type operations = Record<string, never>;

@@ -7,6 +7,7 @@ from typing import Any, Self
 import httpx
 
 from .._tokens import LIFETIME_S, Algorithm, Signer, load_key
+from .dnd import SyncDoNotDisturb
 from .groups import SyncGroups
 from .resources import SyncActivities, SyncManualStatuses, SyncPresences, SyncProfiles, SyncRooms, SyncUserList
 from .sessions import SyncSessions
@@ -57,6 +58,7 @@ class Rollcall:
         self.presences = SyncPresences(self._transport)
         self.activity = SyncActivities(self._transport)
         self.status = SyncManualStatuses(self._transport)
+        self.dnd = SyncDoNotDisturb(self._transport)
         self.profiles = SyncProfiles(self._transport)
         self.sessions = SyncSessions(self._transport)
         self.contacts = SyncUserList(self._transport, "contacts")

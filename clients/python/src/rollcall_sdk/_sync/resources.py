@@ -102,9 +102,13 @@ class SyncManualStatuses:
         text: str | None = None,
         meta: dict[str, Any] | None = None,
         expires_in: float | None = None,
+        show_offline: bool = False,
     ) -> Status:
-        """Replaces the manual status, for `expires_in` seconds or indefinitely. It does not bring the user online."""
-        body = status_body(status, text, meta, expires_in)
+        """Replaces the manual status, for `expires_in` seconds or indefinitely. It does not bring the user online.
+
+        With `show_offline`, the text and `meta` stay visible while the user is offline.
+        """
+        body = status_body(status, text, meta, expires_in, show_offline)
         return cast(Status, self._transport.call("PUT", f"{user_path(user)}/status", body))
 
     def clear(self, user: str) -> Status:
