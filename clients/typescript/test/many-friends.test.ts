@@ -1,4 +1,4 @@
-// Measures a page with many friends in a real browser. CHROMIUM is its path. Without it, this test is skipped.
+// Tests a page with many friends in a real browser. CHROMIUM is its path. Without it, this test is skipped.
 import { build } from 'esbuild';
 import { createServer, type Server as WebServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -8,8 +8,7 @@ import { Server } from './support/server.js';
 
 const executablePath = process.env.CHROMIUM;
 const FRIENDS = 2_000;
-const CHANGES_PER_SECOND = 50;
-const SECONDS = 20;
+const CHANGES = 100;
 
 const friends = Array.from({ length: FRIENDS }, (_, n) => `friend-${String(n).padStart(4, '0')}`);
 
@@ -102,31 +101,14 @@ describe.runIf(executablePath)('a page with 2,000 friends', () => {
     });
 
   test('a change renders one friend, and nothing else', async () => {
-    const devtools = await page.context().newCDPSession(page);
-    await devtools.send('Performance.enable');
-    const metric = async (name: string) => {
-      const { metrics } = await devtools.send('Performance.getMetrics');
-      return metrics.find((metric) => metric.name === name)?.value ?? Number.NaN;
-    };
     const before = await counts();
-    const busyBefore = await metric('TaskDuration');
-    const began = Date.now();
-    const changes = CHANGES_PER_SECOND * SECONDS;
-    for (let n = 0; n < changes; n++) {
-      await new Promise((resolve) => setTimeout(resolve, began + (n * 1_000) / CHANGES_PER_SECOND - Date.now()));
-      await setText(friends[n % FRIENDS] ?? '', `change ${String(n)}`);
-    }
-    await page.locator('li', { hasText: `change ${String(changes - 1)}` }).waitFor();
-    const seconds = (Date.now() - began) / 1_000;
-    const busy = (await metric('TaskDuration')) - busyBefore;
-    await devtools.send('HeapProfiler.collectGarbage');
-    const heap = (await metric('JSHeapUsedSize')) / 2 ** 20;
+    for (const friend of friends.slice(0, CHANGES)) await setText(friend, 'changed');
+    await page
+      .locator('li', { hasText: 'changed' })
+      .nth(CHANGES - 1)
+      .waitFor();
     const after = await counts();
-    console.log(
-      `${String(FRIENDS)} friends, ${(changes / seconds).toFixed(0)} changes a second: ${heap.toFixed(1)} MiB of heap, ` +
-        `${((100 * busy) / seconds).toFixed(1)} % of a core`,
-    );
-    expect(after.friendRenders - before.friendRenders).toBe(changes);
+    expect(after.friendRenders - before.friendRenders).toBe(CHANGES);
     expect(after.listRenders).toBe(before.listRenders);
   });
 
