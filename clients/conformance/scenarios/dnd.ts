@@ -92,6 +92,7 @@ client(['sets a text that stays while offline (protocol 8)', 'dnd'], async (t) =
   await shows(t, ({ show_offline }) => show_offline, false);
   assert.ok(!t.proxy.link.sentOf('status').some((frame) => 'show_offline' in frame), 'older nodes reject the field');
   await t.call('set_status', ON_LEAVE);
+  await shows(t, ({ show_offline }) => show_offline, true);
   await t.call('close');
   await isOnLeave(t);
 });
@@ -104,6 +105,7 @@ http(['sets a text that stays while offline (protocol 8)', 'dnd'], async (t) => 
 
 gateway(['sets a text that stays while offline (protocol 8)', 'dnd'], async (t) => {
   await openStream(t);
-  await t.call('stream_status', { user: t.alice, ...ON_LEAVE, close: 'stream' });
+  await t.call('stream_status', { user: t.alice, ...ON_LEAVE });
+  await t.call('stream_close', { user: t.alice });
   await isOnLeave(t);
 });

@@ -103,7 +103,7 @@ for (const closes of [false, true]) {
     await t.call('stream_queue_status', { ...first, status: 'invisible' });
     if (!closes) t.proxy.fault = () => undefined;
     for (const stream of [first, second])
-      await t.call(closes ? 'stream_close' : 'stream_update', { ...stream, ...VALUES });
+      await (closes ? t.call('stream_close', stream) : t.call('stream_update', { ...stream, ...VALUES }));
     assert.equal(await manualStatus(t), 'invisible');
     assert.doesNotMatch(JSON.stringify(t.proxy.link.sent), /"dnd"/);
   });
@@ -115,7 +115,7 @@ gateway(['keeps invisible at a close if the next status is invalid', 'status_ord
   await t.call('stream_queue_status', { user: t.alice, status: 'invisible' });
   const last = t.call('stream_status', { user: t.alice, ...INVALID, close: 'stream' });
   await assert.rejects(last, { message: 'invalid_request' });
-  assert.equal(await manualStatus(t), 'invisible');
+  await until(() => manualStatus(t), 'invisible');
 });
 
 gateway(['opens no stream before the last invisible of its user', 'status_order'], async (t) => {

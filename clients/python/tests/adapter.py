@@ -55,7 +55,8 @@ class Instance:
             return await dnd.set_schedule(user, fields["schedule"])
         return await {"get_dnd": dnd.get, "end_dnd": dnd.end, "set_dnd_schedule": dnd.delete_schedule}[op](user)
 
-    async def call(self, op: str, user: str = "", **fields: Any) -> object:
+    async def call(self, op: str, user: str = "", label: str = "", **fields: Any) -> object:
+        key = user + label
         match op:
             case "get_presence":
                 return await self.rollcall.presences.get(user)
@@ -68,29 +69,32 @@ class Instance:
             case "verify_webhook":
                 return verify_webhook(**fields)
             case "feed_view" | "stream_view":
-                return self.views[user]
+                return self.views[key]
             case "feed":
                 self.observe(user, self.rollcall.presences.follow())
             case "gateway":
                 await self.cleanup.enter_async_context(self.gateway)
             case "stream_open":
-                stream = self.streams[user] = self.gateway.open(user, **fields)
-                self.observe(user, stream)
+                stream = self.streams[key] = self.gateway.open(user, **fields)
+                self.observe(key, stream)
                 await stream.wait_opened()
             case "stream_status":
                 close = fields.pop("close", None)
-                call = asyncio.create_task(self.streams[user].set_status(**fields))
+                call = asyncio.create_task(self.streams[key].set_status(**fields))
                 if close:
-                    await (self.gateway if close == "gateway" else self.streams[user]).close()
+                    await (self.gateway if close == "gateway" else self.streams[key]).close()
                 await call
+            case "stream_queue_status":
+                self.queued = asyncio.gather(self.streams[key].set_status(**fields), return_exceptions=True)
+                await asyncio.sleep(0)
             case "stream_updates":
-                calls = (self.streams[user].update(**each) for each in fields["updates"])
+                calls = (self.streams[key].update(**each) for each in fields["updates"])
                 self.updates = asyncio.gather(*calls, return_exceptions=True)
                 await asyncio.sleep(0)
             case "close":
                 await self.cleanup.aclose()
             case _:
-                await getattr(self.streams[user], op.removeprefix("stream_"))(**fields)
+                await getattr(self.streams[key], op.removeprefix("stream_"))(**fields)
         return None
 
 

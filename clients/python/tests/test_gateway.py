@@ -252,37 +252,6 @@ async def test_the_first_connection_fails_over_but_a_rejected_token_is_final(ser
         await fails(Gateway(AsyncRollcall([url, server.url], key="x" * 32)).__aenter__(), "unauthenticated")
 
 
-async def is_invisible(backend: AsyncRollcall, stream: Stream) -> bool:
-    return (await backend.status.get(stream.user))["setting"]["status"] == "invisible"
-
-
-@pytest.mark.parametrize("closes", [False, True])
-@with_deadline
-async def test_the_newest_status_wins_across_streams(
-    backend: AsyncRollcall, closes: bool, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    if closes:
-        # The streams stay unopened, as in an outage.
-        monkeypatch.setattr("rollcall_sdk.gateway._multiplexer.MAX_OPENS", 0)
-    async with Gateway(backend) as gateway:
-        first = gateway.open(someone("alice"))
-        second = gateway.open(first.user)
-        # This delays the older status.
-        delays = [] if closes else [second.unwatch(["bob"]), second.update(activity="idle")]
-        closings = [first.close(), second.close()] if closes else []
-        await asyncio.gather(*delays, second.set_status("dnd"), first.set_status("invisible"), *closings)
-    assert await is_invisible(backend, first)
-
-
-@with_deadline
-async def test_an_invalid_status_does_not_replace_an_invisible_at_a_close(backend: AsyncRollcall) -> None:
-    async with Gateway(backend) as gateway:
-        stream = gateway.open(someone("alice"))
-        invalid = fails(stream.set_status("dnd", text="x" * 600), "invalid_request")
-        await asyncio.gather(stream.set_status("invisible"), invalid, stream.close())
-    assert await is_invisible(backend, stream)
-
-
 @with_deadline
 async def test_other_streams_wait_for_the_invisible_of_a_closed_one(
     server: Server, monkeypatch: pytest.MonkeyPatch

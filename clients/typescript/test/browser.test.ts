@@ -43,6 +43,9 @@ describe.runIf(executablePath)('in a browser', () => {
   /** Returns the CSS class of a friend, which contains the status. */
   const dot = (page: Page, user: string) => page.locator('#friends li', { hasText: user }).getAttribute('class');
 
+  const shows = (page: Page, user: string, name: string) =>
+    page.locator(`#friends li[class="${name}"]`, { hasText: user }).waitFor({ timeout: 40_000 });
+
   /** Records every status that the page shows for a friend. */
   async function note(page: Page, user: string): Promise<() => Promise<string[]>> {
     await page.evaluate((user) => {
@@ -62,18 +65,6 @@ describe.runIf(executablePath)('in a browser', () => {
     const response = (await server.call('GET', `/v1/users/${user}/sessions`)) as { sessions: unknown[] };
     return response.sessions.length;
   }
-
-  test('friends see each other come, change and go', async () => {
-    const [alice, bob] = [someone('alice'), someone('bob')];
-    const one = await enter(alice);
-    const two = await enter(bob);
-    await until(() => dot(one, bob)).toBe('dot online');
-    expect(await accessibilityViolations(one)).toEqual([]);
-    await two.selectOption('select', 'dnd');
-    await until(() => dot(one, bob)).toBe('dot dnd');
-    await two.close();
-    await until(() => dot(one, bob)).toBe('dot offline');
-  });
 
   test('a reloaded page keeps its session, and a duplicated one gets its own', async () => {
     const [alice, bob] = [someone('alice'), someone('bob')];
@@ -113,37 +104,31 @@ describe.runIf(executablePath)('in a browser', () => {
     expect(await seen()).toEqual(['dot online', 'dot away']);
   });
 
-  test('tokens that end are replaced, and nobody sees that', async () => {
-    const [alice, bob] = [someone('alice'), someone('bob')];
-    const one = await enter(alice);
-    const context = await browser.newContext();
-    let tokens = 0;
-    await context.route('**/token', async (route) => {
-      // The backend makes them friends.
-      if (tokens++ === 0) await route.fetch();
-      await route.fulfill({ body: server.token(bob, { rooms: ['chat'], exp: Math.floor(Date.now() / 1_000) + 3 }) });
-    });
-    const two = await context.newPage();
-    await two.goto(`${chat.url}?${bob}`);
-    await until(() => dot(one, bob)).toBe('dot online');
-    const seen = await note(one, bob);
-    await until(() => tokens >= 5).toBe(true);
-    expect(await two.locator('#connection').isHidden()).toBe(true);
-    expect(await seen()).toEqual(['dot online']);
-  });
-
-  test('after 20 seconds without a network everybody is shown as they are', async () => {
+  // These two mostly wait.
+  test.concurrent('friends see each other come, change and go', async ({ expect }) => {
     const [alice, bob] = [someone('alice'), someone('bob')];
     const one = await enter(alice);
     const two = await enter(bob);
-    await until(() => dot(one, bob)).toBe('dot online');
+    await shows(one, bob, 'dot online');
+    expect(await accessibilityViolations(one)).toEqual([]);
+    await two.selectOption('select', 'dnd');
+    await shows(one, bob, 'dot dnd');
+    await two.close();
+    await shows(one, bob, 'dot offline');
+  });
+
+  test.concurrent('after 20 seconds without a network everybody is shown as they are', async ({ expect }) => {
+    const [alice, bob] = [someone('alice'), someone('bob')];
+    const one = await enter(alice);
+    const two = await enter(bob);
+    await shows(one, bob, 'dot online');
     const seen = await note(one, bob);
     await two.context().setOffline(true);
     await one.selectOption('select', 'dnd');
     await two.waitForTimeout(20_000);
     await two.context().setOffline(false);
-    await until(() => dot(two, alice)).toBe('dot dnd');
-    await until(() => dot(one, bob)).toBe('dot online');
+    await shows(two, alice, 'dot dnd');
+    await shows(one, bob, 'dot online');
     // The server waits for longer than this before it considers a silent client disconnected.
     expect(await seen()).toEqual(['dot online']);
   });

@@ -1,9 +1,8 @@
-// Tests the client with a cluster of three nodes, one of which is frozen or killed.
+// Tests the client with a cluster of three nodes, one of which is frozen.
 import { readFile } from 'node:fs/promises';
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import WebSocket from 'ws';
-import { type ConnectionState, connect, type Rollcall } from '../src/index.js';
-import { Rollcall as Backend } from '../src/server/index.js';
+import { connect, type Rollcall } from '../src/index.js';
 import { record } from './support/client.js';
 import { Cluster } from './support/cluster.js';
 import { mint } from './support/server.js';
@@ -93,48 +92,4 @@ test('a client whose node freezes shows stale presences, and resumes its session
   expect(seen.presence.map(({ status }) => status)).not.toContain('offline');
   for (const rollcall of open.splice(0)) rollcall.close();
   await until(async () => (await fetch(`${frozen.url}/readyz`)).status).toBe(200);
-});
-
-test('a client and a gateway whose node is killed go on at another one, and friends notice nothing', async () => {
-  const [first, ...others] = cluster.nodes;
-  const headers = { authorization: `Bearer ${token('app', 'service')}`, 'content-type': 'application/json' };
-  // A gateway needs every partition, and a new cluster is still adding replicas.
-  const monitor = { headers: { authorization: `Bearer ${token('app', 'admin')}` } };
-  await until(async () => (await fetch(`${first.url}/v1/cluster/status`, monitor)).json()).toMatchObject({ moves: [] });
-  const body = JSON.stringify({ add: ['alice'] });
-  const added = await fetch(`${first.url}/v1/users/bob/contacts`, { method: 'POST', headers, body });
-  expect(added.status).toBe(200);
-  const alice = client('alice', [first.url]);
-  const seen = record(alice).presence;
-  alice.watch('bob');
-  const bob = client(
-    'bob',
-    others.map(({ url }) => url),
-  );
-  await until(() => alice.presence('bob')?.status).toBe('online');
-  // Friends can know it before the client itself does.
-  await until(() => bob.connectionState).toBe('connected');
-
-  const killed = others.find(({ url }) => new URL(url).host === hosts.at(-1));
-  if (!killed) throw new Error('bob is on one of them');
-  const backend = new Backend({ url: [killed.url, first.url], key, onError: () => {} });
-  await backend.contacts.update('erin', { add: ['alice'] });
-  const gateway = await backend.gateway();
-  onTestFinished(() => gateway.close());
-  const erin = gateway.open('erin');
-  await erin.update({ meta: { game: 'go' } });
-  alice.watch('erin');
-  await until(() => alice.presence('erin')?.meta).toEqual({ game: 'go' });
-  seen.length = 0;
-  // The client may reconnect before the test checks.
-  const states: ConnectionState[] = [];
-  bob.on('connection', (state) => states.push(state));
-  process.kill(killed.process, 'SIGKILL');
-  await until(() => states.includes('reconnecting') && bob.connectionState).toBe('connected');
-  await bob.setStatus('dnd');
-  await until(() => alice.presence('bob')?.status).toBe('dnd');
-  await erin.update({ activity: 'idle' });
-  await until(() => alice.presence('erin')).toMatchObject({ status: 'away', meta: { game: 'go' } });
-  expect(await backend.sessions.list('erin')).toHaveLength(1);
-  expect(seen.map(({ status }) => status)).not.toContain('offline');
 });

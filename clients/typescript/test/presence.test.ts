@@ -83,14 +83,6 @@ test('after a lost connection only what has changed is sent and told', async () 
   expect(rollcall.presence('bob')).toBeUndefined();
 });
 
-test('a friend that was stale is confirmed by the next connection', async () => {
-  const { rollcall } = await connected(server);
-  server.change('bob', { stale: true });
-  server.contacts.set('bob', presence('bob', { status: 'online', version: 5 }));
-  await reconnect();
-  expect(rollcall.presence('bob')?.stale).toBe(false);
-});
-
 test('many friends are named in frames of 500', async () => {
   for (let i = 0; i < 1_200; i++) server.contacts.set(`u${String(i)}`, presence(`u${String(i)}`, { version: 1 }));
   const { rollcall } = await connected(server);

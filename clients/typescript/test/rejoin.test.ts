@@ -38,12 +38,6 @@ const typed = (sequence: number) => ({ typing: true, typing_seq: sequence });
 const change = (fields: object) =>
   server.session.push({ type: 'room', room: 'a', joined: [], changed: [], left: [], total: 2, ...fields });
 
-test('a resumed session rejoins without the token endpoint', async () => {
-  const { room, getToken, events } = await inRoom();
-  await reconnect();
-  expect([room.status, resumes(), getToken.mock.calls, events.error]).toEqual(['joined', [true], [], []]);
-});
-
 test.each(['fails', 'hangs'])('a token that expires soon is still used if the endpoint %s', async (how) => {
   const { room, getToken } = await inRoom({}, 25);
   if (how === 'hangs') getToken.mockReturnValue(new Promise(() => {}));

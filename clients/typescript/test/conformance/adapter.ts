@@ -12,11 +12,11 @@ const constructors: Operations = {
 };
 
 async function respond(request: Request): Promise<void> {
-  const { id, client, op } = request;
+  const { id, client, op, user, label = '' } = request;
   try {
     const operation = (instances.get(client) ?? constructors)[op];
     if (!operation) throw new Error(`Unknown operation: ${op}`);
-    console.log(JSON.stringify({ id, result: await operation(request) }));
+    console.log(JSON.stringify({ id, result: (await operation({ ...request, streamKey: user + label })) ?? null }));
   } catch (error) {
     console.log(JSON.stringify({ id, error: errorCode(error) }));
   }

@@ -11,6 +11,9 @@ export interface Request {
   token_file: string;
   ping_ms?: number;
   user: string;
+  label?: string;
+  /** The user and the label. The adapter adds it. */
+  streamKey: string;
   users: string[];
   room: string;
   rooms: string[];

@@ -48,33 +48,38 @@ export function sdkOperations({ urls, token_file }: Request): Operations {
     gateway: async () => {
       gateway = await rollcall.gateway();
     },
-    stream_open: ({ user, rooms, setting }) => {
+    stream_open: ({ user, streamKey, rooms, setting }) => {
       if (!gateway) throw new Error('Connect the gateway first.');
       const [stream, view] = [gateway.open(user, { rooms, setting }), new View()];
-      streams.set(user, { stream, view });
+      streams.set(streamKey, { stream, view });
       stream.on('event', (event) => view.apply(event));
       stream.on('close', (error) => (view.error = error ? errorCode(error) : null));
       return stream.opened;
     },
-    stream_update: ({ user, activity, meta }) => streams.get(user)?.stream.update({ activity, meta }),
-    stream_watch: ({ user, users }) => streams.get(user)?.stream.watch(users),
-    stream_follow: ({ user, group }) => streams.get(user)?.stream.follow(group),
-    stream_join: ({ user, room, state }) => streams.get(user)?.stream.join(room, { state }),
-    stream_leave: ({ user, room }) => streams.get(user)?.stream.leave(room),
-    stream_unwatch: ({ user, users }) => streams.get(user)?.stream.unwatch(users),
-    stream_status: ({ user, status, text, show_offline, close }) => {
-      const stream = streams.get(user)?.stream;
-      return Promise.all([
+    stream_update: ({ streamKey, activity, meta }) => streams.get(streamKey)?.stream.update({ activity, meta }),
+    stream_watch: ({ streamKey, users }) => streams.get(streamKey)?.stream.watch(users),
+    stream_follow: ({ streamKey, group }) => streams.get(streamKey)?.stream.follow(group),
+    stream_join: ({ streamKey, room, state }) => streams.get(streamKey)?.stream.join(room, { state }),
+    stream_leave: ({ streamKey, room }) => streams.get(streamKey)?.stream.leave(room),
+    stream_unwatch: ({ streamKey, users }) => streams.get(streamKey)?.stream.unwatch(users),
+    stream_queue_status: ({ streamKey, status }) =>
+      void streams
+        .get(streamKey)
+        ?.stream.setStatus(status)
+        .catch(() => {}),
+    stream_status: async ({ streamKey, status, text, show_offline, close }) => {
+      const stream = streams.get(streamKey)?.stream;
+      await Promise.all([
         stream?.setStatus(status, { text, showOffline: show_offline }),
         close && { stream, gateway }[close]?.close(),
       ]);
     },
-    stream_updates: ({ user, updates }) => {
-      const stream = streams.get(user)?.stream;
+    stream_updates: ({ streamKey, updates }) => {
+      const stream = streams.get(streamKey)?.stream;
       for (const update of updates) stream?.update(update).catch(() => {});
     },
-    stream_close: ({ user }) => streams.get(user)?.stream.close(),
-    stream_view: ({ user }) => streams.get(user)?.view,
+    stream_close: ({ streamKey }) => streams.get(streamKey)?.stream.close(),
+    stream_view: ({ streamKey }) => streams.get(streamKey)?.view,
     close: () => {
       stop.abort();
       return gateway?.close();

@@ -207,14 +207,6 @@ test('a status waits for one that another stream is sending', async () => {
   expect(await manualStatus(user)).toBe('invisible');
 });
 
-test('an invalid status does not replace an invisible at a close', async () => {
-  const stream = (await connect()).open(someone('alice'));
-  await stream.opened;
-  const calls = [stream.setStatus('invisible'), stream.setStatus('dnd', { text: 'x'.repeat(600) }), stream.close()];
-  expect(await Promise.allSettled(calls)).toMatchObject([{ status: 'fulfilled' }, { status: 'rejected' }, {}]);
-  expect(await manualStatus(stream.user)).toBe('invisible');
-});
-
 test('other streams wait for the invisible of a closed one', async () => {
   const [relay, http] = [await startRelay(server.url), new Deferred()];
   const [gateway, user] = [await connect({ url: relay.url }), someone('alice')];
