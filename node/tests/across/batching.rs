@@ -266,7 +266,7 @@ async fn an_opening_lasts_until_the_contacts_are_watched() {
 }
 
 /// On one thread, so that no response arrives between the polls.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn subscribes_beyond_the_limit_of_a_peer_wait_for_their_turn() {
     let (stage, first) = stage(|_| ()).await;
     let users = (0..).map(|n| UserId::new(&format!("other{n}")).unwrap());
@@ -301,7 +301,7 @@ async fn crowd(stage: &Stage) -> Vec<Client> {
     clients
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn concurrent_subscribes_share_requests_once_all_nodes_can_read_them_and_keep_their_own_permissions() {
     let (stage, first) = stage(|_| ()).await;
     let mut clients = crowd(&stage).await;
@@ -326,7 +326,7 @@ async fn concurrent_subscribes_share_requests_once_all_nodes_can_read_them_and_k
     stage.end().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_round_waits_neither_for_a_partition_without_a_quorum_nor_for_the_connection_that_began_it() {
     let (stage, first) = stage(|_| ()).await;
     let mut clients = crowd(&stage).await;

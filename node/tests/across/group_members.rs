@@ -73,7 +73,7 @@ async fn a_claim_is_written_only_if_it_changes_the_list() {
     stage.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_group_that_takes_many_steps_is_counted_listed_and_deleted_completely() {
     let stage = Stage::new().await;
     let (service, acme, size) = (stage.service(2), group("acme"), MEMBER_PAGE_SCAN_MAX + 4 * MEMBER_SCAN_STEP);

@@ -107,8 +107,9 @@ fn candidates((bug, checks): &Expectation) -> Vec<u64> {
         _ => |_| true,
     };
     if checks.iter().all(|check| check.ends_with("-exit")) {
-        let seeds =
-            OUTAGE_SEEDS.filter(|seed| has_room_webhook(*seed) && !has_five_replicas(*seed) && !cuts_links(*seed));
+        // The other seeds have more nodes, or their failed room reads would fill the report first.
+        let is_small = |seed: u64| !has_five_replicas(seed) && !cuts_links(seed) && !seed.is_multiple_of(3);
+        let seeds = OUTAGE_SEEDS.filter(|seed| has_room_webhook(*seed) && is_small(*seed) && !has_room_reads(*seed));
         return seeds.filter(|seed| can_expose(*seed)).take(RUNS_MAX).collect();
     }
     let mut seeds: Vec<u64> = (1..).filter(|seed| can_expose(*seed)).take(RUNS_MAX).collect();
