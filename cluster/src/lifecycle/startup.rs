@@ -217,7 +217,6 @@ fn start_background_tasks(
     let heartbeat = Duration::from_millis(options.heartbeat_ms);
     let pacing = pace_groups(Arc::clone(replica_set), heartbeat, Duration::from_millis(options.election_ms));
     vec![
-        // `Cluster::shutdown` stops the first task last.
         spawn_critical("the disk monitor", on_fatal, watching),
         spawn_critical("the Raft ticker", on_fatal, pacing),
         spawn_critical("the state loader", on_fatal, loader::run(Arc::clone(replica_set))),

@@ -13,7 +13,7 @@ use futures::{StreamExt, stream::FuturesUnordered};
 use openraft::{errors::ClientWriteError, impls::ProgressResponder, raft::ClientWriteResult};
 use rollcall_presence::{
     Command, Correction, Entry, Intent, NodeName, Outcome, PROTOCOL_VERSION, PROTOCOL_WITH_CORRECTION, Placement,
-    Policy, gateway::StreamCommand, limits::ENTRY_MAX_COMMANDS,
+    Policy, displacement::Opening, gateway::StreamCommand, limits::ENTRY_MAX_COMMANDS,
 };
 use std::{sync::Arc, time::Duration};
 use thiserror::Error;
@@ -164,6 +164,9 @@ fn size_of_command(command: &Command) -> usize {
 fn is_connect(intent: &Intent) -> bool {
     match intent {
         Intent::Stream(_, command) => matches!(**command, StreamCommand::Open(_)),
+        Intent::OpenWithDnd(opening, ..) | Intent::OpenDisplacing(opening, _) => {
+            matches!(**opening, Opening::Stream(..) | Opening::Plain(_, _, _, _, Some(_), _))
+        }
         other => matches!(other, Intent::OpenSession { held_by: Some(_), .. } | Intent::AttachSession { .. }),
     }
 }
