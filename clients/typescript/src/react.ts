@@ -170,7 +170,7 @@ export function useMyStatus(): readonly [MyStatus | null, Rollcall['setStatus']]
   return [status, setStatus];
 }
 
-/** Returns the user's snooze and quiet hours, or `null` until they are known. The client's methods change them. */
+/** Returns the user's snooze and quiet hours, or `null` before the first connection. They are off until their frame arrives. */
 export function useDnd(): Dnd | null {
   const rollcall = useRollcall();
   const subscribe = useMemo(() => acrossUsers(rollcall, (changed) => rollcall.on('dnd', changed)), [rollcall]);

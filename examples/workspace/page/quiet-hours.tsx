@@ -54,6 +54,8 @@ function ScheduleForm({ saved, close }: { saved: DndSchedule | null; close: () =
   function save(event: SubmitEvent) {
     event.preventDefault();
     if (periods.some(({ days }) => !days.length)) setProblem('Choose at least one day for each period.');
+    // Saving restarts a period that the user has ended.
+    else if (periods === saved?.periods && timeZone === saved.timeZone) close();
     else finish(periods.length ? rollcall.setDndSchedule({ timeZone, periods }) : rollcall.deleteDndSchedule());
   }
 
