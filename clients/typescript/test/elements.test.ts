@@ -154,7 +154,7 @@ describe.runIf(executablePath)('the custom elements', () => {
       <style>::part(avatar) { width: 50px }</style>
       <rollcall-provider id="provider">
         <rollcall-avatar id="avatar" user="replaced"></rollcall-avatar>
-        <rollcall-status-picker statuses="online dnd"></rollcall-status-picker>
+        <rollcall-status-picker statuses="online dnd" pauses=""></rollcall-status-picker>
       </rollcall-provider>
       <script>
         provider.getToken = () => '${token(someone('alice'))}';

@@ -1,11 +1,12 @@
 // The user's own status, which is the same in every tab and on every device.
 import { useEffect, useRef, type SubmitEvent } from 'react';
-import { useMyStatus, useRollcall } from 'rollcall-client/react';
+import { useDnd, useMyStatus, useRollcall } from 'rollcall-client/react';
 import { Avatar, StatusDot, StatusPicker, UserName } from 'rollcall-client/react/ui';
 import { signOut } from './session.js';
 
 export function Me({ user }: { user: string }) {
   const [mine, setStatus] = useMyStatus();
+  const isPaused = useDnd()?.active && mine?.status === 'online';
   const rollcall = useRollcall();
   // Each tab has its own login, and ends it when the user signs out in any of them.
   useEffect(() => rollcall.on('reset', () => void signOut()), [rollcall]);
@@ -27,7 +28,7 @@ export function Me({ user }: { user: string }) {
     <form id="me" onSubmit={saveText}>
       <span className="portrait">
         <Avatar user={user} />
-        <StatusDot className="dot" presence={mine} />
+        <StatusDot className="dot" presence={isPaused ? { status: 'dnd' } : mine} />
       </span>
       <strong>
         <UserName user={user} />
