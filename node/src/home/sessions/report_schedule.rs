@@ -19,11 +19,13 @@ pub(super) struct ReportSchedule {
     began_ms: u64,
     /// The slices that it has covered.
     done: u64,
+    /// Whether the last tick left slices that were due.
+    pub(super) is_behind: bool,
 }
 
 impl ReportSchedule {
     pub(crate) fn new(now_ms: u64) -> Self {
-        Self { began_ms: now_ms, done: 0 }
+        Self { began_ms: now_ms, done: 0, is_behind: false }
     }
 
     /// The slots whose turn has come, in a table that ends at `end`. Call it on every tick.
@@ -31,8 +33,9 @@ impl ReportSchedule {
         let slices = u64::from(end.div_ceil(LAST_SEEN_SLICE));
         let elapsed_ms = now_ms.saturating_sub(self.began_ms).min(PASS_MS);
         let max = self.done + (slices * CATCH_UP_FACTOR * TICK_MS).div_ceil(PASS_MS);
-        let (from, to) = (self.done, (slices * elapsed_ms / PASS_MS).clamp(self.done, max));
-        self.done = to;
+        let wanted = slices * elapsed_ms / PASS_MS;
+        let (from, to) = (self.done, wanted.clamp(self.done, max));
+        (self.done, self.is_behind) = (to, to < wanted);
         if to == slices && elapsed_ms == PASS_MS {
             *self = Self::new(now_ms);
         }
@@ -63,6 +66,7 @@ mod tests {
             let due = schedule.due(end, 60_000 + tick * TICK_MS);
             assert!(due.start == covered && due.len() <= end as usize / 20, "{due:?}");
             covered = due.end;
+            assert_eq!(schedule.is_behind, covered < end);
             covered == end
         });
         assert!(is_complete);

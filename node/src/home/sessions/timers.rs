@@ -307,7 +307,7 @@ impl Sessions {
     /// Until when a [`tick`](Self::tick) has nothing to do. `None` while session timers run or are paused.
     pub(crate) fn idle_until(&self) -> Option<UnixMs> {
         let due = self.expiries.first().into_iter().chain(self.dnd_transitions.first());
-        (self.has_quorum && !self.has_timers()).then(|| due.min().unwrap_or(UnixMs::MAX))
+        (self.has_quorum && !self.has_timers() && !self.reports.is_behind).then(|| due.min().unwrap_or(UnixMs::MAX))
     }
 
     /// Whether any session has a timer.
