@@ -199,6 +199,9 @@ impl StatusAnswer {
         if let Some(name) = self.slow_nodes().find(|name| !disturbed.contains(name)) {
             return Err(format!("{name} counts as slow, although the test has not disturbed it"));
         }
+        if members.iter().all(|member| self.slow_nodes().any(|name| name == *member)) {
+            return Err("every node counts as slow".into());
+        }
         for name in members {
             if self.state(name) != "up" {
                 return Err(format!("{name} is {:?}", self.state(name)));

@@ -1,7 +1,7 @@
 //! Nodes with their HTTP API on testkit's in-process cluster, whose links a test can cut, and whose clocks it can set.
 //!
 //! Clients reach the nodes as usual, on loopback addresses. Only the traffic between nodes goes through [`Links`]. The nodes end with
-//! [`TestCluster::stop`] or with the test's runtime, and dropping the cluster removes its directories.
+//! [`HttpCluster::stop`] or with the test's runtime, and dropping the cluster removes its directories.
 
 use crate::{
     client::Client,
@@ -48,7 +48,7 @@ impl TestPlan {
     ///
     /// # Panics
     /// If it does not form.
-    pub async fn start(self) -> TestCluster {
+    pub async fn start(self) -> HttpCluster {
         let turn = take_turn().await;
         let (mut hosts, links) = (Hosts::over_sockets(PARTITIONS), Links::default());
         hosts.proxies = Some(links.clone());
@@ -60,7 +60,7 @@ impl TestPlan {
         let starting = (0..self.nodes).map(|at| start_node(&hosts, at, settings[at].clone()));
         let nodes = futures::future::join_all(starting).await;
         let roll = Roll::new(nodes.iter().map(|n| n.http().to_owned()).collect(), &secret);
-        let cluster = TestCluster { links, roll, nodes, settings, hosts, _turn: turn };
+        let cluster = HttpCluster { links, roll, nodes, settings, hosts, _turn: turn };
         cluster.until_formed(false, FORMING_MAX).await;
         cluster
     }
@@ -84,7 +84,7 @@ fn settings(at: usize, nodes: usize, hosts: &Hosts) -> Settings {
 }
 
 /// A cluster in one process. Nodes are counted from 0; the node at 0 is called `n1`.
-pub struct TestCluster {
+pub struct HttpCluster {
     /// The links between the nodes.
     pub links: Links,
     /// The addresses for clients.
@@ -95,7 +95,7 @@ pub struct TestCluster {
     _turn: SemaphorePermit<'static>,
 }
 
-impl TestCluster {
+impl HttpCluster {
     /// Plans a cluster of `nodes` nodes.
     #[must_use]
     pub fn plan(nodes: usize) -> TestPlan {

@@ -47,7 +47,7 @@ pub use client::{Client, Reply, befriend};
 pub use cluster::{ClusterPlan, FORMING_MAX, ProcessCluster};
 pub use cluster_status::StatusAnswer;
 pub use events::{Events, ServerEvent};
-pub use in_process::{TestCluster, TestPlan};
+pub use in_process::{HttpCluster, TestPlan};
 pub use kills::killed_nodes;
 pub use load::{Load, LoadPlan, LoadResult};
 pub use operations::{Operation, operations};

@@ -5,7 +5,7 @@
 use crate::backup::{at, back_up};
 use futures::future::join_all;
 use rollcall_tests::{
-    Claims, Client, Cut, Operation, ProcessCluster, Server, Socket, TestCluster, eventually, now_s, operations,
+    Claims, Client, Cut, HttpCluster, Operation, ProcessCluster, Server, Socket, eventually, now_s, operations,
 };
 use serde_json::{Value, json};
 
@@ -232,7 +232,7 @@ async fn a_lifted_ban_and_a_newer_token_let_the_user_back_in() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_has_missed_a_ban_closes_the_observer_when_it_returns() {
-    let cluster = TestCluster::plan(3).with(|settings| settings.cluster.partitions = 1).start().await;
+    let cluster = HttpCluster::plan(3).with(|settings| settings.cluster.partitions = 1).start().await;
     let home = cluster.home_of(0, "alice").await;
     let edge = (home + 1) % 3;
     let mut observer = cluster.client(edge, "alice", "user").connect("session=false").await;
@@ -259,7 +259,7 @@ async fn a_revoked_token_cannot_use_up_the_rate_limit_of_its_user() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_revoked_token_stays_revoked_during_its_leeway() {
-    let cluster = TestCluster::plan(1).start().await;
+    let cluster = HttpCluster::plan(1).start().await;
     let issued_s = now_s() + 30;
     let claims = Claims::of("alice").with("iat", issued_s).with("exp", issued_s + 600);
     let alice = cluster.holder(0, &claims);

@@ -4,7 +4,7 @@
 
 use futures::{StreamExt as _, future::join_all, stream::FuturesUnordered};
 use rollcall_presence::{UserId, partition_of};
-use rollcall_tests::{Client, Cut, ProcessCluster, Socket, StatusAnswer, TestCluster, eventually};
+use rollcall_tests::{Client, Cut, HttpCluster, ProcessCluster, Socket, StatusAnswer, eventually};
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
@@ -164,7 +164,7 @@ async fn exactly_one_of_concurrent_resumes_wins() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_partition_that_missed_a_resume_accepts_neither_a_write_nor_the_close_of_the_old_connection() {
     let _turn = FIVE_NODES.lock().await;
-    let cluster = TestCluster::plan(5).with(|s| s.presence.grace_ms = 60_000).start().await;
+    let cluster = HttpCluster::plan(5).with(|s| s.presence.grace_ms = 60_000).start().await;
     let Loss { nodes, survivor, lost: [stream, ..], .. } = Loss::plan(&cluster.admin(0)).await;
     let [minority, majority] = [nodes[0], survivor].map(|at| cluster.client(at, "chat", "service"));
     let (mut old, names) = (gateway_with(&minority, &[stream]).await, cluster.names());

@@ -1,7 +1,7 @@
 //! The expiry of guests on whole nodes.
 
 use rollcall_config::{Settings, settings::Retention};
-use rollcall_tests::{Client, FORMING_MAX, Piped, Server, TestCluster, eventually, stored::log_rows};
+use rollcall_tests::{Client, FORMING_MAX, HttpCluster, Piped, Server, eventually, stored::log_rows};
 use serde_json::json;
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ fn retention_needs_both_settings_and_a_valid_prefix() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn guests_are_deleted_only_while_all_members_agree() {
-    let plan = TestCluster::plan(2).with(|settings| {
+    let plan = HttpCluster::plan(2).with(|settings| {
         expire_at_once(settings);
         if settings.node.name == "n2" {
             settings.retention.user_prefix = Some("guest".into());
@@ -61,7 +61,7 @@ async fn guests_are_deleted_only_while_all_members_agree() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_expired_guest_is_erased_from_the_log() {
-    let mut cluster = TestCluster::plan(1).with(expire_at_once).start().await;
+    let mut cluster = HttpCluster::plan(1).with(expire_at_once).start().await;
     let guest = cluster.client(0, "guest-1", "user");
     visit_invisibly(&guest).await;
     until_deleted(&guest).await;

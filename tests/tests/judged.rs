@@ -2,7 +2,7 @@
 #![allow(clippy::expect_used, clippy::print_stdout, reason = "a test fails by panicking, and prints its table")]
 
 use rollcall_tests::{
-    Cut, FORMING_MAX, ProcessCluster, Roll, TestCluster, eventually,
+    Cut, FORMING_MAX, HttpCluster, ProcessCluster, Roll, eventually,
     history::{
         CUT_OFF, History, KILL, Observed, ObservedPlan, Op, Phase, Promises, Recorder, RequestOutcome, sample_process,
         sample_roles,
@@ -109,7 +109,7 @@ async fn a_killed_node_under_a_recorded_load_breaks_no_promise() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_cut_off_under_a_recorded_load_breaks_no_promise() {
-    let plan = TestCluster::plan(3).with(|settings| {
+    let plan = HttpCluster::plan(3).with(|settings| {
         settings.presence.grace_ms = GRACE_MS;
         settings.presence.session_ttl_ms = TTL_MS;
         settings.presence.heartbeat_ms = TTL_MS / 3;

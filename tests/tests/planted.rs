@@ -13,7 +13,7 @@ use rand::{Rng, SeedableRng, seq::IndexedRandom};
 use rand_chacha::ChaCha8Rng;
 use rollcall_node::base::injected_bugs;
 use rollcall_tests::{
-    Cut, FORMING_MAX, TestCluster, eventually, eventually_within,
+    Cut, FORMING_MAX, HttpCluster, eventually, eventually_within,
     history::{
         CUT_OFF, Micros, Observed, ObservedPlan, Op, Promises, RecordedWatcher, RecordedWriter, Recorder,
         RequestOutcome,
@@ -69,7 +69,7 @@ fn promises() -> Promises {
 
 /// A cluster under a recorded load, and the random numbers of the run.
 struct Staged {
-    cluster: TestCluster,
+    cluster: HttpCluster,
     recorder: Recorder,
     observed: Observed,
     rng: ChaCha8Rng,
@@ -77,7 +77,7 @@ struct Staged {
 }
 
 impl Staged {
-    async fn begin(cluster: TestCluster, seed: u64) -> Self {
+    async fn begin(cluster: HttpCluster, seed: u64) -> Self {
         let addresses: Vec<(String, String)> =
             cluster.names().into_iter().enumerate().map(|(at, name)| (name, cluster.roll.address(at))).collect();
         let recorder = Recorder::new(promises(), &addresses);
@@ -176,7 +176,7 @@ impl Staged {
 }
 
 /// A new user whose home is the node at `home`.
-async fn someone_at_home(cluster: &TestCluster, home: usize) -> String {
+async fn someone_at_home(cluster: &HttpCluster, home: usize) -> String {
     let mut number = 0;
     loop {
         let user = format!("viewer-{number:04}");
@@ -192,7 +192,7 @@ static TURN: Mutex<()> = Mutex::const_new(());
 
 /// Performs and judges the run of this seed, with the named fault if there is one.
 async fn run(seed: u64, fault: Option<&str>) -> Judgement {
-    let plan = TestCluster::plan(NODES).with(|settings| {
+    let plan = HttpCluster::plan(NODES).with(|settings| {
         settings.presence.grace_ms = GRACE_MS;
         settings.presence.session_ttl_ms = TTL_MS;
         settings.presence.heartbeat_ms = TTL_MS / 3;

@@ -7,7 +7,7 @@
 
 use rollcall_node::base::injected_bugs;
 use rollcall_tests::{
-    Cut, FORMING_MAX, StatusAnswer, TestCluster, eventually_within,
+    Cut, FORMING_MAX, HttpCluster, StatusAnswer, eventually_within,
     history::{RoomCrowd, RoomPlan},
     invariants::{Judgement, judge_rooms},
 };
@@ -37,7 +37,7 @@ fn room(number: usize) -> String {
 }
 
 /// The place of the home of the first room, as the node at `via` knows it.
-async fn home(cluster: &TestCluster, via: usize) -> usize {
+async fn home(cluster: &HttpCluster, via: usize) -> usize {
     let (admin, names) = (cluster.admin(via), cluster.names());
     eventually_within(PATIENCE, "the room has a home", async || {
         let status = StatusAnswer::ask(&admin).await?;
@@ -51,7 +51,7 @@ async fn home(cluster: &TestCluster, via: usize) -> usize {
 async fn run(fault: Option<&str>) -> Judgement {
     let grace_ms = u64::try_from(GRACE.as_millis()).expect("a short time");
     let _turn = TURN.lock().await;
-    let cluster = TestCluster::plan(NODES).with(move |settings| settings.presence.grace_ms = grace_ms).start().await;
+    let cluster = HttpCluster::plan(NODES).with(move |settings| settings.presence.grace_ms = grace_ms).start().await;
     let _planted = fault.map(|name| injected_bugs::inject(name).expect("a fault of this name"));
     let alone = home(&cluster, 0).await;
     let (ping_every, silence_max) = (Duration::from_secs(1), Duration::from_secs(5));

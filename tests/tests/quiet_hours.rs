@@ -5,7 +5,7 @@
 use crate::backup::{at, back_up};
 use futures::future::join_all;
 use rollcall_tests::{
-    Client, Cut, FORMING_MAX, MINUTE_MS, Piped, Server, TestCluster, daily_schedule, eventually, now_ms, this_minute,
+    Client, Cut, FORMING_MAX, HttpCluster, MINUTE_MS, Piped, Server, daily_schedule, eventually, now_ms, this_minute,
 };
 use serde_json::{Value, json};
 use std::{fs, os::unix::fs::PermissionsExt as _, path::Path, time::Duration};
@@ -20,14 +20,14 @@ fn times<const N: usize>() -> [u64; N] {
 }
 
 /// A cluster in which all users have the same home.
-async fn start(nodes: usize) -> TestCluster {
-    let plan = TestCluster::plan(nodes).with(|settings| {
+async fn start(nodes: usize) -> HttpCluster {
+    let plan = HttpCluster::plan(nodes).with(|settings| {
         (settings.cluster.partitions, settings.presence.session_ttl_ms) = (1, SESSION_TTL_MS);
     });
     plan.start().await
 }
 
-fn set_clocks(cluster: &TestCluster, unix_ms: u64) {
+fn set_clocks(cluster: &HttpCluster, unix_ms: u64) {
     let ahead = Duration::from_millis(unix_ms - now_ms());
     (0..cluster.names().len()).for_each(|node| cluster.set_clock(node, ahead));
 }
@@ -81,7 +81,7 @@ async fn expect_history(user: &Client, from: u64, expected: &[&str]) {
     assert_eq!(statuses, expected, "{}: {entries:?}", user.id);
 }
 
-async fn commits(cluster: &TestCluster) -> u64 {
+async fn commits(cluster: &HttpCluster) -> u64 {
     let of_node = async |node| {
         let metrics = cluster.admin(node).get("/metrics").await.body;
         let value = metrics.lines().find_map(|line| line.strip_prefix("rollcall_commits_total ")?.parse::<u64>().ok());

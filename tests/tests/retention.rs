@@ -5,7 +5,7 @@
 use crate::backup::back_up;
 use rollcall_config::{Settings, Webhook, WebhookEvents};
 use rollcall_tests::{
-    Claims, Client, Receiver, Server, TestCluster, eventually, now_s,
+    Claims, Client, HttpCluster, Receiver, Server, eventually, now_s,
     stored::{Rows, log_rows, state_rows},
 };
 use serde_json::{Value, json};
@@ -30,11 +30,11 @@ fn in_files(path: &Path, text: &str) -> bool {
     }
 }
 
-struct Node(TestCluster);
+struct Node(HttpCluster);
 
 impl Node {
     async fn start(webhooks: Vec<Webhook>) -> Self {
-        let plan = TestCluster::plan(1).with(move |settings| {
+        let plan = HttpCluster::plan(1).with(move |settings| {
             (settings.cluster.partitions, settings.cluster.erase_within_s) = (1, 1);
             settings.webhooks.clone_from(&webhooks);
         });

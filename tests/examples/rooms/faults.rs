@@ -2,7 +2,7 @@
 
 use crate::meter::allow_files;
 use rollcall_tests::{
-    Client, Cut, FORMING_MAX, ProcessCluster, Roll, StatusAnswer, TestCluster, eventually,
+    Client, Cut, FORMING_MAX, HttpCluster, ProcessCluster, Roll, StatusAnswer, eventually,
     history::{RoomCrowd, RoomPlan},
     invariants::{Finding, judge_rooms},
 };
@@ -111,7 +111,7 @@ async fn kill(cluster: &mut ProcessCluster, victim: Victim, members: usize) -> b
 
 /// Cuts the link between a room's home and another node. The nodes run in this process, where links can be cut without privileges.
 async fn cut(members: usize) -> bool {
-    let (cluster, room) = (TestCluster::plan(3).start().await, "cut-link");
+    let (cluster, room) = (HttpCluster::plan(3).start().await, "cut-link");
     let (admin, names) = (cluster.admin(0), cluster.names());
     let home = eventually("the room has a home", async || {
         let status = StatusAnswer::ask(&admin).await?;

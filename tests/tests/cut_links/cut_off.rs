@@ -1,6 +1,6 @@
 //! A node that is cut off from the other two.
 
-use rollcall_tests::{Client, Cut, Delivered, FORMING_MAX, Socket, TestCluster, befriend, eventually_within};
+use rollcall_tests::{Client, Cut, Delivered, FORMING_MAX, HttpCluster, Socket, befriend, eventually_within};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::interval;
@@ -13,7 +13,7 @@ async fn try_write(client: &Client, text: &str) -> u16 {
 }
 
 /// A user whose home is the node at `home`, as a client of the node at `at`.
-async fn person(cluster: &TestCluster, at: usize, home: usize, stem: &str) -> Client {
+async fn person(cluster: &HttpCluster, at: usize, home: usize, stem: &str) -> Client {
     for number in 0.. {
         let id = format!("{stem}-{number:04}");
         if cluster.home_of(at, &id).await == home {
@@ -34,7 +34,7 @@ async fn until_stale(socket: &mut Socket, before: &Value, stale: bool) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_cut_off_acknowledges_nothing_marks_what_it_says_and_sends_its_clients_away() {
-    let cluster = TestCluster::plan(3).start().await;
+    let cluster = HttpCluster::plan(3).start().await;
     // The home of one user is the cut-off node, and that of the other is on the larger side. Both are watched from both sides.
     let inside = person(&cluster, 0, 2, "inside").await;
     let outside = person(&cluster, 0, 0, "outside").await;
@@ -105,7 +105,7 @@ async fn a_node_cut_off_acknowledges_nothing_marks_what_it_says_and_sends_its_cl
 }
 
 /// Bob's connection to a node that was cut off, as soon as it accepts connections again.
-async fn reconnected(cluster: &TestCluster, at: usize) -> Socket {
+async fn reconnected(cluster: &HttpCluster, at: usize) -> Socket {
     let (address, token) = (cluster.roll.address(at), cluster.roll.token("bob", "user"));
     eventually_within(FORMING_MAX, "the node takes connections again", async || {
         Socket::try_connect(&address, &token, "session=false&watch=contacts").await.ok()
@@ -115,7 +115,7 @@ async fn reconnected(cluster: &TestCluster, at: usize) -> Socket {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_goes_from_a_cut_off_node_to_another_was_never_gone() {
-    let cluster = TestCluster::plan(3).start().await;
+    let cluster = HttpCluster::plan(3).start().await;
     let (alice, bob) = (cluster.client(2, "alice", "user"), cluster.client(0, "bob", "user"));
     befriend(&alice, &bob).await;
     let mut socket = alice.connect("watch=none&device=web").await;
@@ -137,7 +137,7 @@ async fn who_goes_from_a_cut_off_node_to_another_was_never_gone() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_lost_a_permission_while_cut_off_is_shown_nothing_that_came_after() {
-    let cluster = TestCluster::plan(3).start().await;
+    let cluster = HttpCluster::plan(3).start().await;
     let alice = person(&cluster, 0, 0, "alice").await;
     let bob = cluster.client(0, "bob", "user");
     befriend(&alice, &bob).await;

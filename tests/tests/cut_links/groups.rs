@@ -1,12 +1,12 @@
 //! Rosters and watches through a group, on a node that cannot reach the homes of the members.
 
-use rollcall_tests::{Client, Cut, Socket, TestCluster};
+use rollcall_tests::{Client, Cut, HttpCluster, Socket};
 use serde_json::{Value, json};
 
 const GROUP: &str = "acme";
 
 /// An online member of the group whose home is the node at `home`, as a client of that node.
-async fn member(cluster: &TestCluster, home: usize, stem: &str) -> Client {
+async fn member(cluster: &HttpCluster, home: usize, stem: &str) -> Client {
     let mut number = 0;
     while cluster.home_of(home, &format!("{stem}-{number}")).await != home {
         number += 1;
@@ -17,7 +17,7 @@ async fn member(cluster: &TestCluster, home: usize, stem: &str) -> Client {
     user
 }
 
-async fn follower(cluster: &TestCluster, at: usize, viewer: &Client, watched: &Client) -> Socket {
+async fn follower(cluster: &HttpCluster, at: usize, viewer: &Client, watched: &Client) -> Socket {
     let mut socket = Socket::connect(&cluster.roll.address(at), &viewer.token, "session=false&watch=none").await;
     socket.watch(json!([watched.id])).await;
     socket.follow(GROUP).await;
@@ -30,7 +30,7 @@ async fn set_text(user: &Client, text: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_roster_survives_a_broken_link_and_turns_stale_on_an_isolated_node() {
-    let cluster = TestCluster::plan(3).start().await;
+    let cluster = HttpCluster::plan(3).start().await;
     let near = cluster.placement_leader(0).expect("a placement leader");
     let (far, at, names) = ((near + 1) % 3, (near + 2) % 3, cluster.names());
     let colleague = member(&cluster, far, "colleague").await;
@@ -70,7 +70,7 @@ async fn a_roster_survives_a_broken_link_and_turns_stale_on_an_isolated_node() {
 }
 
 /// Users with the names of their replicas, enough to cover every partition.
-async fn located_users(cluster: &TestCluster) -> Vec<(String, Vec<Value>)> {
+async fn located_users(cluster: &HttpCluster) -> Vec<(String, Vec<Value>)> {
     let (admin, mut users) = (cluster.admin(0), Vec::new());
     for id in (0..80).map(|number| format!("user-{number}")) {
         let located = admin.get(&format!("/v1/cluster/locate/{id}")).await.must(200);
@@ -82,7 +82,7 @@ async fn located_users(cluster: &TestCluster) -> Vec<(String, Vec<Value>)> {
 /// Takes five nodes: with three, a node that reaches one home reaches all of them, if need be through a relay.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn changes_that_only_a_group_permits_are_withheld_while_the_viewer_has_no_home() {
-    let cluster = TestCluster::plan(5).start().await;
+    let cluster = HttpCluster::plan(5).start().await;
     let (users, names) = (located_users(&cluster).await, cluster.names());
     // Losing the two nodes without the colleague's data costs the viewers' partitions their quorum.
     let ((colleague, kept), [viewer, friend]) = users

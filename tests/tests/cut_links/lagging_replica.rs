@@ -1,10 +1,10 @@
 //! A replica that its leader cannot reach falls behind while its node is up. The cluster stays healthy, and says so in a warning.
 
-use rollcall_tests::{Cut, FORMING_MAX, Piped, StatusAnswer, TestCluster, eventually};
+use rollcall_tests::{Cut, FORMING_MAX, HttpCluster, Piped, StatusAnswer, eventually};
 use serde_json::{Value, json};
 
 /// The exit code of `rollcall status --wait` at the node `at`.
-async fn wait(cluster: &TestCluster, at: usize, time: &'static str) -> Option<i32> {
+async fn wait(cluster: &HttpCluster, at: usize, time: &'static str) -> Option<i32> {
     let (url, token) = (format!("http://{}", cluster.roll.address(at)), cluster.roll.token("ops", "admin"));
     let run = move || {
         let directory = tempfile::tempdir().expect("a directory");
@@ -20,7 +20,7 @@ fn lag_warnings(status: &StatusAnswer) -> Vec<&Value> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lagging_replica_is_a_warning_that_status_waits_for() {
-    let cluster = TestCluster::plan(3).start().await;
+    let cluster = HttpCluster::plan(3).start().await;
     // Both keep their link to the placement leader, so neither is declared dead.
     let via = cluster.placement_leader(0).expect("a placement leader");
     let (home, behind, names) = ((via + 1) % 3, (via + 2) % 3, cluster.names());

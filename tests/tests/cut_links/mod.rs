@@ -14,12 +14,12 @@ mod three_of_five;
 mod three_regions;
 mod wrong_clock;
 
-use rollcall_tests::TestCluster;
+use rollcall_tests::HttpCluster;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_in_one_process_serves_and_stops_and_serves_another_time() {
     for _ in 0..2 {
-        let cluster = TestCluster::plan(1).with(|s| s.presence.grace_ms = 1_000).start().await;
+        let cluster = HttpCluster::plan(1).with(|s| s.presence.grace_ms = 1_000).start().await;
         let alice = cluster.client(0, "alice", "user");
         alice.open("web", "active").await;
         assert_eq!(alice.sees("me").await["status"], "online");

@@ -1,7 +1,7 @@
 //! A change costs a home one frame for each node, however many sockets on that node watch the user.
 
 use futures::future::join_all;
-use rollcall_tests::{Socket, TestCluster, befriend};
+use rollcall_tests::{HttpCluster, Socket, befriend};
 use serde_json::json;
 
 /// How many changes are counted.
@@ -13,7 +13,7 @@ const FRAME_MAX_BYTES: u64 = 8_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_change_crosses_each_link_once_however_many_sockets_watch_behind_it() {
-    let cluster = TestCluster::plan(3).start().await;
+    let cluster = HttpCluster::plan(3).start().await;
     let (star, fan) = (cluster.client(0, "star", "user"), cluster.client(0, "fan", "user"));
     befriend(&star, &fan).await;
     star.open("web", "active").await;

@@ -1,14 +1,14 @@
 //! One of three links is cut, in one direction or in both. Every node still reaches a majority, so no connected user may be shown offline.
 
-use rollcall_tests::{Cut, FORMING_MAX, Load, LoadPlan, TestCluster};
+use rollcall_tests::{Cut, FORMING_MAX, HttpCluster, Load, LoadPlan};
 use std::time::Duration;
 
 /// Longer than a node's lease and a grace together. If a node were wrongly declared dead, its users would be shown offline by then.
 const LONG_ENOUGH: Duration = Duration::from_secs(9);
 const GRACE_MS: u64 = 2_000;
 
-async fn nobody_dies(stem: &str, cut: impl Fn(&TestCluster)) {
-    let cluster = TestCluster::plan(3).with(|s| s.presence.grace_ms = GRACE_MS).start().await;
+async fn nobody_dies(stem: &str, cut: impl Fn(&HttpCluster)) {
+    let cluster = HttpCluster::plan(3).with(|s| s.presence.grace_ms = GRACE_MS).start().await;
     let plan = LoadPlan { stem: stem.into(), users: 18, ..LoadPlan::default() };
     let load = Load::begin(cluster.roll.clone(), plan).await;
     load.more(50).await;

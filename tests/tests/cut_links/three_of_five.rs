@@ -1,11 +1,11 @@
 //! Five nodes of which one is lost, while the leader of the placement reaches only one other node. The three nodes that still reach each
 //! other continue to serve.
 
-use rollcall_tests::{Cut, FORMING_MAX, StatusAnswer, TestCluster, eventually_within};
+use rollcall_tests::{Cut, FORMING_MAX, HttpCluster, StatusAnswer, eventually_within};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_nodes_of_five_that_reach_one_another_keep_their_clients_and_find_a_placement_leader() {
-    let cluster = TestCluster::plan(5).start().await;
+    let cluster = HttpCluster::plan(5).start().await;
     let leader = cluster.placement_leader(0).expect("a formed cluster has one");
     let others: Vec<usize> = (0..5).filter(|at| *at != leader).collect();
     let (lost, far, majority) = (others[3], &others[1..3], &others[..3]);

@@ -1,7 +1,7 @@
 //! Three nodes that are all 150 ms apart keep their leaders under load, with default settings.
 
 use futures::future::join_all;
-use rollcall_tests::{FORMING_MAX, Shape, StatusAnswer, TestCluster};
+use rollcall_tests::{FORMING_MAX, HttpCluster, Shape, StatusAnswer};
 use serde_json::json;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
@@ -12,7 +12,7 @@ const WRITERS: usize = 10;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes ten minutes"]
 async fn equally_distant_nodes_hold_no_election_and_none_is_slow() {
-    let cluster = TestCluster::plan(3).with(|settings| settings.cluster.partitions = 32).start().await;
+    let cluster = HttpCluster::plan(3).with(|settings| settings.cluster.partitions = 32).start().await;
     let status =
         async || StatusAnswer::until(&cluster.admin(0), FORMING_MAX, "all leaders", StatusAnswer::healthy).await;
     // A cluster counts as formed before its last transfer.

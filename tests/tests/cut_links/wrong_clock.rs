@@ -1,6 +1,6 @@
 //! A clock that is an hour ahead for a while and is then corrected.
 
-use rollcall_tests::{Client, TestCluster, eventually_within, now_ms};
+use rollcall_tests::{Client, HttpCluster, eventually_within, now_ms};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ async fn latest(user: &Client) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_clock_put_ahead_comes_back_once_it_is_right() {
-    let cluster = TestCluster::plan(1).start().await;
+    let cluster = HttpCluster::plan(1).start().await;
     let [alice, brief, quiet] = ["alice", "brief", "quiet"].map(|id| cluster.client(0, id, "user"));
     cluster.set_clock(0, HOUR);
     // With a single node, no other clock shows that this one is wrong.
@@ -62,7 +62,7 @@ async fn what_a_clock_put_ahead_comes_back_once_it_is_right() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_home_whose_clock_is_ahead_ends_nothing_before_its_time() {
-    let cluster = TestCluster::plan(3).start().await;
+    let cluster = HttpCluster::plan(3).start().await;
     let users: Vec<Client> = (0..24).map(|n| cluster.client(0, &format!("busy-{n}"), "user")).collect();
     for user in &users {
         user.set_status(json!({"status": "dnd", "text": "for long", "expires_in_s": 1_800})).await;
@@ -86,7 +86,7 @@ async fn a_home_whose_clock_is_ahead_ends_nothing_before_its_time() {
 async fn a_token_expires_by_the_clocks_of_the_majority() {
     // Longer than a token of these tests is valid.
     const LONG: Duration = Duration::from_secs(10 * 3_600);
-    let cluster = TestCluster::plan(3).start().await;
+    let cluster = HttpCluster::plan(3).start().await;
     let alice = cluster.client(0, "alice", "user");
     let status =
         async || alice.try_send("GET", "/v1/users/me/status", &[], None).await.ok().map(|answer| answer.status);
