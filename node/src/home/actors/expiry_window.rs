@@ -32,8 +32,8 @@ impl ExpiryWindow {
     }
 
     /// Counts a paced timer, even if a pause only sets it again.
-    pub(super) fn count_timer(&mut self) {
-        self.fired += 1;
+    pub(super) fn count_timer(&mut self, weight: usize) {
+        self.fired += weight;
     }
 
     pub(super) fn permit(&self) -> Option<OwnedSemaphorePermit> {
@@ -49,7 +49,7 @@ mod tests {
     fn run(window: &mut ExpiryWindow, interval_ms: u64, due: usize) -> usize {
         (0..30).fold(0, |_, _| {
             let allowed = window.tick(window.ticked_at + interval_ms);
-            (0..allowed.min(due)).for_each(|_| window.count_timer());
+            window.count_timer(allowed.min(due));
             allowed
         })
     }

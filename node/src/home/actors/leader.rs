@@ -9,14 +9,14 @@ use super::{
     user_actors::UserActors,
 };
 use crate::{
-    base::limits::{LEASE_LAPSE_MS, TERM_REMINDER_MS, TICK_MS, TIMER_RETRY_MS},
+    base::limits::{DND_TRANSITION_WEIGHT, LEASE_LAPSE_MS, TERM_REMINDER_MS, TICK_MS, TIMER_RETRY_MS},
     home::{
         background::drop_in_background,
         nodes::Nodes,
         partition::HomePartition,
         reads::list_changes,
         rooms::Moment,
-        term::{Context, TermEffect, TermEvent, TermState},
+        term::{Context, TermEffect, TermEvent, TermState, UserTimer},
     },
     wire::{
         announcement::HeldSession,
@@ -204,7 +204,11 @@ impl Leader {
                 },
                 TermEffect::ReadRecord { user, timer } => {
                     if timer.is_paced() {
-                        self.ending.count_timer();
+                        self.ending.count_timer(if matches!(timer, UserTimer::Dnd) {
+                            DND_TRANSITION_WEIGHT
+                        } else {
+                            1
+                        });
                     }
                     match self.home.record(&user) {
                         Ok(record) => self.on(TermEvent::TimerFired { user, timer, record }),

@@ -12,8 +12,9 @@ use crate::{
     base::{
         injected_bugs::{self, InjectedBug},
         limits::{
-            DUE_PER_TICK, LAST_SEEN_PER_MESSAGE, ROOM_REJOIN_MS, SESSION_WAIT_MS, STREAM_EXPIRY_SPREAD_MS,
-            STREAM_EXPIRY_STEP_MS, STREAMS_PER_PAGE, TICK_MS, TIMER_RETRY_MS, TIMERS_CHECKED_PER_TICK,
+            DND_TRANSITION_WEIGHT, DUE_PER_TICK, LAST_SEEN_PER_MESSAGE, ROOM_REJOIN_MS, SESSION_WAIT_MS,
+            STREAM_EXPIRY_SPREAD_MS, STREAM_EXPIRY_STEP_MS, STREAMS_PER_PAGE, TICK_MS, TIMER_RETRY_MS,
+            TIMERS_CHECKED_PER_TICK,
         },
     },
     home::{
@@ -349,7 +350,8 @@ impl Sessions {
             self.timers.pause_until(now.monotonic_ms);
         }
         if is_clock_trusted {
-            let due = self.dnd_transitions.tick(now.unix_ms, may_end.saturating_sub(fired.len()));
+            let allowed = may_end.saturating_sub(fired.len()).div_ceil(DND_TRANSITION_WEIGHT);
+            let due = self.dnd_transitions.tick(now.unix_ms, allowed);
             fired.extend(due.into_iter().map(|user| (user, UserTimer::Dnd)));
             let expired = self.expiries.tick(now.unix_ms, DUE_PER_TICK);
             fired.extend(expired.into_iter().map(|user| (user, UserTimer::ManualStatus)));
