@@ -87,13 +87,21 @@ struct State {
     given_up_at: Option<Instant>,
     overloaded_at: Option<Instant>,
     rejected: u64,
-    /// The rejections since an opening last found the queues empty, up to [`PROMPT_REJECTIONS_MAX`].
+    /// The rejections since an opening last found the queues empty, up to [`PROMPT_REJECTIONS_MAX`]. Congestion uses them up.
     prompt_rejections: u32,
 }
 
 impl State {
     fn is_holding(&self) -> bool {
         self.prompt_rejections >= PROMPT_REJECTIONS_MAX
+    }
+
+    /// Rejections alone would begin the hold too late, because clients with short timeouts give up before they are rejected.
+    fn hold_if_congested(&mut self) {
+        let resumes = &self.waiting[Priority::Resume as usize];
+        if resumes.len() > HELD_RESUMES_MAX && resumes[0].has_waited(OVERLOAD_WAIT_MS) {
+            self.prompt_rejections = PROMPT_REJECTIONS_MAX;
+        }
     }
 
     /// Whether a client at a limit may wait until its deadline. Otherwise it must be rejected.
@@ -350,6 +358,7 @@ impl Gate {
     }
 
     fn dispatch(self: &Arc<Self>, state: &mut State) {
+        state.hold_if_congested();
         let mut after_snapshot = false;
         // Only sessions leave their queue out of order, and all of them take the same turns.
         while let Some(priority) = state.next_priority(after_snapshot)

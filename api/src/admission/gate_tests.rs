@@ -113,6 +113,25 @@ async fn a_storm_of_impatient_clients_ends_with_little_repeated_work() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn resumes_that_give_up_before_any_rejection_do_not_waste_the_turns() {
+    // For 20 s, 500 clients a second arrive at a node that serves 50.
+    let gate = Gate::new(25, 2_048, 2, Arc::default());
+    let client = |number: u64| {
+        let gate = gate.clone();
+        tokio::spawn(async move {
+            sleep(Duration::from_millis(2 * number)).await;
+            let attempt = async {
+                let (_opening, turn) = gate.admit(Resume, HEALTHY, Duration::ZERO, usize::MAX).await.unwrap();
+                tokio::spawn(turn.run(sleep(Duration::from_millis(500)))).await.unwrap();
+            };
+            usize::from(timeout(Duration::from_secs(3), attempt).await.is_ok())
+        })
+    };
+    let served: usize = join_all((0..10_000).map(client)).await.into_iter().map(Result::unwrap).sum();
+    assert!(served > 900, "{served}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn clients_are_held_only_after_many_rejections_with_room_and_for_a_limited_time() {
     let gate = Gate::new(0, 1, 2, Arc::default());
     let admit = |room| Box::pin(gate.admit(Resume, HEALTHY, Duration::ZERO, room));
