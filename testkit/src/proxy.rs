@@ -6,7 +6,7 @@
 
 use crate::bottleneck::Bottleneck;
 use std::{
-    collections::HashMap,
+    collections::{HashMap, HashSet},
     net::TcpListener as StdListener,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
@@ -63,6 +63,7 @@ struct Inner {
     directions: HashMap<(String, String), Direction>,
     /// The address of each proxy, by the connecting node, its peer, and the peer's real address.
     proxies: HashMap<(String, String, String), String>,
+    disturbed: HashSet<String>,
     tasks: JoinSet<()>,
 }
 
@@ -93,6 +94,7 @@ impl Links {
 
     /// Cuts the direction from `from` to `to`.
     pub fn cut_one_way(&self, from: &str, to: &str, cut: Cut) {
+        self.lock().disturbed.extend([from.into(), to.into()]);
         self.direction(from, to).cut.send_replace(Some(cut));
     }
 
@@ -109,8 +111,15 @@ impl Links {
 
     /// Shapes both directions between two nodes, also on open connections.
     pub fn shape(&self, one: &str, other: &str, shape: Shape) {
+        self.lock().disturbed.extend([one.into(), other.into()]);
         *self.direction(one, other).shape.lock() = shape;
         *self.direction(other, one).shape.lock() = shape;
+    }
+
+    /// Whether a link of this node has ever been cut or shaped.
+    #[must_use]
+    pub fn has_disturbed(&self, node: &str) -> bool {
+        self.lock().disturbed.contains(node)
     }
 
     /// Restores all links.

@@ -60,8 +60,8 @@ impl TestPlan {
         let starting = (0..self.nodes).map(|at| start_node(&hosts, at, settings[at].clone()));
         let nodes = futures::future::join_all(starting).await;
         let roll = Roll::new(nodes.iter().map(|n| n.http().to_owned()).collect(), &secret);
-        let cluster = HttpCluster { links, roll, nodes, settings, hosts, _turn: turn };
-        cluster.until_formed(false, FORMING_MAX).await;
+        let cluster = HttpCluster { links, roll, nodes, settings, restarted: Vec::new(), hosts, _turn: turn };
+        cluster.await_formed(FORMING_MAX).await;
         cluster
     }
 }
@@ -91,6 +91,7 @@ pub struct HttpCluster {
     pub roll: Roll,
     nodes: Vec<RunningNode>,
     settings: Vec<Settings>,
+    restarted: Vec<String>,
     hosts: Hosts,
     _turn: SemaphorePermit<'static>,
 }
@@ -119,6 +120,7 @@ impl HttpCluster {
     /// If it does not start.
     pub async fn restart<T>(&mut self, at: usize, while_stopped: impl FnOnce(&mut Settings) -> T) -> T {
         let settings = &mut self.settings[at];
+        self.restarted.push(settings.node.name.clone());
         self.nodes.remove(at).stop().await;
         let result = while_stopped(settings);
         self.nodes.insert(at, start_node(&self.hosts, at, settings.clone()).await);
@@ -130,6 +132,7 @@ impl HttpCluster {
     /// # Panics
     /// If the cluster does not form.
     pub async fn restart_all(&mut self, ahead: Duration) {
+        self.restarted = self.names();
         futures::future::join_all(self.nodes.drain(..).map(RunningNode::stop)).await;
         let starting = self.settings.iter().enumerate().map(|(at, settings)| {
             self.set_clock(at, ahead);
@@ -190,19 +193,17 @@ impl HttpCluster {
         self.client(at, "the-admin", "admin")
     }
 
-    /// Waits until every node reports that the cluster is formed again after faults. A cut link disturbs both of its ends.
+    /// Waits until every node reports that the cluster is formed. Only a restarted node or an end of a faulty link may count as slow.
     ///
     /// # Panics
     /// If this does not happen within `deadline`.
     pub async fn await_formed(&self, deadline: Duration) {
-        self.until_formed(true, deadline).await;
-    }
-
-    async fn until_formed(&self, is_disturbed: bool, deadline: Duration) {
         let admins: Vec<Client> = (0..self.nodes.len()).map(|at| self.admin(at)).collect();
         let names = self.names();
         let members: Vec<&str> = names.iter().map(String::as_str).collect();
-        StatusAnswer::until_formed(&admins, &members, if is_disturbed { &members } else { &[] }, deadline).await;
+        let is_disturbed = |name: &&String| self.restarted.contains(name) || self.links.has_disturbed(name);
+        let disturbed: Vec<&str> = names.iter().filter(is_disturbed).map(String::as_str).collect();
+        StatusAnswer::until_formed(&admins, &members, &disturbed, deadline).await;
     }
 
     /// The place of the home of `user`, as the node at `via` knows it.
