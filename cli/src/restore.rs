@@ -86,8 +86,8 @@ async fn restore(file: &Path, options: &RestoreOptions) -> Result<(), Failure> {
     let mut items = SelectedItems::open(file, &options.users)?;
     let mut restorer = Restorer { client, overwrite: options.overwrite, done: RestoreResponse::default() };
     let restoring = async {
-        restorer.send_all(&mut items).await?;
-        let printed = writeln!(anstream::stdout(), "{}", restorer.done.summary(&items, started.elapsed()));
+        let restricted = restorer.send_all(&mut items).await?;
+        let printed = writeln!(anstream::stdout(), "{}", restorer.done.summary(&items, restricted, started.elapsed()));
         if options.strict && restorer.done.unrestored() > 0 {
             return Err(RestoreError::Skipped);
         }
@@ -205,7 +205,7 @@ impl RestoreResponse {
         self.left_alone.saturating_sub(self.restored_earlier)
     }
 
-    fn summary(&self, items: &SelectedItems, took: Duration) -> String {
+    fn summary(&self, items: &SelectedItems, restricted: u64, took: Duration) -> String {
         let Self { restored, left_alone, restored_earlier, skipped_users } = self;
         let mut lines = vec![format!(
             "{restored} users restored and {left_alone} skipped (already present), of {} users and {} history entries \
@@ -215,6 +215,9 @@ impl RestoreResponse {
             items.name,
             took.as_secs_f64()
         )];
+        if restricted > 0 {
+            lines.push(format!("Users whose bans or revocations were merged from the backup: {restricted}"));
+        }
         if *restored_earlier > 0 {
             lines.push(format!("This backup restored {restored_earlier} of the skipped users earlier."));
         }
@@ -238,17 +241,21 @@ struct Restorer {
 }
 
 impl Restorer {
-    /// Sends all items, in batches.
-    async fn send_all(&mut self, items: &mut SelectedItems) -> Result<(), RestoreError> {
-        let mut batch = Vec::new();
+    /// Sends all items, in batches. Returns how many users have a ban or a revocation.
+    async fn send_all(&mut self, items: &mut SelectedItems) -> Result<u64, RestoreError> {
+        let (mut batch, mut restricted) = (Vec::new(), 0);
         while let Some(item) = items.next_item()? {
+            restricted += u64::from(matches!(item, Item::Restrictions(..)));
             let sealed = item.sealed();
             if batch.len() + sealed.len() > BATCH_MAX_BYTES {
                 self.send(std::mem::take(&mut batch)).await?;
             }
             batch.extend_from_slice(&sealed);
         }
-        if batch.is_empty() { Ok(()) } else { self.send(batch).await }
+        if !batch.is_empty() {
+            self.send(batch).await?;
+        }
+        Ok(restricted)
     }
 
     /// Sends a batch of users. The idempotency key keeps a retry from counting the users of an earlier attempt as skipped.

@@ -101,7 +101,7 @@ async fn a_cluster_can_stop_waiting_without_a_backup() {
 async fn skipped_users_are_named_and_repaired_without_touching_others() {
     let ((_old, file), server) = (backed_up().await, launch().start());
     restore(&server, &[&file, "--user", "bob", "--user", "nobody"], 1, "does not contain nobody;");
-    restore(&server, &[&file, "--user", "banned-1"], 0, "0 skipped");
+    restore(&server, &[&file, "--user", "banned-1"], 0, "merged from the backup: 1");
     for (user, status) in [("banned-1", 403), ("banned-2", 200)] {
         assert_eq!(server.client(user, "user").get("/v1/users/me/status").await.status, status, "{user}");
     }
