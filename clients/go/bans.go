@@ -25,7 +25,7 @@ func (s UserService) GetBan(ctx context.Context, user string) (Ban, error) {
 	return call[Ban](ctx, s.c, http.MethodGet, userRoute(user).join("ban"), nil)
 }
 
-// ListBans iterates over the banned users, in no particular order.
+// ListBans iterates over the banned users, sorted by ID.
 func (s UserService) ListBans(ctx context.Context) iter.Seq2[BannedUser, error] {
 	return items[BannedUser](ctx, s.c, route{path: "/bans"}, "bans")
 }

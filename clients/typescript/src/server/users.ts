@@ -34,7 +34,7 @@ export class Users {
     return this.#transport.call('GET', `${userPath(user)}/ban`);
   }
 
-  /** The banned users, in no particular order. */
+  /** The banned users, sorted by ID. */
   async *listBans(): AsyncGenerator<BannedUser> {
     for await (const page of this.#transport.pages<Bans>('/bans')) yield* page.bans;
   }

@@ -30,7 +30,7 @@ class AsyncUsers:
         return cast(Ban, await self._transport.call("GET", f"{user_path(user)}/ban"))
 
     def list_bans(self) -> AsyncIterator[BannedUser]:
-        """The banned users, in no particular order."""
+        """The banned users, sorted by ID."""
         return self._transport.items("/bans", "bans")
 
     async def unban(self, user: str) -> None:

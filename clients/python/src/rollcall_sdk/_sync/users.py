@@ -31,7 +31,7 @@ class SyncUsers:
         return cast(Ban, self._transport.call("GET", f"{user_path(user)}/ban"))
 
     def list_bans(self) -> Iterator[BannedUser]:
-        """The banned users, in no particular order."""
+        """The banned users, sorted by ID."""
         return self._transport.items("/bans", "bans")
 
     def unban(self, user: str) -> None:
