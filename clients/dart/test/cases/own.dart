@@ -122,6 +122,15 @@ void dndTests() {
     expect((t.client.dnd.value?.active, t.calls.length), (true, 1));
   });
 
+  scripted('without a connection, a read does not hide a concurrent write', (t) async {
+    t.http = (body) =>
+        body.isEmpty ? {'active': false} : Future.delayed(const Duration(seconds: 1), () => {'active': true});
+    unawaited(t.client.fetchDnd());
+    unawaited(t.client.snooze(const Duration(minutes: 30)));
+    await t.elapse(2);
+    expect(t.client.dnd.value?.active, true);
+  });
+
   scripted('a slow response does not replace a newer frame', (t) async {
     await t.welcome();
     t.http = (_) => Future.delayed(const Duration(seconds: 1), () => {'active': false});

@@ -27,16 +27,19 @@ final class DndState {
   final current = Cell<Dnd?>(null);
   final Connection _connection;
 
-  /// Counts the updates, each of which makes a pending response obsolete.
+  /// Counts the updates, each of which makes a pending read obsolete.
   int _epoch = 0;
+
+  /// Only a frame makes the response to a write obsolete: without a connection, nothing else reports that write.
+  int _frames = 0;
   Duration _clockOffset = Duration.zero;
   Scope? _timer;
 
   Future<Dnd> call(String method, [String? part, Json? body]) async {
-    final before = _epoch;
+    final (epoch, frames) = (_epoch, _frames);
     final response = await _connection.http.call(_connection.scope, method, ['users', 'me', 'dnd', ?part], body: body);
     final dnd = response.toDnd();
-    if (before == _epoch) receive(dnd);
+    if (method == 'GET' ? epoch == _epoch : frames == _frames) _update(dnd);
     return dnd;
   }
 
@@ -55,6 +58,11 @@ final class DndState {
   }
 
   void receive(Dnd dnd) {
+    _frames++;
+    _update(dnd);
+  }
+
+  void _update(Dnd dnd) {
     _epoch++;
     current.value = dnd;
     _followTime(dnd);
@@ -66,7 +74,7 @@ final class DndState {
       case Dnd(active: true, :final until?) when until.difference(now) > _waitMax:
         _restartTimer().after(_waitMax, () => _followTime(dnd));
       case Dnd(active: true, :final until?):
-        _restartTimer().after(until.difference(now), () => receive(Dnd(schedule: dnd.schedule)));
+        _restartTimer().after(until.difference(now), () => _update(Dnd(schedule: dnd.schedule)));
       case Dnd(active: false, :final schedule?):
         _refreshIn(_untilPossibleStart(schedule, now) + _frameWait + _spread * random.nextDouble());
       default:
