@@ -53,16 +53,23 @@ export class DndState {
   async call(method: string, path = '', body?: object): Promise<Dnd> {
     if (this.#connection.state === 'disconnected') throw closed();
     const epoch = this.#epoch;
+    const before = this.value;
     const response = await overHttp(this.#connection, 'dnd', (send) =>
       send(`/v1/users/me/dnd${path}`, { method, body }),
     );
     const dnd = toDnd(response as WireDnd);
-    if (epoch === this.#epoch) this.receive(dnd);
+    // Another response makes only a read obsolete: without a connection, nothing else reports a write.
+    if (epoch === this.#epoch && (method !== 'GET' || before === this.value)) this.#update(dnd);
     return dnd;
   }
 
   receive(dnd: Dnd): void {
     this.stop();
+    this.#update(dnd);
+  }
+
+  #update(dnd: Dnd): void {
+    clearTimeout(this.#timer);
     this.#plan(dnd);
     if (JSON.stringify(dnd) !== JSON.stringify(this.value)) this.#onChange((this.value = dnd));
   }
@@ -80,11 +87,12 @@ export class DndState {
   #plan(dnd: Dnd): void {
     const { active, until, schedule } = dnd;
     const now = this.#connection.now();
-    const wait = active ? until && until - now : schedule && untilNextStart(schedule, now);
+    // A period may have started while this state was in transit.
+    const wait = active ? until && until - now : schedule && untilNextStart(schedule, now - FRAME_WAIT_MS);
     if (wait === null) return;
     if (wait > WAIT_MAX_MS) this.#timer = setTimeout(() => this.#plan(dnd), WAIT_MAX_MS / 2);
-    else if (active) this.#timer = setTimeout(() => this.receive({ ...OFF, schedule }), wait);
-    else this.#refreshIn(wait + FRAME_WAIT_MS + Math.random() * SPREAD_MS);
+    else if (active) this.#timer = setTimeout(() => this.#update({ ...OFF, schedule }), wait);
+    else this.#refreshIn(wait + Math.random() * SPREAD_MS);
   }
 
   #refreshIn(ms: number): void {

@@ -68,6 +68,20 @@ test('a late response replaces neither a frame nor a sign-out', async () => {
   await expect(rollcall.snooze(60)).rejects.toMatchObject({ code: 'closed' });
 });
 
+test('a read does not hide a concurrent write that no frame reports', async () => {
+  const { rollcall, fetch } = await start();
+  fetch.mockResolvedValueOnce({ ok: true, status: 200, json: () => Promise.resolve(OFF) });
+  await Promise.all([rollcall.fetchDnd(), rollcall.snooze(60)]);
+  expect(rollcall.dnd()?.active).toBe(true);
+});
+
+test('a period that starts while the state is in transit is noticed', async () => {
+  const { rollcall, push } = await start();
+  push({ ...OFF, schedule: { ...schedule, periods: [{ days: ['sun'], from: '00:00', to: '10:00' }] } });
+  await pass(MINUTE);
+  expect(rollcall.dnd()?.active).toBe(true);
+});
+
 test('an older cluster has no state, so pickers offer no pause', async () => {
   expect((await start(7)).rollcall.dnd()).toBeNull();
 });

@@ -24,15 +24,17 @@ private const val SPREAD_MS = 30_000L
 internal class DndState(private val connection: Connection) {
     val current = MutableStateFlow<Dnd?>(null)
 
-    /** Counts the updates, each of which makes a pending response obsolete. */
+    /** Counts the frames, each of which makes a pending response obsolete. */
     private var epoch = 0
     private var timer: Job? = null
     private var clockOffset = 0L
 
     suspend fun call(method: String, path: String = "", body: JsonObject? = null): Dnd {
         val before = epoch
+        val known = current.value
         val dnd = decode<Dnd>(connection.call(method, body) { addPathSegments("v1/users/me/dnd$path") })
-        if (before == epoch) receive(dnd)
+        // Another response makes only a read obsolete: without a connection, nothing else reports a write.
+        if (before == epoch && (method != "GET" || known == current.value)) update(dnd)
         return dnd
     }
 
@@ -44,6 +46,10 @@ internal class DndState(private val connection: Connection) {
 
     fun receive(dnd: Dnd) {
         epoch++
+        update(dnd)
+    }
+
+    private fun update(dnd: Dnd) {
         current.value = dnd
         restartTimer { followTime(dnd) }
     }
@@ -55,13 +61,15 @@ internal class DndState(private val connection: Connection) {
 
     private tailrec suspend fun followTime(dnd: Dnd) {
         val now = System.currentTimeMillis() + clockOffset
-        val wait = (if (dnd.active) dnd.until?.minus(now) else dnd.schedule?.untilNextStart(now)) ?: return
+        // A period may have started while this state was in transit.
+        val sent = now - FRAME_WAIT_MS
+        val wait = (if (dnd.active) dnd.until?.minus(now) else dnd.schedule?.untilNextStart(sent)) ?: return
         if (wait > WAIT_MAX_MS) {
             delay(WAIT_MAX_MS / 2)
             return followTime(dnd)
         }
         delay(wait)
-        if (dnd.active) receive(Dnd(schedule = dnd.schedule)) else refreshIn(FRAME_WAIT_MS + Random.nextLong(SPREAD_MS))
+        if (dnd.active) update(Dnd(schedule = dnd.schedule)) else refreshIn(Random.nextLong(SPREAD_MS))
     }
 
     /** Without a connection it does nothing: the next one brings the state. */
