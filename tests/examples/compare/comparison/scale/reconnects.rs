@@ -20,7 +20,7 @@ const WATCHES_EACH: usize = 15;
 /// The share of the requested reconnect rate that a valid run achieves.
 const RATE_MIN: f64 = 0.95;
 /// The module whose log shows announcements.
-const SYNC_MODULE: &str = "rollcall_node::home_sync";
+const SYNC_MODULE: &str = "rollcall_node::edge::sync";
 
 pub(in super::super) async fn measure(plan: &Plan, results: &mut Results) {
     let options = &plan.scale.sockets;
