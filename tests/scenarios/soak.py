@@ -6,6 +6,7 @@ import base64
 import json
 import os
 import secrets
+import subprocess
 import sys
 import time
 from collections import Counter
@@ -85,11 +86,22 @@ async def take_sample(cluster: Cluster, load: Load) -> Sample:
     if not latencies_ms:
         load.failures += 1
         print(f"FAILED: no delivery for {SAMPLE_S} s")
-    users = sum(partition["users"] or 0 for partition in (await cluster.status())["partitions"])
-    sample = {LATENCY.key: quantile(latencies_ms or [SAMPLE_S * 1_000], 0.99), USERS.key: users}
+    sample = {LATENCY.key: quantile(latencies_ms or [SAMPLE_S * 1_000], 0.99), USERS.key: 0}
+    try:
+        sample[USERS.key] = sum(partition["users"] or 0 for partition in (await cluster.status())["partitions"])
+    except (AssertionError, OSError) as error:
+        load.failures += 1
+        print(f"FAILED: status: {error}")
     for node in cluster.nodes:
         sample |= await asyncio.to_thread(usage, cluster, node)
     return sample
+
+
+def log_file_sizes(cluster: Cluster, minutes: float) -> None:
+    """The data directories are deleted at the end, so only this log shows which files have grown."""
+    with (cluster.logs / "files.log").open("a") as log:
+        print(f"minute {minutes:.0f}", file=log, flush=True)
+        subprocess.run(["du", "-ak", "."], cwd=cluster.folder, stdout=log, stderr=log)
 
 
 def save(samples: list[Sample], output: Path) -> None:
@@ -106,6 +118,7 @@ async def observe(cluster: Cluster, load: Load, minutes: int) -> list[Sample]:
         if number % SAMPLES_PER_DAY == 0:
             print(", ".join(f"{name} {value:.0f}" for name, value in samples[-1].items()))
             save(samples, cluster.logs)
+            await asyncio.to_thread(log_file_sizes, cluster, samples[-1]["minutes"])
             set_clocks(cluster, number // SAMPLES_PER_DAY)
     save(samples, cluster.logs)
     return samples

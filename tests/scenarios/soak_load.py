@@ -22,6 +22,8 @@ INACTIVE_S = 40
 SWEEP_S = INACTIVE_S / 8 + 2
 VISIT_S = 10
 STREAMS_PER_GATEWAY = 20
+# The state store's size is a sawtooth. Large statuses shorten its period, so that each third of the run has a peak.
+META_BYTES = 2_000
 # Limits the work that piles up if the cluster stalls.
 ACTION_TIMEOUT_S = 300
 FAILURES_PRINTED = 50
@@ -84,7 +86,8 @@ class Load:
                 print(f"FAILED: {name}: {type(error).__name__}: {error}")
 
     async def _write_status(self) -> None:
-        await next(self._backends).status.set(next(self._writers), "online", text=str(time.monotonic()))
+        meta = {"padding": secrets.token_hex(META_BYTES // 2)}
+        await next(self._backends).status.set(next(self._writers), "online", text=str(time.monotonic()), meta=meta)
 
     def _record_delivery(self, presence: Any) -> None:
         if presence["text"]:
