@@ -27,6 +27,7 @@ mod repair;
 mod replay;
 mod replication;
 mod restore;
+mod retry;
 mod signing;
 mod status;
 mod stop;

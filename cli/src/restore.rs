@@ -7,6 +7,7 @@ use super::{
     client::{self, Credentials, WithHint as _},
     command_line::RestoreOptions,
     failure::Failure,
+    retry::with_retries,
     stop,
 };
 use rollcall_client::{Client, ClientError};
@@ -24,9 +25,6 @@ use std::{
 
 /// Maximum size of the users in one request, below the API's limit on request bodies.
 const BATCH_MAX_BYTES: usize = 240 * 1_024;
-/// How many times a failed request is retried, and the delay before each retry. Together they outlast a failover.
-const RETRIES_MAX: u32 = 20;
-const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Why a restore is incomplete.
 #[derive(Debug, thiserror::Error)]
@@ -229,6 +227,9 @@ impl RestoreResponse {
             }
             lines.push("To replace a user's current data, rerun the command with --user ID --overwrite.".into());
         }
+        if !items.users.is_empty() {
+            lines.push("A cluster that awaits a restore keeps waiting for one without --user.".into());
+        }
         lines.join("\n")
     }
 }
@@ -267,27 +268,5 @@ impl Restorer {
         let response = response.map_err(|source| RestoreError::Stopped { restored: self.done.restored, source })?;
         self.done.merge(response);
         Ok(())
-    }
-}
-
-/// Repeats a request after transient errors.
-async fn with_retries<T, F: Future<Output = Result<T, ClientError>>>(
-    request: impl Fn() -> F,
-) -> Result<T, ClientError> {
-    for _ in 0..RETRIES_MAX {
-        match request().await {
-            Err(error) if is_transient(&error) => tokio::time::sleep(RETRY_DELAY).await,
-            result => return result,
-        }
-    }
-    request().await
-}
-
-/// Whether the same request may succeed later.
-fn is_transient(error: &ClientError) -> bool {
-    match error {
-        ClientError::Refused { status, .. } => matches!(status, 429 | 503),
-        ClientError::CutOff { .. } => true,
-        _ => false,
     }
 }

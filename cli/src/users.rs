@@ -4,6 +4,7 @@ use super::{
     client::{self, Credentials},
     command_line::{BansOptions, ClientOptions, ExportOptions},
     failure::Failure,
+    retry::with_retries,
     terminal,
 };
 use chrono::DateTime;
@@ -31,7 +32,7 @@ pub(crate) async fn bans(options: &BansOptions) -> Result<(), Failure> {
     let client = service_client(&options.client)?;
     let (mut cursor, mut count) = (String::new(), 0);
     loop {
-        let page = client.get(&format!("/v1/bans?limit={PAGE_MAX}{cursor}")).await.map_err(with_upgrade_hint)?;
+        let page = get(&client, &format!("/v1/bans?limit={PAGE_MAX}{cursor}")).await?;
         let Bans { bans, next } = client.read(&page)?;
         count += bans.len();
         for Ban { user, expires_at } in bans {
@@ -52,7 +53,7 @@ pub(crate) async fn bans(options: &BansOptions) -> Result<(), Failure> {
 /// Prints the user's data as JSON.
 pub(crate) async fn export(options: &ExportOptions) -> Result<(), Failure> {
     let client = service_client(&options.client)?;
-    let text = client.get(&format!("/v1/users/{}/export", options.user)).await.map_err(with_upgrade_hint)?;
+    let text = get(&client, &format!("/v1/users/{}/export", options.user)).await?;
     let IgnoredAny = client.read(&text)?; // a wrong URL may return a web page
     writeln!(stdout(), "{}", escape(text.trim_end())).map_err(Failure::output)
 }
@@ -61,11 +62,12 @@ fn service_client(options: &ClientOptions) -> Result<Client, Failure> {
     Ok(Client::new(client::server(options)?, Credentials::of(options)?.service_tokens())?)
 }
 
-fn with_upgrade_hint(error: ClientError) -> Failure {
-    match error {
+/// Waits out a rate limit, which an import with the same subject may have used up.
+async fn get(client: &Client, path: &str) -> Result<String, Failure> {
+    with_retries(|| client.get(path)).await.map_err(|error| match error {
         ClientError::Refused { status: 404, .. } => {
             Failure::failed(format!("{error}; if the URL is right, upgrade the cluster first"))
         }
         other => other.into(),
-    }
+    })
 }

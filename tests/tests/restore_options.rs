@@ -71,7 +71,7 @@ async fn a_cluster_waits_across_restarts_until_a_whole_backup_is_restored() {
     let webhook = only_webhook(&receiver, &old.directory);
     let mut server = launch().set("cluster.await_restore", true).set("webhooks", webhook).start();
     assert_waits(&server).await;
-    restore(&server, &[&other_file, "--user", "alice"], 0, "1 users restored");
+    assert!(restore(&server, &[&other_file, "--user", "alice"], 0, "1 users restored").contains("keeps waiting"));
     restore(&server, &[&file, "--strict"], 1, "  alice");
     server.relaunch(|launch| launch.set("cluster.await_restore", false));
     server.restart();

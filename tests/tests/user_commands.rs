@@ -1,7 +1,7 @@
 //! `rollcall bans` and `rollcall export`.
 
 use futures::future::join_all;
-use rollcall_tests::{Piped, Server};
+use rollcall_tests::{Piped, Server, eventually};
 use serde_json::{Value, json};
 
 fn run(server: &Server, args: &str) -> Vec<String> {
@@ -30,4 +30,15 @@ async fn the_commands_print_all_pages_of_bans_and_an_export_without_control_char
     let printed = run(&server, "export idp|alice").concat();
     assert!(!printed.contains(char::is_control), "{printed:?}");
     assert_eq!(serde_json::from_str::<Value>(&printed).unwrap()["profile"], profile);
+}
+
+#[tokio::test]
+async fn the_commands_wait_out_a_rate_limit() {
+    let server =
+        Server::launch().set("cluster.partitions", 2).set("limits.service_requests_per_s", "{the-service=1}").start();
+    for args in ["bans", "export alice"] {
+        let is_limited = async || (server.service().get("/v1/bans").await.status == 429).then_some(());
+        eventually("the rate limit", is_limited).await;
+        run(&server, args);
+    }
 }
