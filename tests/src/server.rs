@@ -175,7 +175,7 @@ pub struct Server {
     /// The `host:port` for clients.
     pub address: String,
     secret: String,
-    /// Whether the test has ever paused or stopped it.
+    /// Whether the test has ever paused it, stopped it or made it fall behind.
     pub(crate) is_disturbed: AtomicBool,
 }
 
@@ -306,6 +306,11 @@ impl Server {
             .output()
             .expect("the program starts");
         if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).into_owned()) }
+    }
+
+    /// Allows the node to count as slow, because the test makes it fall behind. Signals and kills do that by themselves.
+    pub fn mark_disturbed(&self) {
+        self.is_disturbed.store(true, Ordering::Relaxed);
     }
 
     /// Kills the node without warning.

@@ -1,12 +1,11 @@
 //! Signals to a running node.
 
 use crate::{program::signal, server::Server};
-use std::sync::atomic::Ordering;
 
 impl Server {
     /// Asks the node to stop, with SIGTERM, without waiting for its end.
     pub fn ask_to_stop(&self) {
-        self.is_disturbed.store(true, Ordering::Relaxed);
+        self.mark_disturbed();
         signal("TERM", self.process());
     }
 
@@ -17,7 +16,7 @@ impl Server {
 
     /// Pauses the process with SIGSTOP.
     pub fn pause(&self) {
-        self.is_disturbed.store(true, Ordering::Relaxed);
+        self.mark_disturbed();
         signal("STOP", self.process());
     }
 

@@ -145,6 +145,7 @@ async fn a_lone_full_node_stops_leading_then_replicating_and_catches_up_later() 
         cluster.node(0).output().err().contains("stores no further writes").then_some(())
     })
     .await;
+    cluster.node(0).mark_disturbed();
     // More than its disk has left.
     let stored = Vec::from_iter((0..400).map(|n| format!("/v1/users/u{n}/profile")));
     for path in &stored {
