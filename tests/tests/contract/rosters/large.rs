@@ -34,14 +34,20 @@ async fn group_with(online: usize) -> (Client, String) {
     (alice, group)
 }
 
-/// Sends `follow`, and returns the parts of the response.
+/// Sends `follow`, and returns the parts of the response. As clients do, it retries if loading the roster outlasts the server's deadline.
 async fn roster_parts(viewer: &Client, group: &str) -> (Socket, Vec<Value>) {
-    let (mut socket, mut parts) = (viewer.connect(OBSERVER).await, Vec::<Value>::new());
-    socket.send(&json!({"type": "follow", "id": 7, "group": group})).await;
-    while parts.last().is_none_or(|part| part["more"] == true) {
+    let mut socket = viewer.connect(OBSERVER).await;
+    let first = eventually("the roster is available", async || {
+        socket.send(&json!({"type": "follow", "id": 7, "group": group})).await;
+        Some(socket.frame().await).filter(|frame| frame["code"] != "unavailable")
+    });
+    let mut parts = vec![first.await];
+    while parts.last().is_some_and(|part| part["more"] == true) {
         parts.push(socket.frame().await);
     }
-    assert!(parts.iter().all(|part| part["type"] == "roster" && part["id"] == 7 && part["complete"] == true));
+    for part in &parts {
+        assert!(part["type"] == "roster" && part["id"] == 7 && part["complete"] == true, "{part}");
+    }
     (socket, parts)
 }
 
