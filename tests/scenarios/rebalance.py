@@ -39,6 +39,14 @@ async def start_node(cluster: Cluster, node: Node, nodes: int) -> None:
     await asyncio.sleep(HEALTH_CHECKS_S)
 
 
+async def stop_node(node: Node, residents: Residents) -> None:
+    """Also waits until its clients are elsewhere. Otherwise they would return, and leave nothing to rebalance."""
+    node.process.terminate()
+    await asyncio.to_thread(node.process.wait, DEADLINE_S)
+    await until(f"{node.name} has no clients", lambda: node.name not in residents.nodes.values())
+    await residents.wait_connected()
+
+
 async def start_rebalance(cluster: Cluster) -> int:
     """Returns how many sockets move. It retries, because the cluster may still be recovering from a restart."""
     async with asyncio.timeout(DEADLINE_S):
@@ -72,7 +80,7 @@ async def check_rebalance(cluster: Cluster, residents: Residents, nodes: list[No
         "shown offline": len(residents.shown_offline),
     }
     print("  " + ", ".join(f"{count} {fault}" for fault, count in faults.items()))
-    return deviation <= DEVIATION_MAX and not any(faults.values())
+    return moving > 0 and deviation <= DEVIATION_MAX and not any(faults.values())
 
 
 async def run(cluster: Cluster, sockets: int) -> bool:
@@ -82,8 +90,7 @@ async def run(cluster: Cluster, sockets: int) -> bool:
     async with residents.connected():
         print("rolling restart")
         for node in founders:
-            node.process.terminate()
-            await asyncio.to_thread(node.process.wait, DEADLINE_S)
+            await stop_node(node, residents)
             await start_node(cluster, node, len(founders))
         passed = await check_rebalance(cluster, residents, founders)
         print("new node")
