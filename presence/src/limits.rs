@@ -142,3 +142,13 @@ pub const fn history_trim_batch(history_max: u32) -> u32 {
     const BATCH: u32 = 32;
     if history_max >= BATCH && history_max as u64 + BATCH as u64 <= RESTORED_HISTORY_MAX { BATCH } else { 1 }
 }
+
+/// The size of a batch, if the write that added the last of these `entries` trims the history. That is at the boundary of a stored chunk,
+/// or at once if the limit was lowered.
+#[must_use]
+pub fn history_trim_due(entries: &core::ops::Range<u64>, history_max: u32, protocol_version: u16) -> Option<u64> {
+    let is_batched = protocol_version >= crate::PROTOCOL_WITH_BATCHED_TRIMS;
+    let batch = if is_batched { history_trim_batch(history_max).into() } else { 1 };
+    let excess = entries.end.saturating_sub(history_max.into()).saturating_sub(entries.start);
+    (entries.end % batch == u64::from(history_max) % batch || excess >= batch).then_some(batch)
+}

@@ -107,6 +107,9 @@ impl StateMachine {
         {
             self.raise_versions(revision).await?;
         }
+        if let EntryPayload::Normal(Proposal::Presence(entry)) = &entry.payload {
+            self.state.read_ahead(entry);
+        }
         let members = match &entry.payload {
             EntryPayload::Membership(_) => entry
                 .get_membership()

@@ -39,7 +39,7 @@ pub(super) struct PackedHistory<'a> {
 }
 
 /// The numbers of the chunks that cover these sequence numbers.
-fn chunks_of(seqs: &Range<u64>) -> Range<u64> {
+pub(super) fn chunks_of(seqs: &Range<u64>) -> Range<u64> {
     if seqs.is_empty() { 0..0 } else { seqs.start / HISTORY_CHUNK_ENTRIES..seqs.end.div_ceil(HISTORY_CHUNK_ENTRIES) }
 }
 

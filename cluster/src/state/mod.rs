@@ -15,6 +15,7 @@ mod old_rows;
 mod packed_user;
 pub(crate) mod partition_state;
 pub(crate) mod pieces;
+mod read_ahead;
 pub(crate) mod read_error;
 pub(crate) mod republish;
 pub(crate) mod resident;

@@ -7,6 +7,7 @@ use super::{
     format::{self, FormatError},
     old_rows::{OldRows, ScannedRow},
     pieces::{Pieces, piece_key, pieces_of},
+    read_ahead::ReadRows,
     read_error::ReadError,
     resident::{budget::ResidentBudget, table::Resident},
 };
@@ -55,7 +56,7 @@ pub(super) enum Source {
 /// The rows of one partition's state.
 pub(crate) struct Rows {
     partition: PartitionId,
-    disk: Arc<dyn Disk>,
+    pub(super) disk: Arc<dyn Disk>,
     epoch: u32,
     digest: Digest,
     overlay: BTreeMap<Arc<[u8]>, Unsynced>,
@@ -65,6 +66,8 @@ pub(crate) struct Rows {
     streams: Vec<Weak<OldRows>>,
     /// The keys that the current step has changed, each once.
     touched: Vec<Arc<[u8]>>,
+    /// Stored rows that were read for the next step.
+    pub(super) read_ahead: ReadRows,
     /// Readers load users too. Nobody reads the disk while holding this lock.
     pub(super) resident: RwLock<Resident>,
 }
@@ -88,6 +91,7 @@ impl Rows {
             steps: VecDeque::new(),
             streams: Vec::new(),
             touched: Vec::new(),
+            read_ahead: ReadRows::new(),
             resident: RwLock::new(Resident::new(budget, digest == Digest::default())),
         }
     }
@@ -104,7 +108,13 @@ impl Rows {
         self.digest
     }
 
-    fn absolute(&self, relative: &[u8]) -> Vec<u8> {
+    /// Whether a row whose key starts with `prefix` awaits a checkpoint.
+    pub(super) fn has_unsynced(&self, prefix: &[u8]) -> bool {
+        let mut from = self.overlay.range::<[u8], _>((Bound::Included(prefix), Bound::Unbounded));
+        from.next().is_some_and(|(key, _)| key.starts_with(prefix))
+    }
+
+    pub(super) fn absolute(&self, relative: &[u8]) -> Vec<u8> {
         let mut key = key::state_prefix(self.partition, self.epoch);
         key.extend_from_slice(relative);
         key
@@ -118,7 +128,8 @@ impl Rows {
     pub(super) fn raw_from(&self, source: Source, key: &[u8]) -> io::Result<Option<Bytes>> {
         let unsynced = || self.overlay.get(key).map(|unsynced| unsynced.value.clone());
         if source == Source::Any
-            && let Some(known) = self.resident.read().get(key).or_else(unsynced)
+            && let Some(known) =
+                self.resident.read().get(key).or_else(unsynced).or_else(|| self.read_ahead.get(key).cloned())
         {
             return Ok(known);
         }
@@ -342,6 +353,7 @@ impl Rows {
     /// disk.
     pub(crate) fn end_step(&mut self, seq: u64) -> Vec<ChangedRow> {
         self.resident.get_mut().trim();
+        self.read_ahead.clear();
         let touched = std::mem::take(&mut self.touched);
         let mut changed = Vec::with_capacity(touched.len());
         for key in &touched {
@@ -384,6 +396,7 @@ impl Rows {
         self.digest = digest;
         self.resident.get_mut().reset(digest == Digest::default());
         self.overlay.clear();
+        self.read_ahead.clear();
         self.steps.clear();
     }
 }

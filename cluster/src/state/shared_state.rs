@@ -8,6 +8,7 @@ use super::{
     conversion,
     old_rows::OldRows,
     partition_state::{State, ahead_until},
+    read_ahead::ReadAhead,
     resident::budget::ResidentBudget,
     rows::Rows,
     view::View,
@@ -20,7 +21,7 @@ use crate::{
         metadata::StateHeader,
     },
 };
-use rollcall_presence::{PartitionId, UnixMs};
+use rollcall_presence::{Entry, PartitionId, UnixMs};
 use std::{
     io,
     sync::{
@@ -89,6 +90,15 @@ impl SharedState {
     #[must_use]
     pub(crate) fn partition(&self) -> PartitionId {
         self.partition
+    }
+
+    /// Reads what the next step needs from the disk, without the lock. Only the task that applies entries may call this, since no row
+    /// may change meanwhile.
+    pub(crate) fn read_ahead(&self, entry: &Entry) {
+        if let Some(plan) = self.with_rows(|rows| ReadAhead::plan(rows, entry)) {
+            let rows = plan.read();
+            self.state.write().rows.read_ahead = rows;
+        }
     }
 
     /// Applies one entry. `change` changes the rows and counters; then the state counts as applied up to `id`.

@@ -5,12 +5,12 @@
 
 use super::{Relations, Transaction};
 use crate::{
-    PROTOCOL_WITH_BATCHED_TRIMS, UnixMs,
+    UnixMs,
     command::{EndCause, HISTORY_AGE_NEVER, Intent, Policy},
     gateway::StreamCommand,
     history::{HistoryEntry, Reason},
     id::Device,
-    limits::{HISTORY_DROP_WITH_ENTRY, history_trim_batch},
+    limits::{HISTORY_DROP_WITH_ENTRY, history_trim_due},
     outcome::ChangedRow,
     public,
     record::UserRecord,
@@ -47,13 +47,9 @@ impl<R: Relations> Transaction<'_, R> {
         let text: Option<Box<str>> = public::text(&self.record).filter(|_| has_text).map(Into::into);
         let seq = self.record.history_next;
         self.record.history_next += 1;
-        let is_batched = self.relations.protocol_version() >= PROTOCOL_WITH_BATCHED_TRIMS;
-        let batch = if is_batched { history_trim_batch(self.policy.history_max).into() } else { 1 };
-        let first = self.record.history_next.saturating_sub(u64::from(self.policy.history_max));
-        // A full history is trimmed at the boundary of a stored chunk, or at once if the limit was lowered.
-        let is_due = self.record.history_next % batch == u64::from(self.policy.history_max) % batch;
-        if is_due || first.saturating_sub(self.record.history_first) >= batch {
-            let first = first.max(self.record.history_first);
+        let entries = self.record.history_first..self.record.history_next;
+        if let Some(batch) = history_trim_due(&entries, self.policy.history_max, self.relations.protocol_version()) {
+            let first = entries.end.saturating_sub(self.policy.history_max.into()).max(entries.start);
             self.drop_history_before(self.first_kept(first..seq, batch * HISTORY_DROP_WITH_ENTRY));
         }
         // `settle` sets the version once it knows whether the presence changed.

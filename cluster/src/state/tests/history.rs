@@ -1,6 +1,7 @@
 //! Tests what trimming a history costs, and what it keeps.
 
 use super::{MemoryDisk, Replica, id, put_status};
+use crate::state::step::apply_entry;
 use rollcall_presence::{Command, Correction, Entry, Policy};
 use std::sync::Arc;
 
@@ -56,4 +57,53 @@ fn a_lowered_limit_applies_with_the_next_write() {
         let record = view.record(&user).unwrap().unwrap();
         assert_eq!(record.history_next - record.history_first, 40);
     });
+}
+
+#[test]
+fn a_write_reads_the_disk_only_before_it_takes_the_lock() {
+    let full = Policy { history_max: 100, ..Policy::default() };
+    let old = Policy { history_age_ms: 100, ..Policy::default() };
+    for (protocol_version, policy, width) in
+        [(8, Policy::default(), 1), (8, full, 1), (8, old, 20), (8, full, 130), (7, full, 1)]
+    {
+        let disk = Arc::new(MemoryDisk::default());
+        let (mut replica, mut reference) = (Replica::on(disk.clone(), 1 << 20), Replica::new(1 << 20));
+        for at in 1..=WRITES as u64 {
+            let commands = vec![Command {
+                user: id("alice"),
+                term: 1,
+                at,
+                key: None,
+                intent: put_status(&format!("{at:x>width$}")),
+            }];
+            let entry = Entry { protocol_version, policy, correction: Correction::None, commands };
+            replica.state.read_ahead(&entry);
+            let before = *disk.reads.lock();
+            replica.step(|state| apply_entry(state, 1, &entry));
+            assert_eq!(*disk.reads.lock(), before, "write {at} of {width} bytes with {policy:?}");
+            replica.sync();
+            reference.step(|state| apply_entry(state, 1, &entry));
+        }
+        assert!(disk.reads.lock().0 > 0);
+        assert_eq!(
+            (replica.rows(), replica.state.header().digest),
+            (reference.rows(), reference.state.header().digest)
+        );
+    }
+}
+
+#[test]
+fn a_checkpoint_between_the_read_and_its_step_loses_no_entry() {
+    let (mut replica, mut reference) = (Replica::new(1 << 20), Replica::new(1 << 20));
+    for at in 1..=WRITES as u64 {
+        let commands = vec![Command { user: id("alice"), term: 1, at, key: None, intent: put_status(&at.to_string()) }];
+        let policy = Policy { history_max: 30, ..Policy::default() };
+        let entry = Entry { protocol_version: 8, policy, correction: Correction::None, commands };
+        replica.state.read_ahead(&entry);
+        replica.sync();
+        for replica in [&mut replica, &mut reference] {
+            replica.step(|state| apply_entry(state, 1, &entry));
+        }
+        assert_eq!(replica.rows(), reference.rows());
+    }
 }

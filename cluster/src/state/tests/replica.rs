@@ -78,6 +78,7 @@ impl Replica {
     }
 
     pub(super) fn apply(&mut self, entry: &Entry) -> Arc<Outcome> {
+        self.state.read_ahead(entry);
         self.step(|state| apply_entry(state, 1, entry)).remove(0)
     }
 
