@@ -36,7 +36,7 @@ use crate::{
 use futures::future::join_all;
 use parking_lot::Mutex;
 use ractor::{Actor, ActorRef};
-use rollcall_cluster::{OnFatal, aligned_interval, spawn_critical, spawn_supervised};
+use rollcall_cluster::{OnFatal, Pressure, aligned_interval, spawn_critical, spawn_supervised};
 use rollcall_presence::NodeInstance;
 use std::{sync::Arc, time::Duration};
 use tokio::task::JoinHandle;
@@ -224,7 +224,8 @@ async fn tick(node: Arc<Node>, home_sync: Arc<HomeSync>) {
         node.homes.backup_sections().drop_idle();
         node.registry.delivered.tick(node.clock.monotonic_ms());
         node.rooms.update_members();
-        if !is_lagging {
+        // Postponing this saves CPU time, but keeps the memory of closed connections.
+        if !is_lagging || node.homes.peers().links().memory().pressure() != Pressure::Normal {
             node.watches.tick();
         }
         rebalance::tick(&node);
