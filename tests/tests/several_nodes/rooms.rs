@@ -1,6 +1,6 @@
 //! Rooms while nodes die: nobody who lives leaves and returns, and the dead are gone once.
 
-use rollcall_tests::{Claims, Client, ProcessCluster, Socket, eventually};
+use rollcall_tests::{Claims, Client, FORMING_MAX, ProcessCluster, Socket, eventually};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -102,8 +102,13 @@ async fn rooms_are_stale_after_a_restart_for_as_long_as_a_member_can_resume() {
 
 #[tokio::test]
 async fn an_orderly_stop_inflates_no_count_and_its_members_can_still_be_removed() {
-    let mut cluster = ProcessCluster::plan(3).set("presence.grace_ms", 600_000).start().await;
+    let mut cluster = ProcessCluster::plan(1).set("presence.grace_ms", 600_000).start().await;
     let service = cluster.service(0);
+    // A node that starts among others may have missed a loss, so its reads would be stale for the whole grace period.
+    until_read(&service, "the first node is fresh", |page| page["stale"] == false).await;
+    cluster.join_another();
+    cluster.join_another();
+    cluster.await_formed(FORMING_MAX).await;
     let join = |listed: bool| json!({"type": "join", "room": room(0), "listed": listed});
     let mut sockets = Vec::new();
     for (at, id, listed) in [(2, "ann", false), (2, "ben", false), (2, "listed", true), (0, "stays", false)] {
