@@ -7,9 +7,9 @@
 
 use super::{
     limits::{
-        BATCH_TURNS_MAX, BATCH_WAITERS_MIN, DEADLINE_MS, FAILOVER_MS, HELD_RESUMES_MAX, ISOLATED_WAIT_MS,
-        OVERLOAD_OPENINGS_MIN, OVERLOAD_WAIT_MS, PROMPT_REJECTIONS_MAX, SESSION_TURN_WAIT_MS, SUBJECTS_PER_TURN,
-        SUBSCRIBE_TURN_WAIT_MS, SUBSCRIBE_TURNS, TURN_STALL_MS,
+        BATCH_TURNS_MAX, BATCH_WAITERS_MIN, DEADLINE_MS, DEFER_AFTER_MS, FAILOVER_MS, HELD_RESUMES_MAX,
+        ISOLATED_WAIT_MS, OVERLOAD_OPENINGS_MIN, OVERLOAD_WAIT_MS, PROMPT_REJECTIONS_MAX, SESSION_TURN_WAIT_MS,
+        SUBJECTS_PER_TURN, SUBSCRIBE_TURN_WAIT_MS, SUBSCRIBE_TURNS, TURN_STALL_MS,
     },
     partition_runs::PartitionRun,
     partitions::{Partition, Partitions},
@@ -29,7 +29,7 @@ use std::{
 };
 use tokio::{
     sync::{OwnedSemaphorePermit, oneshot},
-    time::{Instant, timeout, timeout_at},
+    time::{Instant, sleep, timeout, timeout_at},
 };
 
 /// The kinds of work, most urgent first.
@@ -233,8 +233,21 @@ impl Gate {
                 biased;
                 () = home.wait_for(true) => {}
                 turn = self.wait(priority, priority.cost().0, Some(partition), deadline, || self.state.lock().hold(priority, room)) => return Ok((opening, turn?)),
+                true = self.should_defer(queued), if priority == Priority::Resume => return Err(self.reject(priority)),
             }
         }
+    }
+
+    /// Waits until a resume's client is about to give up, and returns whether newer ones have passed it over. A queue that is longer than
+    /// the first stage allows would cost too many rejections.
+    async fn should_defer(&self, queued: Duration) -> bool {
+        let completed = self.state.lock().completed;
+        let left = Duration::from_millis(DEFER_AFTER_MS).saturating_sub(queued);
+        sleep(left.max(Duration::from_millis(OVERLOAD_WAIT_MS))).await;
+        let state = self.state.lock();
+        state.is_holding()
+            && state.completed > completed
+            && Arc::strong_count(&self.waiting_resumes) <= 2 * HELD_RESUMES_MAX
     }
 
     /// Waits for the end of a partition's isolation. This is no backlog and no overload, so it affects no other partition.
@@ -330,7 +343,7 @@ impl Gate {
     pub fn adapt(self: &Arc<Self>, is_lagging: bool) {
         let mut state = self.state.lock();
         let usable = self.turns - state.withheld_turns;
-        let usable = if is_lagging { (usable * 3 / 4).max(self.turns / 8) } else { usable + self.turns / 32 };
+        let usable = if is_lagging { (usable * 3 / 4).max(self.turns / 4) } else { usable + self.turns / 32 };
         state.withheld_turns = self.turns.saturating_sub(usable);
         self.dispatch(&mut state);
     }

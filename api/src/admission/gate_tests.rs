@@ -3,7 +3,6 @@
 use super::{Priority::*, *};
 use crate::admission::limits::ISOLATED_PERMITS;
 use futures::{FutureExt as _, future::join_all};
-use tokio::time::sleep;
 
 const HEALTHY: PartitionId = PartitionId(0);
 const LOST: PartitionId = PartitionId(1);
@@ -158,7 +157,7 @@ async fn a_resume_that_was_delayed_in_front_of_the_gate_is_overload() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lagging_node_admits_less_even_if_the_work_stalls() {
-    let gate = Gate::new(8 * SUBSCRIBE_TURNS, 0, 2, Arc::default());
+    let gate = Gate::new(4 * SUBSCRIBE_TURNS, 0, 2, Arc::default());
     (0..20).for_each(|_| gate.adapt(true));
     let mut stalled = pin!(gate.turn(Snapshot).await.unwrap().run(std::future::pending::<()>()));
     assert!(timeout(Duration::from_millis(2 * FAILOVER_MS), &mut stalled).await.is_err());
@@ -272,4 +271,17 @@ async fn a_long_queue_gets_its_turns_in_batches_or_with_the_next_tick() {
     }
     gate.adapt(false);
     assert_eq!(gate.counts().0, 23);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_resume_that_newer_ones_pass_over_gets_a_response_before_its_client_gives_up() {
+    let gate = Gate::new(1, 9, 2, Arc::default());
+    let admit = || Box::pin(gate.admit(Resume, HEALTHY, Duration::ZERO, 9));
+    let ((_opening, turn), mut older, mut newer) = (admit().await.unwrap(), admit(), admit());
+    assert!(futures::poll!(&mut older).is_pending() && futures::poll!(&mut newer).is_pending());
+    gate.state.lock().prompt_rejections = PROMPT_REJECTIONS_MAX;
+    turn.run(async {}).await;
+    let _running = newer.await.unwrap();
+    assert!(timeout(Duration::from_secs(10), &mut older).await.is_err());
+    assert!(timeout(Duration::from_secs(5), older).await.unwrap().is_err());
 }

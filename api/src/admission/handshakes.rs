@@ -4,7 +4,10 @@
 //! proceed per pass through the run queue, and no handshake does while the service has a backlog of resumes. That sets no rate: a node
 //! with nothing else to do handles them at full speed. See docs/decisions/0037-storms.md.
 
-use super::limits::DEADLINE_MS;
+use super::{
+    limits::{DEADLINE_MS, DEFER_AFTER_MS},
+    retry_schedule::DELAY,
+};
 use futures::{FutureExt as _, future::Fuse};
 use std::{
     pin::pin,
@@ -15,7 +18,7 @@ use tokio::{
     runtime::Handle,
     sync::{Notify, Semaphore},
     task::yield_now,
-    time::sleep,
+    time::{Instant, sleep_until},
 };
 
 /// Short steps, such as disconnects, that a worker takes per pass: a millisecond or two.
@@ -33,6 +36,8 @@ const WAITING_WHEN_FULL_MAX: u64 = 256;
 pub(crate) enum Outcome {
     Serve,
     Reject,
+    /// Rejected before its client gives up, with the time after which it should return.
+    Defer(Duration),
     Close,
 }
 
@@ -56,6 +61,8 @@ pub(crate) struct Admission {
     abandoned: AtomicU64,
     waiting: AtomicU64,
     served: AtomicU64,
+    /// Each served handshake allows one deferral. This is the number of the last one that was used.
+    deferred_up_to: AtomicU64,
 }
 
 /// A handshake in the second stage. Its end wakes one that waits.
@@ -81,6 +88,7 @@ impl Admission {
             abandoned: AtomicU64::new(0),
             waiting: AtomicU64::new(0),
             served: AtomicU64::new(0),
+            deferred_up_to: AtomicU64::new(0),
         }
     }
 
@@ -108,6 +116,18 @@ impl Admission {
         self.vacancy.notify_last();
     }
 
+    /// The delay for a handshake that began to wait when `served_before` were served. `None` if it must keep waiting.
+    ///
+    /// A client that times out backs off for up to a minute, even if the storm is about to end. But a response costs more than a timeout,
+    /// so a node defers no more than it serves. That covers all clients of a storm's last minute, and their delay shrinks with the queue.
+    fn defer(&self, served_before: u64) -> Option<Duration> {
+        let served = self.served.load(Ordering::Relaxed);
+        let next = |used: u64| Some(used.max(served_before) + 1).filter(|next| *next <= served);
+        self.deferred_up_to.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).ok()?;
+        let excess = self.waiting() as f64 / (served - served_before) as f64;
+        Some(DELAY.end().mul_f64(excess.min(1.0) * rand::random_range(0.5..=1.0)).max(*DELAY.start()))
+    }
+
     /// Holds a handshake that has been `queued` in the listener's backlog. `closed` is ready when its client gives up.
     pub(crate) async fn wait(
         &self,
@@ -115,7 +135,17 @@ impl Admission {
         load: impl Fn() -> Load,
         closed: impl Future<Output = ()>,
     ) -> Outcome {
-        let mut expired = pin!(sleep(Duration::from_millis(DEADLINE_MS).saturating_sub(queued)));
+        let [defer_at, deadline] =
+            [DEFER_AFTER_MS, DEADLINE_MS].map(|ms| Instant::now() + Duration::from_millis(ms).saturating_sub(queued));
+        let served_before = self.served.load(Ordering::Relaxed);
+        let mut expired = pin!(async {
+            sleep_until(defer_at).await;
+            if let Some(delay) = self.defer(served_before) {
+                return Outcome::Defer(delay);
+            }
+            sleep_until(deadline).await;
+            Outcome::Reject
+        });
         let mut closed = pin!(closed);
         self.waiting.fetch_add(1, Ordering::Relaxed);
         let mut waiting = Waiting { admission: self, is_abandoned: true };
@@ -134,7 +164,7 @@ impl Admission {
             tokio::select! {
                 biased;
                 () = &mut closed => break (Outcome::Close, None),
-                () = &mut expired => break (Outcome::Reject, None),
+                outcome = &mut expired => break (outcome, None),
                 () = &mut oldest => break (Outcome::Serve, None),
                 () = self.vacancy.notified() => {}
             }
@@ -184,7 +214,7 @@ mod tests {
         future::{pending, ready},
         sync::Arc,
     };
-    use tokio::time::{Instant, timeout};
+    use tokio::time::timeout;
 
     const IDLE: Load = Load { has_backlog: false, is_full: false };
     const BACKLOG: Load = Load { has_backlog: true, is_full: false };
@@ -253,6 +283,24 @@ mod tests {
         admission.wait(Duration::ZERO, || IDLE, pending()).await;
         assert!(timeout(MOMENT, &mut newer).await.is_err());
         assert_eq!(timeout(MOMENT, oldest).await, Ok(Outcome::Serve));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_defers_as_many_as_it_has_served_and_a_short_queue_returns_soon() {
+        for (held, deferred, delay_s) in [(100, 30, 30..=60), (3, 3, 1..=6)] {
+            let admission = Admission::new();
+            admission.served.store(10 * OLDEST_EVERY, Ordering::Relaxed);
+            let client = |_| timeout(Duration::from_secs(20), admission.wait(Duration::ZERO, || BACKLOG, pending()));
+            let mut all = pin!(join_all((0..held).map(client)));
+            assert!(timeout(MOMENT, &mut all).await.is_err());
+            for _ in 0..30 {
+                admission.wait(Duration::ZERO, || IDLE, pending()).await;
+            }
+            let responses = Vec::from_iter(all.await.into_iter().flatten());
+            let is_expected =
+                |outcome: &Outcome| matches!(outcome, Outcome::Defer(delay) if delay_s.contains(&delay.as_secs()));
+            assert!(responses.len() == deferred && responses.iter().all(is_expected), "{responses:?}");
+        }
     }
 
     #[tokio::test(start_paused = true)]

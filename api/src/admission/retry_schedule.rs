@@ -5,7 +5,7 @@ use std::{ops::RangeInclusive, time::Duration};
 use tokio::time::Instant;
 
 /// The wait of a rejected client. The openings in flight take the least, and the most is the longest backoff of a client.
-const DELAY: RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_secs(60);
+pub(super) const DELAY: RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_secs(60);
 /// The assumed time between two openings before any was measured.
 const INITIAL_INTERVAL: Duration = Duration::from_millis(1);
 /// The longest that is assumed: a short stall must not send all clients away for a minute.

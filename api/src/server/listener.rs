@@ -308,13 +308,17 @@ impl ConnectionContext {
             if held == Some(Outcome::Close) {
                 return Err(io::ErrorKind::ConnectionAborted.into());
             }
-            let is_rejected = held == Some(Outcome::Reject);
+            let is_rejected = matches!(held, Some(Outcome::Reject | Outcome::Defer(_)));
             let queued = std::mem::take(&mut *self.queued.lock());
             if is_upgrade {
                 request.extensions_mut().insert(Queued(queued));
             }
             if is_rejected {
-                request.extensions_mut().insert(Problem::from(self.api.service().reject_handshake()));
+                let mut problem = Problem::from(self.api.service().reject_handshake());
+                if let Some(Outcome::Defer(delay)) = held {
+                    problem.after_ms = Some(delay.as_millis() as u64);
+                }
+                request.extensions_mut().insert(problem);
             }
             let rejected = rejection(verdict, self.api.options().http.header_timeout_ms);
             let mut response = envelope::respond(&self.api, self.router.clone(), request, arrival, rejected).await;
