@@ -343,7 +343,7 @@ impl Gate {
     pub fn adapt(self: &Arc<Self>, is_lagging: bool) {
         let mut state = self.state.lock();
         let usable = self.turns - state.withheld_turns;
-        let usable = if is_lagging { (usable * 3 / 4).max(self.turns / 4) } else { usable + self.turns / 32 };
+        let usable = if is_lagging { (usable * 3 / 4).max(self.turns / 4) } else { usable + self.turns.div_ceil(32) };
         state.withheld_turns = self.turns.saturating_sub(usable);
         self.dispatch(&mut state);
     }

@@ -7,26 +7,20 @@ use super::{
     format,
     history::chunks_of,
     pieces::{piece_key, pieces_of},
-    rows::Rows,
+    rows::{ReadRows, Rows},
 };
 use crate::{
     base::{
         limits::{HISTORY_CHUNK_ENTRIES, HISTORY_TAIL_MAX_BYTES},
         off_worker::off_worker,
     },
-    storage::{
-        disk::{Bytes, Disk},
-        key,
-    },
+    storage::{disk::Disk, key},
 };
 use rollcall_presence::{Command, Entry, Intent, UserRecord, gateway::StreamCommand, limits::history_trim_due, public};
-use std::{collections::BTreeMap, ops::Range, sync::Arc};
+use std::{ops::Range, sync::Arc};
 
 /// What an entry without a new text usually adds to a tail, at most.
 const ENTRY_BYTES: usize = 16;
-
-/// Rows by their relative keys; `None` for one that does not exist.
-pub(super) type ReadRows = BTreeMap<Vec<u8>, Option<Bytes>>;
 
 /// The chunks to read for one entry.
 pub(super) struct ReadAhead {

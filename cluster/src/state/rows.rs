@@ -7,7 +7,6 @@ use super::{
     format::{self, FormatError},
     old_rows::{OldRows, ScannedRow},
     pieces::{Pieces, piece_key, pieces_of},
-    read_ahead::ReadRows,
     read_error::ReadError,
     resident::{budget::ResidentBudget, table::Resident},
 };
@@ -35,6 +34,9 @@ use std::{
 };
 
 const THIS_STEP: u64 = u64::MAX;
+
+/// Rows by their relative keys; `None` for one that does not exist.
+pub(super) type ReadRows = BTreeMap<Vec<u8>, Option<Bytes>>;
 
 /// A changed row that is not on disk yet.
 struct Unsynced {
