@@ -137,11 +137,15 @@ impl State {
         let (now, is_resume) = (Instant::now(), matches!(priority, Priority::Resume | Priority::Snapshot));
         self.rejected += 1;
         self.overloaded_at = is_resume.then_some(now).or(self.overloaded_at);
-        let after_ms = self.schedule.next(is_resume, now).as_millis() as u64;
-        ServiceError::Unavailable {
-            why: "too many connections are being opened; retry after the indicated delay",
-            after_ms,
-        }
+        retry_after(self.schedule.next(is_resume, now))
+    }
+}
+
+/// The error for a connection that is not admitted.
+pub(crate) fn retry_after(delay: Duration) -> ServiceError {
+    ServiceError::Unavailable {
+        why: "too many connections are being opened; retry after the indicated delay",
+        after_ms: delay.as_millis() as u64,
     }
 }
 

@@ -30,6 +30,8 @@ const HANDSHAKES_PER_WORKER: usize = 16;
 const OLDEST_EVERY: u64 = 64;
 /// Handshakes that may wait on a full node. Further ones are closed, so that descriptors remain for health checks.
 const WAITING_WHEN_FULL_MAX: u64 = 256;
+/// The longest deferral if as many wait as were served meanwhile: three times what the queue needs, since most clients are between attempts.
+const DEFERRAL: Duration = Duration::from_millis(3 * DEFER_AFTER_MS);
 
 /// What becomes of a handshake that has waited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,6 +61,7 @@ pub(crate) struct Admission {
     /// Admits the oldest whatever the load, because a newer one would take any vacancy first.
     oldest: Notify,
     abandoned: AtomicU64,
+    deferred: AtomicU64,
     waiting: AtomicU64,
     served: AtomicU64,
     /// Each served handshake allows one deferral. This is the number of the last one that was used.
@@ -86,6 +89,7 @@ impl Admission {
             vacancy: Notify::new(),
             oldest: Notify::new(),
             abandoned: AtomicU64::new(0),
+            deferred: AtomicU64::new(0),
             waiting: AtomicU64::new(0),
             served: AtomicU64::new(0),
             deferred_up_to: AtomicU64::new(0),
@@ -111,6 +115,11 @@ impl Admission {
         self.abandoned.load(Ordering::Relaxed)
     }
 
+    /// How many handshakes were deferred. The service counts all other rejections.
+    pub(crate) fn deferred(&self) -> u64 {
+        self.deferred.load(Ordering::Relaxed)
+    }
+
     fn leave(&self, is_abandoned: bool) {
         self.abandoned.fetch_add(u64::from(is_abandoned), Ordering::Relaxed);
         self.vacancy.notify_last();
@@ -125,7 +134,9 @@ impl Admission {
         let next = |used: u64| Some(used.max(served_before) + 1).filter(|next| *next <= served);
         self.deferred_up_to.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).ok()?;
         let excess = self.waiting() as f64 / (served - served_before) as f64;
-        Some(DELAY.end().mul_f64(excess.min(1.0) * rand::random_range(0.5..=1.0)).max(*DELAY.start()))
+        self.deferred.fetch_add(1, Ordering::Relaxed);
+        let longest = DEFERRAL.mul_f64(excess).min(*DELAY.end());
+        Some(longest.mul_f64(rand::random_range(0.5..=1.0)).max(*DELAY.start()))
     }
 
     /// Holds a handshake that has been `queued` in the listener's backlog. `closed` is ready when its client gives up.
@@ -287,7 +298,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_node_defers_as_many_as_it_has_served_and_a_short_queue_returns_soon() {
-        for (held, deferred, delay_s) in [(100, 30, 30..=60), (3, 3, 1..=6)] {
+        for (held, deferred, delay_s) in [(100, 30, 30..=60), (3, 3, 0..=4)] {
             let admission = Admission::new();
             admission.served.store(10 * OLDEST_EVERY, Ordering::Relaxed);
             let client = |_| timeout(Duration::from_secs(20), admission.wait(Duration::ZERO, || BACKLOG, pending()));
@@ -300,6 +311,7 @@ mod tests {
             let is_expected =
                 |outcome: &Outcome| matches!(outcome, Outcome::Defer(delay) if delay_s.contains(&delay.as_secs()));
             assert!(responses.len() == deferred && responses.iter().all(is_expected), "{responses:?}");
+            assert_eq!(admission.deferred(), deferred as u64);
         }
     }
 

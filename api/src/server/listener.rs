@@ -11,7 +11,10 @@ use super::{
     silent_connections::{SilenceGuard, SilentConnections},
 };
 use crate::{
-    admission::handshakes::{Load, Outcome},
+    admission::{
+        gate::retry_after,
+        handshakes::{Load, Outcome},
+    },
     context::api::Api,
     http::{
         client_stream::ClientStream,
@@ -314,11 +317,10 @@ impl ConnectionContext {
                 request.extensions_mut().insert(Queued(queued));
             }
             if is_rejected {
-                let mut problem = Problem::from(self.api.service().reject_handshake());
-                if let Some(Outcome::Defer(delay)) = held {
-                    problem.after_ms = Some(delay.as_millis() as u64);
-                }
-                request.extensions_mut().insert(problem);
+                request.extensions_mut().insert(Problem::from(match held {
+                    Some(Outcome::Defer(delay)) => retry_after(delay),
+                    _ => self.api.service().reject_handshake(),
+                }));
             }
             let rejected = rejection(verdict, self.api.options().http.header_timeout_ms);
             let mut response = envelope::respond(&self.api, self.router.clone(), request, arrival, rejected).await;
