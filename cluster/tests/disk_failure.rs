@@ -160,7 +160,7 @@ impl DiskFaults for SlowReads {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn the_only_worker_goes_on_while_a_history_spill_waits_for_the_disk() {
+async fn the_only_worker_and_readers_go_on_while_a_history_spill_waits_for_the_disk() {
     let (bench, slow) = (Arc::new(TestNode::new(2)), Arc::new(SlowReads::default()));
     let environment = Environment { state_disk: Some(disk::open_state_with(slow.clone())), ..Environment::default() };
     let cluster = bench.start_with(bench.options(), environment).await.unwrap();
@@ -181,15 +181,21 @@ async fn the_only_worker_goes_on_while_a_history_spill_waits_for_the_disk() {
         condition()
     };
     let is_blocked = holds(&|| slow.1.load(Ordering::SeqCst) > 0);
-    let (id, own) = (bench.partition_of(&user(1)), Arc::clone(&cluster));
+    let id = bench.partition_of(&user(1));
     let partition = Arc::clone(cluster.partition(id));
     let reading = tokio::spawn(async move { partition.read(|view| view.ledger()) });
     let other = (2..).map(user).find(|other| bench.partition_of(other) != id).unwrap();
-    let own_bench = Arc::clone(&bench);
+    let (own_bench, own) = (Arc::clone(&bench), Arc::clone(&cluster));
     let elsewhere = tokio::spawn(async move { own_bench.propose(&own, &other, put_status(1)).await });
-    let goes_on = holds(&|| elsewhere.is_finished()) && !reading.is_finished();
+    let goes_on = holds(&|| elsewhere.is_finished() && reading.is_finished());
     slow.0.set(false);
     assert!(is_blocked && goes_on && elsewhere.await.unwrap().is_ok(), "{is_blocked}, {goes_on}");
+    // The worker also goes on while the next write waits for the lock.
+    let waits_aside = cluster.partition(id).read(|_| {
+        let sleeping = tokio::spawn(tokio::time::sleep(DEADLINE / 100));
+        holds(&|| sleeping.is_finished())
+    });
+    assert!(waits_aside.unwrap());
     writing.abort();
     cluster.stop().await;
 }
