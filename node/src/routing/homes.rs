@@ -6,34 +6,27 @@
 
 use super::{
     leader_lookup::LeaderLookup,
+    open_rounds::{OpenRounds, RoundKey},
     peers::{PeerError, PeerNodes},
     subscribe_rounds::SubscribeRounds,
 };
 use crate::{
     base::limits::{END_RETRY_MS, HOME_ATTEMPT_MS, HOME_DEADLINE_MS, HOME_POLL_MS, HOME_WAIT_MS, STALE_AFTER_MS},
-    home::{
-        partition::HomePartition,
-        reads::may_be_stale,
-        storage::backup_sections::BackupSections,
-        watches::{announcements, subscribe::serve_subscribes},
-    },
+    home::{partition::HomePartition, reads::may_be_stale, storage::backup_sections::BackupSections},
     wire::{
         batch::PartitionRequest,
         call::{self, Call},
         change_feed::{ChangesReply, ChangesRequest},
-        member_feed::FeedCursor,
         peer::{PeerMessage, PeerReply, PeerRequest},
         request::{HomeError, HomeReply, HomeRequest, WithToken},
         room::{RoomReply, RoomRequest},
     },
 };
-use futures::future::join_all;
 use parking_lot::Mutex;
 use rollcall_api::{FailedRequest, NotifyHome, admission::bulk, record_failed_home, record_home_wait, token_check};
 use rollcall_cluster::Role;
 use rollcall_presence::{
-    NodeInstance, NodeName, PartitionId, Rejection, RoomId, UserId, partition_of, partition_of_room,
-    restrictions::UserToken,
+    NodeName, PartitionId, Rejection, RoomId, UserId, partition_of, partition_of_room, restrictions::UserToken,
 };
 use std::{
     sync::{
@@ -53,6 +46,7 @@ pub struct Homes {
     peers: Arc<PeerNodes>,
     backup_sections: BackupSections,
     leader_lookup: LeaderLookup,
+    open_rounds: OpenRounds,
     pub(super) subscribe_rounds: SubscribeRounds,
     /// Users that this node no longer watches, until their homes are notified.
     pub(super) unsubscribes: Mutex<Vec<(PartitionId, UserId)>>,
@@ -116,6 +110,7 @@ impl Homes {
             peers,
             backup_sections: BackupSections::default(),
             leader_lookup,
+            open_rounds: OpenRounds::default(),
             subscribe_rounds: SubscribeRounds::default(),
             unsubscribes: Mutex::default(),
             queued: Mutex::default(),
@@ -331,12 +326,11 @@ impl Homes {
             Role::Leader { .. } => return to_attempt(partition.serve(request.clone()).await),
             Role::Follower { leader } => self.first_target(partition.id(), leader),
         };
-        let peer_request = PeerRequest::Home { partition: partition.id(), request: request.clone() };
         for _ in 0..HOPS_MAX {
             let Some(node) = at.take().filter(|node| *node != self.peers.this().node) else {
                 return Attempt::NoLeader;
             };
-            match self.peers.request(&node, &peer_request, tries.left(request)).await {
+            match self.request_node(&node, partition.id(), request, tries).await {
                 Ok(PeerReply::Home(reply)) => {
                     remember_leader(partition, node);
                     return to_attempt(reply);
@@ -355,6 +349,21 @@ impl Homes {
             }
         }
         Attempt::NoLeader
+    }
+
+    async fn request_node(
+        &self,
+        node: &NodeName,
+        partition: PartitionId,
+        request: &HomeRequest,
+        tries: &Attempts,
+    ) -> Result<PeerReply, PeerError> {
+        // A round has one deadline, so a request that has waited for its home stays out of it.
+        let (left, is_fresh) = (tries.left(request), tries.began.elapsed() < Duration::from_millis(HOME_POLL_MS));
+        match RoundKey::of(node, partition, request).filter(|_| is_fresh) {
+            Some(key) => Box::pin(self.open_rounds.request(&self.peers, key, request, left)).await,
+            None => self.peers.request(node, &PeerRequest::Home { partition, request: request.clone() }, left).await,
+        }
     }
 
     /// Relays the request through other nodes to `home`, which this node cannot reach: the link may be broken while both nodes are up.
@@ -434,74 +443,6 @@ impl Homes {
             }
         }
         None
-    }
-
-    /// Serves a request to a home or a replica, if this node is that.
-    pub async fn reply(&self, peer_request: PeerRequest) -> PeerReply {
-        match peer_request {
-            PeerRequest::Home { partition, request } => {
-                let Some(home) = self.partition(partition) else { return PeerReply::NotLeader { leader: None } };
-                match home.role() {
-                    Role::Leader { .. } => PeerReply::Home(home.serve(request).await),
-                    Role::Follower { leader } => PeerReply::NotLeader { leader },
-                }
-            }
-            PeerRequest::Replica { partition, request } => {
-                let home = self.partition(partition);
-                PeerReply::Home(home.map_or(Err(HomeError::NoHome), |home| home.reads.read_stale(&request)))
-            }
-            PeerRequest::Announce { partition, instance, step } => match self.partition(partition) {
-                Some(home) => announcements::handle(home, instance, step).await,
-                None => PeerReply::NotLeader { leader: None },
-            },
-            PeerRequest::Transfer { partition, last_seen } => {
-                if let Some(home) = self.partition(partition) {
-                    home.merge_last_seen(last_seen, true);
-                }
-                PeerReply::Done
-            }
-            PeerRequest::Relay { to, partition, request } => self.relayed(&to, partition, request).await,
-            PeerRequest::Section { partition, backup, ticket } => match self.partition(partition) {
-                Some(home) => self.backup_sections.read(home, backup, ticket).await,
-                None => PeerReply::NotLeader { leader: None },
-            },
-            PeerRequest::Subscribe(_) | PeerRequest::Subscribes(_) => {
-                PeerReply::Subscribed(serve_subscribes(&self.partitions, peer_request.subscribes()).await)
-            }
-            PeerRequest::FeedCursors { instance, cursors } => {
-                let checks = cursors.into_iter().map(|(id, cursor)| self.check_cursor(id, instance.clone(), cursor));
-                PeerReply::FeedCursors(join_all(checks).await)
-            }
-            PeerRequest::Report
-            | PeerRequest::History(_)
-            | PeerRequest::Details
-            | PeerRequest::Gateways
-            | PeerRequest::Top
-            | PeerRequest::Pauses { .. }
-            | PeerRequest::Rebalance(_)
-            | PeerRequest::Warnings
-            | PeerRequest::LaggingReplicas
-            | PeerRequest::Settings(_)
-            | PeerRequest::RemoveFromRoom { .. } => PeerReply::Done,
-        }
-    }
-
-    async fn check_cursor(&self, partition: PartitionId, instance: NodeInstance, cursor: FeedCursor) -> bool {
-        let Some(home) = self.partition(partition) else { return false };
-        home.member_feed.check_cursor(instance, cursor).await
-    }
-
-    /// Relays a request to `to` for a node that cannot reach it.
-    async fn relayed(&self, to: &NodeName, partition: PartitionId, request: HomeRequest) -> PeerReply {
-        let peer_request = PeerRequest::Home { partition, request };
-        if *to == self.peers.this().node {
-            return Box::pin(self.reply(peer_request)).await;
-        }
-        match self.peers.request(to, &peer_request, Duration::from_millis(HOME_ATTEMPT_MS)).await {
-            Ok(reply) => reply,
-            Err(PeerError::NoResponse) => PeerReply::Home(Err(HomeError::OutcomeUnknown)),
-            Err(PeerError::Unreachable | PeerError::Busy) => PeerReply::NotLeader { leader: None },
-        }
     }
 
     /// Sends the home of `user` a request that needs no response. It is lost if the home cannot be reached.

@@ -17,6 +17,7 @@ use super::{
     stats::{GatewayReport, HistoryRequest, NodeDetails, PointsByNode},
     top::TopReport,
 };
+use crate::base::limits::OPENS_PER_REQUEST;
 use bincode::{Decode, Encode};
 use rollcall_cluster::backup::BackupPage;
 use rollcall_presence::{NodeInstance, NodeName, PartitionId, RoomId, SessionId, UnixMs, UserId, codec};
@@ -132,6 +133,13 @@ pub enum PeerRequest {
     Rebalance(RebalanceShare),
     /// The node's largest sources of load.
     Top,
+    /// Like `Home`, for the opens of several connections.
+    Opens {
+        /// The partition.
+        partition: PartitionId,
+        /// The requests.
+        requests: Vec<HomeRequest>,
+    },
 }
 
 impl PeerRequest {
@@ -278,6 +286,8 @@ pub enum PeerReply {
     Rebalancing(u64),
     /// To `Top`.
     Top(TopReport),
+    /// To `Opens`, in request order.
+    Opened(Vec<Result<HomeReply, HomeError>>),
 }
 
 /// What a node reports about itself.
@@ -396,7 +406,7 @@ fn decode_envelope<T: Decode<()>>(kind: EnvelopeKind, bytes: &[u8]) -> Option<T>
 }
 
 fn reject_oversized<T>() -> Option<T> {
-    tracing::warn!("received a peer message with too many subjects");
+    tracing::warn!("received a peer message with too many items");
     None
 }
 
@@ -412,6 +422,7 @@ pub fn decode_request(bytes: &[u8]) -> Option<PeerRequest> {
     match decode_envelope(EnvelopeKind::Request, bytes)? {
         PeerRequest::Subscribe(subscribe) if !batch::fits(&subscribe.partitions) => reject_oversized(),
         PeerRequest::Subscribes(subscribes) if !batch::fits(&subscribes) => reject_oversized(),
+        PeerRequest::Opens { requests, .. } if requests.len() > OPENS_PER_REQUEST => reject_oversized(),
         request => Some(request),
     }
 }

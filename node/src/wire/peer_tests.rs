@@ -592,3 +592,16 @@ fn rebalances_keep_their_bytes() {
     check(PeerRequest::Rebalance(crate::wire::rebalance::RebalanceShare { mean: 2, per_tick: 3 }), "160203");
     check(PeerReply::Rebalancing(4), "1504");
 }
+
+#[test]
+fn shared_opens_have_pinned_bytes_and_a_size_limit() {
+    let at = rollcall_presence::ConnectionRef { instance: leader_term().instance, number: 6 };
+    let open =
+        crate::wire::request::Open { user: user("a"), at, wanted: None, follow: true, track: false, intent: None };
+    let open = HomeRequest::Open(Box::new(open));
+    let shared = |count| PeerRequest::Opens { partition: PartitionId(5), requests: vec![open.clone(); count] };
+    check(shared(1), "1805011b0161026e31020600010000");
+    check(PeerReply::Opened(vec![Err(HomeError::Busy)]), "17010101");
+    assert!(decode_request(&encode_request(&shared(OPENS_PER_REQUEST))).is_some());
+    assert_eq!(decode_request(&encode_request(&shared(OPENS_PER_REQUEST + 1))), None);
+}

@@ -28,7 +28,7 @@ use tokio::{task::unconstrained, time::timeout};
 const HERE: usize = 2;
 
 /// The `nth` user of a partition.
-fn user_in(partition: u16, nth: usize) -> UserId {
+pub(super) fn user_in(partition: u16, nth: usize) -> UserId {
     let users = (0..).map(|n| UserId::new(&format!("user{n}")).unwrap());
     users.filter(|user| partition_of(user, PARTITIONS).0 == partition).nth(nth).unwrap()
 }

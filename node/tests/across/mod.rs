@@ -13,6 +13,7 @@ mod failing;
 mod forwarding;
 mod group_members;
 mod links;
+mod open_rounds;
 mod operating;
 mod real;
 mod rebalancing;

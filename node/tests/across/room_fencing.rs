@@ -17,7 +17,7 @@ fn listed() -> Option<RoomEntry> {
     Some(RoomEntry { state: Meta::empty(), is_listed: true })
 }
 
-async fn gateway(stage: &Stage, at: usize, resume: Option<&str>) -> ConnectedGateway {
+pub(super) async fn gateway(stage: &Stage, at: usize, resume: Option<&str>) -> ConnectedGateway {
     let request = GatewayRequest { subject: Stage::user_at(0, 0), name: None, resume: resume.map(str::to_owned) };
     stage.service(at).connect_gateway(request).await.unwrap()
 }

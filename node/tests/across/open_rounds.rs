@@ -1,0 +1,139 @@
+//! Connections that open at the same time take one request for each partition.
+
+use super::{
+    batching::user_in,
+    client::{Client, Services},
+    links::Sent,
+    room_fencing::gateway,
+    stage::{DEADLINE, Stage},
+};
+use futures::{future::join_all, poll};
+use rollcall_api::service::{ConnectedGateway, Connection, PresenceService, ServiceError, StreamRequest};
+use rollcall_node::{
+    base::limits::OPENS_PER_REQUEST,
+    wire::{peer::PeerRequest, request::HomeRequest},
+};
+use rollcall_presence::{PartitionId, UserId};
+use std::sync::Arc;
+use tokio::{task::unconstrained, time::timeout};
+
+/// The node of the connections. Partitions 0 and 3 are at home on node 0.
+const HERE: usize = 2;
+const CROWD: usize = 12;
+
+fn users_in(partition: u16, count: usize) -> Vec<UserId> {
+    Vec::from_iter((1..=count).map(|nth| user_in(partition, nth)))
+}
+
+/// The partition and the size of each request with opens that [`HERE`] has sent since the last call.
+fn take_requests(stage: &Stage) -> Vec<(u16, usize)> {
+    let size = |(_, sent)| match sent {
+        Sent::Request(request) => match *request {
+            PeerRequest::Opens { partition, requests } => Some((partition.0, requests.len())),
+            PeerRequest::Home { partition, request: HomeRequest::Open(_) } => Some((partition.0, 1)),
+            _ => None,
+        },
+        Sent::Message(_) => None,
+    };
+    let mut requests = Vec::from_iter(stage.nodes[HERE].links.sent.lock().unwrap().drain(..).filter_map(size));
+    requests.sort_unstable();
+    requests
+}
+
+async fn open(gateway: &ConnectedGateway, number: usize, user: &UserId) -> Result<Box<dyn Connection>, ServiceError> {
+    let request =
+        StreamRequest { user: user.clone(), device: None, activity: None, watch_contacts: false, setting: false };
+    Ok(unconstrained(gateway.streams.clone().open(number as i64, request)).await?.0)
+}
+
+/// A gateway that has just confirmed its epoch, so that its opens wait for nothing else.
+async fn ready_gateway(stage: &Stage) -> ConnectedGateway {
+    let gateway = gateway(stage, HERE, None).await;
+    open(&gateway, 1_000, &user_in(1, 0)).await.unwrap();
+    take_requests(stage);
+    gateway
+}
+
+async fn sessions(stage: &Stage, user: &UserId) -> Vec<String> {
+    let listed = stage.service(0).sessions(user).await.unwrap();
+    Vec::from_iter(listed.iter().map(|session| session.session.to_string()))
+}
+
+#[tokio::test(start_paused = true)]
+async fn sockets_share_a_request_once_all_nodes_can_read_it_and_each_gets_its_own_session() {
+    for (protocol, expected) in [(8, vec![(0, CROWD)]), (7, vec![(0, 1); CROWD])] {
+        let (stage, users) = (Stage::new().await, users_in(0, CROWD));
+        stage.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = protocol);
+        let clients = unconstrained(join_all(users.iter().map(|user| Client::connect(&stage, HERE, user)))).await;
+        assert_eq!(take_requests(&stage), expected, "protocol version {protocol}");
+        for (user, client) in users.iter().zip(&clients) {
+            assert_eq!(sessions(&stage, user).await, [client.welcome.session.as_ref().unwrap().to_string()]);
+        }
+        drop(clients);
+        stage.end().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_partition_that_cannot_commit_holds_no_stream_of_another_one_on_its_node() {
+    let stage = Stage::new().await;
+    let (gateway, stuck, healthy) = (ready_gateway(&stage).await, users_in(0, CROWD), users_in(3, CROWD));
+    let no_quorum = stage.group(0, &stuck[0]).proposals.lock().await;
+    let mut waiting = join_all(stuck.iter().enumerate().map(|(n, user)| open(&gateway, n, user)));
+    assert!(poll!(&mut waiting).is_pending());
+    let opening = join_all(healthy.iter().enumerate().map(|(n, user)| open(&gateway, CROWD + n, user)));
+    tokio::select! {
+        biased;
+        _ = &mut waiting => panic!("opened without a commit"),
+        opened = timeout(DEADLINE, opening) => assert!(opened.unwrap().iter().all(Result::is_ok)),
+    }
+    assert_eq!(take_requests(&stage), [(0, CROWD), (3, CROWD)]);
+    drop(no_quorum);
+    assert!(waiting.await.iter().all(Result::is_ok));
+    stage.end().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_member_of_a_round_follows_a_redirect() {
+    let stage = Stage::new().await;
+    let (gateway, users) = (ready_gateway(&stage).await, users_in(0, CROWD));
+    stage.set_known_leader(PartitionId(0), HERE, Some(1));
+    let opened = join_all(users.iter().enumerate().map(|(n, user)| open(&gateway, n, user))).await;
+    assert!(opened.iter().all(Result::is_ok));
+    assert_eq!(take_requests(&stage), [(0, CROWD); 2]);
+    for user in &users {
+        assert_eq!(sessions(&stage, user).await.len(), 1);
+    }
+    stage.end().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn opens_beyond_the_limit_of_a_request_are_not_lost() {
+    let stage = Stage::new().await;
+    let (gateway, users) = (ready_gateway(&stage).await, users_in(0, OPENS_PER_REQUEST + 1));
+    let mut opens = Vec::from_iter(users.iter().enumerate().map(|(n, user)| Box::pin(open(&gateway, n, user))));
+    for opening in &mut opens {
+        assert!(poll!(opening).is_pending());
+    }
+    assert!(join_all(opens).await.iter().all(Result::is_ok));
+    assert_eq!(take_requests(&stage), [(0, 1), (0, OPENS_PER_REQUEST)]);
+    stage.end().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_canceled_open_ends_only_the_round_of_its_own_gateway() {
+    let stage = Stage::new().await;
+    let (replaced, other, users) = (ready_gateway(&stage).await, ready_gateway(&stage).await, users_in(0, 3));
+    let mut opens = [(&replaced, 0), (&replaced, 1), (&other, 2)].map(|(of, n)| Box::pin(open(of, n, &users[n])));
+    for opening in &mut opens {
+        assert!(poll!(opening).is_pending());
+    }
+    let [first, second, unrelated] = opens;
+    drop(first);
+    assert!(timeout(DEADLINE, second).await.unwrap().is_err());
+    unrelated.await.unwrap();
+    assert_eq!(take_requests(&stage), [(0, 1)]);
+    assert!(sessions(&stage, &users[1]).await.is_empty());
+    open(&replaced, 1, &users[1]).await.expect("the next round begins anew");
+    stage.end().await;
+}
