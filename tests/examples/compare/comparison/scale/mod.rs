@@ -212,8 +212,8 @@ struct StormOptions {
     /// How patient clients retry, separated by commas. Each storm runs once for each [default: mixed]
     #[arg(long, value_enum, value_delimiter = ',')]
     backoffs: Option<Vec<RetryPolicy>>,
-    /// The share of the clients that never returns from a storm. 0 skips the wait for their grace period, and 100 runs only one storm
-    #[arg(long, default_value_t = 1, value_parser = value_parser!(u8).range(..=100))]
+    /// The share of the clients that never returns from a storm. 0 skips the wait for their grace period
+    #[arg(long, default_value_t = 1, value_parser = value_parser!(u8).range(..100))]
     leaving_percent: u8,
     /// Processes that hold the sockets of `storm` [default: one for every 18000]
     #[arg(long, value_parser = value_parser!(u8).range(1..))]
@@ -271,6 +271,8 @@ enum StormKind {
     OneCore,
     /// All nodes are killed, and started 30 s later
     Outage,
+    /// No client returns, and all sessions expire. It is the last storm
+    NoReturn,
 }
 
 #[derive(Debug, Args)]

@@ -205,11 +205,13 @@ impl Run<'_> {
             ClientKind::Patient => format!("{kind:?}, {policy:?}"),
         };
         self.cluster.until_settled(Instant::now(), deadline).await.expect("the cluster did not settle");
-        let gone = self.online * usize::from(100 - plan.scale.storm.leaving_percent) / 100..self.online;
+        let leaving_percent = if kind == StormKind::NoReturn { 100 } else { plan.scale.storm.leaving_percent };
+        let gone = self.online * usize::from(100 - leaving_percent) / 100..self.online;
         let target =
             |limit| if matches!(kind, StormKind::Spread | StormKind::AtOnce) { AtMost(limit) } else { Target::None };
         let (back_target, write_target) =
             if self.online <= SOCKETS { (target(15.0), target(1.0)) } else { (target(300.0), Target::None) };
+        let elections = if kind == StormKind::NoReturn { AtMost(0.0) } else { target(0.0) };
         let spread = if matches!(kind, StormKind::Spread | StormKind::Outage) { JITTER } else { Duration::ZERO };
         limit_cores(&self.cluster, if kind == StormKind::OneCore { 1 } else { usize::MAX });
         let (phase, started, started_ms) = (self.cluster.start_phase().await, Instant::now(), now_ms());
@@ -254,7 +256,7 @@ impl Run<'_> {
             self.generators = Generators::default();
         }
         if kind != StormKind::Outage {
-            self.cluster.end_phase(phase, &name, [write_target, target(0.0)], self.results).await;
+            self.cluster.end_phase(phase, &name, [write_target, elections], self.results).await;
         }
         back?;
         let once = changed_once(&self.cluster, &gone, started_ms, "offline").await;
