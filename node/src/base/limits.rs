@@ -83,7 +83,7 @@ pub const UNWATCHES_PER_TICK: usize = 3_000;
 pub const UNWATCH_BACKLOG_MAX: usize = 1_000_000;
 /// The most contacts that come with the response that opens a session. They take memory until the snapshot has its turn.
 pub const CONTACTS_WITH_OPEN_MAX: usize = 200;
-/// Connections that are opened with one request. With that many contacts each, its response takes half of a peer message at most.
+/// Connections that are opened with one request. Its response fits a peer message, even with that many contacts each.
 pub const OPENS_PER_REQUEST: usize = 64;
 /// How many grace periods a pause outlasts its cause: 60 s by default, the longest backoff of a client.
 pub const GRACE_PAUSE_PERIODS: u64 = 4;

@@ -27,7 +27,6 @@ impl Homes {
                 Err(leader) => PeerReply::NotLeader { leader },
             },
             PeerRequest::Opens { partition, requests } => match self.led(partition) {
-                // In one task, so that their commands reach the log together.
                 Ok(home) => PeerReply::Opened(join_all(requests.into_iter().map(|open| home.serve(open))).await),
                 Err(leader) => PeerReply::NotLeader { leader },
             },

@@ -8,12 +8,17 @@ use super::{
     stage::{DEADLINE, Stage},
 };
 use futures::{future::join_all, poll};
-use rollcall_api::service::{ConnectedGateway, Connection, PresenceService, ServiceError, StreamRequest};
+use rollcall_api::service::{
+    ConnectRequest, ConnectedGateway, Connection, GroupScope, NewSession, PresenceService, ServiceError, StreamRequest,
+};
 use rollcall_node::{
     base::limits::OPENS_PER_REQUEST,
     wire::{peer::PeerRequest, request::HomeRequest},
 };
-use rollcall_presence::{PartitionId, UserId};
+use rollcall_presence::{
+    Activity, Device, Intent, PartitionId, UserId, Viewer,
+    restrictions::{Denial, RestrictionChange, UserToken},
+};
 use std::sync::Arc;
 use tokio::{task::unconstrained, time::timeout};
 
@@ -121,19 +126,58 @@ async fn opens_beyond_the_limit_of_a_request_are_not_lost() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_canceled_open_ends_only_the_round_of_its_own_gateway() {
+async fn a_banned_member_is_rejected_and_the_others_connect() {
+    let (stage, users) = (Stage::new().await, users_in(0, 4));
+    stage.write(0, &users[1], Intent::Restrict(RestrictionChange::Ban(None))).await.unwrap();
+    let connect = |user: &UserId| {
+        stage.service(HERE).connect(ConnectRequest {
+            token: Some(UserToken { user: user.clone(), issued_at: None }),
+            viewer: Viewer { user: user.clone(), service: false },
+            session: Some(NewSession { activity: Activity::Active, device: Device::unknown(), resume: None }),
+            group_scope: GroupScope::All,
+            watch_contacts: false,
+            setting: false,
+        })
+    };
+    let connected = unconstrained(join_all(users.iter().map(connect))).await;
+    assert_eq!(take_requests(&stage), [(0, users.len())]);
+    assert_eq!(Vec::from_iter(connected.iter().map(Result::is_ok)), [true, false, true, true]);
+    assert!(matches!(connected[1], Err(ServiceError::Denied(Denial::Banned))));
+    drop(connected);
+    stage.end().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_canceled_member_is_left_out_of_its_round() {
     let stage = Stage::new().await;
-    let (replaced, other, users) = (ready_gateway(&stage).await, ready_gateway(&stage).await, users_in(0, 3));
-    let mut opens = [(&replaced, 0), (&replaced, 1), (&other, 2)].map(|(of, n)| Box::pin(open(of, n, &users[n])));
+    let (gateway, users) = (ready_gateway(&stage).await, users_in(0, 3));
+    let mut opens = Vec::from_iter(users.iter().enumerate().map(|(n, user)| Box::pin(open(&gateway, n, user))));
     for opening in &mut opens {
         assert!(poll!(opening).is_pending());
     }
-    let [first, second, unrelated] = opens;
+    drop(opens.remove(1));
+    assert!(join_all(opens).await.iter().all(Result::is_ok));
+    assert_eq!(take_requests(&stage), [(0, 2)]);
+    assert!(sessions(&stage, &users[1]).await.is_empty());
+    stage.end().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_canceled_first_member_ends_only_the_round_of_its_own_gateway_connection() {
+    let stage = Stage::new().await;
+    let (replaced, users) = (ready_gateway(&stage).await, users_in(0, 3));
+    let resumed = gateway(&stage, HERE, Some(&replaced.resume)).await;
+    open(&resumed, 1_000, &user_in(1, 0)).await.unwrap();
+    take_requests(&stage);
+    let mut opens = [(&replaced, 0), (&replaced, 1), (&resumed, 2)].map(|(of, n)| Box::pin(open(of, n, &users[n])));
+    for opening in &mut opens {
+        assert!(poll!(opening).is_pending());
+    }
+    let [first, second, newer] = opens;
     drop(first);
     assert!(timeout(DEADLINE, second).await.unwrap().is_err());
-    unrelated.await.unwrap();
+    newer.await.unwrap();
     assert_eq!(take_requests(&stage), [(0, 1)]);
     assert!(sessions(&stage, &users[1]).await.is_empty());
-    open(&replaced, 1, &users[1]).await.expect("the next round begins anew");
     stage.end().await;
 }
