@@ -271,7 +271,7 @@ enum StormKind {
     OneCore,
     /// All nodes are killed, and started 30 s later
     Outage,
-    /// No client returns, and all sessions expire. It is the last storm
+    /// No client returns, and all sessions expire. It runs after the others
     NoReturn,
 }
 

@@ -85,9 +85,11 @@ pub(in super::super) async fn measure(plan: &Plan, results: &mut Results) {
         return;
     }
     run.cluster.start_probe(plan.scale.partitions);
-    for kind in &options.storms {
+    let mut storms = options.storms.clone();
+    storms.sort_by_key(|kind| *kind == StormKind::NoReturn);
+    for kind in storms {
         for policy in options.backoffs.as_deref().unwrap_or(&[RetryPolicy::Mixed]) {
-            if run.storm(*kind, *policy).await.is_none() || run.online == 0 {
+            if run.storm(kind, *policy).await.is_none() || run.online == 0 {
                 return;
             }
         }
@@ -208,10 +210,9 @@ impl Run<'_> {
         let leaving_percent = if kind == StormKind::NoReturn { 100 } else { plan.scale.storm.leaving_percent };
         let gone = self.online * usize::from(100 - leaving_percent) / 100..self.online;
         let target =
-            |limit| if matches!(kind, StormKind::Spread | StormKind::AtOnce) { AtMost(limit) } else { Target::None };
+            |limit| if matches!(kind, StormKind::OneCore | StormKind::Outage) { Target::None } else { AtMost(limit) };
         let (back_target, write_target) =
             if self.online <= SOCKETS { (target(15.0), target(1.0)) } else { (target(300.0), Target::None) };
-        let elections = if kind == StormKind::NoReturn { AtMost(0.0) } else { target(0.0) };
         let spread = if matches!(kind, StormKind::Spread | StormKind::Outage) { JITTER } else { Duration::ZERO };
         limit_cores(&self.cluster, if kind == StormKind::OneCore { 1 } else { usize::MAX });
         let (phase, started, started_ms) = (self.cluster.start_phase().await, Instant::now(), now_ms());
@@ -256,7 +257,7 @@ impl Run<'_> {
             self.generators = Generators::default();
         }
         if kind != StormKind::Outage {
-            self.cluster.end_phase(phase, &name, [write_target, elections], self.results).await;
+            self.cluster.end_phase(phase, &name, [write_target, target(0.0)], self.results).await;
         }
         back?;
         let once = changed_once(&self.cluster, &gone, started_ms, "offline").await;
