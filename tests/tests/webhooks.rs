@@ -115,9 +115,11 @@ async fn a_receiver_that_fails_now_and_then_ends_with_what_the_homes_hold() {
 
 #[tokio::test]
 async fn what_was_not_taken_is_sent_again_under_the_same_id() {
-    let fails = Arc::new(AtomicBool::new(false));
-    let failing = fails.clone();
-    let receiver = Receiver::start(move |_, _| !failing.swap(false, Ordering::SeqCst)).await;
+    // Chosen by its text, because an earlier state may be delivered more than once.
+    let has_failed = AtomicBool::new(false);
+    let receiver =
+        Receiver::start(move |_, body| !body.to_string().contains("again") || has_failed.swap(true, Ordering::SeqCst))
+            .await;
     let folder = tempfile::tempdir().expect("a folder");
     let server = Server::launch().set("webhooks", only_webhook(&receiver, folder.path())).start();
     let alice = server.client("alice", "user");
@@ -131,7 +133,6 @@ async fn what_was_not_taken_is_sent_again_under_the_same_id() {
         is_told.then_some(())
     })
     .await;
-    fails.store(true, Ordering::SeqCst);
     alice.set_status(json!({"status": "away", "text": "again"})).await;
     let [first, second] = eventually_within(PATIENCE, "a request that was repeated", async || {
         let posted = receiver.posted();
