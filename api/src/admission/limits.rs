@@ -10,7 +10,7 @@ pub const FAILOVER_MS: u64 = 2_000;
 pub const ISOLATED_PERMITS: usize = 4;
 /// How long the others wait for that, ms: as long as a request waits for a home.
 pub const ISOLATED_WAIT_MS: u64 = 3_000;
-/// The most turns that a connection takes while it subscribes. With 100 contacts on disk each, all turns are about 100 ms of work.
+/// The most turns that a connection takes while it subscribes. With 100 contacts on disk each, all turns are about 200 ms of work.
 pub const SUBSCRIBE_TURNS: usize = 6;
 /// The users of a subscribe that count as one turn. They cost less than opening a session, unless they are on disk.
 pub const SUBJECTS_PER_TURN: usize = 24;
@@ -32,5 +32,5 @@ pub const SUBSCRIBE_TURN_WAIT_MS: u64 = 20_000;
 pub const OVERLOAD_WAIT_MS: u64 = 1_000;
 /// The openings in flight from which a slow resume counts as overload. With fewer, the cause is a slow disk or link.
 pub const OVERLOAD_OPENINGS_MIN: u32 = 16;
-/// How long connections keep their turns while a partition is lost, ms. Each worker then still starts 32 subscribes a second.
+/// How long connections keep their turns while a partition is lost, ms. Each worker then still starts over 32 subscribes a second.
 pub const TURN_STALL_MS: u64 = 250;

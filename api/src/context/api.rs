@@ -138,7 +138,7 @@ impl Api {
             options,
             cors,
             streams: Streams::default(),
-            socket_writers: SocketWriters::default(),
+            socket_writers: SocketWriters::new(),
             admission: Admission::new(),
             rates,
             trusted_proxies,

@@ -25,9 +25,9 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-/// How many connections a writer serves before it yields to other tasks: about a third of a millisecond, and well below the
-/// number of reads and writes that tokio lets a task do at a time.
-const YIELD_EVERY: usize = 32;
+/// How many connections a writer serves before it yields to other tasks: about a sixth of a millisecond. With more, a saturated
+/// node spends its time on smaller frames.
+const YIELD_EVERY: usize = 16;
 
 /// A connection that a socket writer serves.
 pub(crate) trait Flush: Debug + Send + Sync {
@@ -36,8 +36,9 @@ pub(crate) trait Flush: Debug + Send + Sync {
 }
 
 /// The socket writers of a node. They start with the first connection, and stop when this is dropped.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct SocketWriters {
+    runtime: Option<Handle>,
     all: OnceLock<Vec<SocketWriter>>,
     next: AtomicUsize,
 }
@@ -49,13 +50,22 @@ struct SocketWriter {
 }
 
 impl SocketWriters {
+    /// They will run in the current runtime, if there is one, and not in that of the connections. Beside the tasks that publish changes,
+    /// they yield to those, and so fill larger frames under load.
+    pub(crate) fn new() -> Self {
+        Self { runtime: Handle::try_current().ok(), all: OnceLock::new(), next: AtomicUsize::new(0) }
+    }
+
     /// The queue of the writer that is assigned to a new connection. Call it within a Tokio runtime.
     pub(crate) fn queue(&self) -> Arc<WriteQueue> {
-        let begin = |_| {
-            let queue = Arc::<WriteQueue>::default();
-            SocketWriter { task: tokio::spawn(queue.clone().run()), queue }
-        };
-        let all = self.all.get_or_init(|| (0..Handle::current().metrics().num_workers()).map(begin).collect());
+        let all = self.all.get_or_init(|| {
+            let runtime = self.runtime.clone().unwrap_or_else(Handle::current);
+            let begin = |_| {
+                let queue = Arc::<WriteQueue>::default();
+                SocketWriter { task: runtime.spawn(queue.clone().run()), queue }
+            };
+            (0..runtime.metrics().num_workers()).map(begin).collect()
+        });
         let next = self.next.fetch_add(1, Relaxed);
         all[next % all.len()].queue.clone()
     }

@@ -71,8 +71,8 @@ pub const PEER_REQUESTS_MAX: usize = 8_192;
 /// 16 MiB of responses wait. Further subscribes wait in order, for as long as the peer responds. A connection has at most two watches in
 /// flight, and new connections are rejected or held once `limits.connects_in_flight` of them wait.
 pub const PEER_SUBJECTS_MAX: usize = 4_000;
-/// Sessions that are opened at once, for each worker thread: about 20 ms of work, which Raft and writes may have to wait for.
-pub const TURNS_PER_WORKER: usize = 96;
+/// Sessions that are opened at once, for each worker thread: about 40 ms of work, which writes may have to wait for.
+pub const TURNS_PER_WORKER: usize = 192;
 /// A tick that is later than this shows that the node is short of CPU time, ms. A Raft heartbeat has 400 ms for about eight such waits.
 pub const TICK_LAG_MAX_MS: u64 = 50;
 /// How long after its opening a connection's watches count as its snapshot, ms. Clients restore them at once.
@@ -364,3 +364,5 @@ pub const PROFILE_READ_CONCURRENCY: usize = 64;
 pub const IDLE_THREAD_MS: u64 = 100;
 /// Threads for blocking work under `RLIMIT_DATA`, which counts about 4 MB for the stack and the heap pages of each.
 pub const BLOCKING_THREADS_WITH_DATA_LIMIT: usize = 6;
+/// The same for the runtime of client connections, which reads the disk only for homes on this node.
+pub const CLIENT_BLOCKING_THREADS_WITH_DATA_LIMIT: usize = 2;

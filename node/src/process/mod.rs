@@ -20,6 +20,7 @@ pub mod playground;
 mod pressure_warnings;
 pub mod reload;
 mod restart_required;
+mod runtimes;
 pub mod serve;
 pub mod service;
 mod signals;

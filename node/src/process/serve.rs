@@ -33,16 +33,17 @@ use rollcall_cluster::{Cluster, Environment, Options, TlsPem, spawn_critical, sp
 use rollcall_config::Settings;
 use rollcall_presence::{NodeName, ZoneName};
 use std::{convert::Infallible, io, net::SocketAddr, sync::Arc, time::Duration};
-use tokio::{net::TcpListener, sync::watch, task::JoinHandle};
+use tokio::{net::TcpListener, runtime::Handle, sync::watch, task::JoinHandle};
 
-/// Serves until it receives a stop signal, and prints where it listens. SIGHUP makes it read `source` again.
+/// Serves until it receives a stop signal, and prints where it listens. SIGHUP makes it read `source` again. Client connections run
+/// in the runtime `clients`.
 ///
 /// # Errors
 /// [`ServeError`]: the node never started to serve.
-pub async fn run(settings: Settings, source: SettingsSource) -> Result<(), ServeError> {
+pub async fn run(settings: Settings, source: SettingsSource, clients: Handle) -> Result<(), ServeError> {
     let signals::Signals { mut stop, reload } = signals::listen().map_err(ServeError::Signals)?;
     let started = tokio::select! {
-        started = start_from(settings, source.triggered_by(reload), Environment::default()) => started?,
+        started = start_from(settings, source.triggered_by(reload), Environment::default(), clients) => started?,
         _ = stop.changed() => return Ok(()),
     };
     tokio::select! {
@@ -83,7 +84,7 @@ pub async fn start(settings: Settings) -> Result<RunningNode, ServeError> {
 /// [`ServeError`].
 pub async fn start_within(settings: Settings, surroundings: Environment) -> Result<RunningNode, ServeError> {
     let source = SettingsSource::fixed(settings.clone());
-    start_from(settings, source, surroundings).await
+    start_from(settings, source, surroundings, Handle::current()).await
 }
 
 /// Checks that the keys and certificates that the settings name can be used. Creates none. Returns what a start would warn of.
@@ -163,10 +164,11 @@ impl Secrets {
     }
 }
 
-async fn start_from(
+pub(super) async fn start_from(
     mut settings: Settings,
     source: SettingsSource,
     surroundings: Environment,
+    clients: Handle,
 ) -> Result<RunningNode, ServeError> {
     let name = NodeName::new(&settings.node.name)?;
     let started = settings.clone();
@@ -177,7 +179,7 @@ async fn start_from(
     secret_files::warn_if_exposed(&settings);
     let Secrets { keys, cluster_keys, certificates, peer_tls, in_use, webhooks, seen } =
         Secrets::read_or_create(&settings, &source)?;
-    let (listener, http, ops) = listeners(&settings).await?;
+    let (listener, http, ops) = listeners(&settings, &clients).await?;
     let advertised = settings.http.advertise.clone().unwrap_or_else(|| http.clone());
     let options = options(&settings, name.clone(), advertised, &cluster_keys, peer_tls).await?;
     for weakness in cluster_key::weaknesses(&settings, &cluster_keys, options.peer_listen) {
@@ -198,7 +200,10 @@ async fn start_from(
         let server = rollcall_api::serve_ops(ops, api.clone(), until(stopped.clone()));
         serving.push(spawn_critical("serving health checks and metrics", vital, server));
     }
-    serving.push(spawn_critical("serving clients", vital, rollcall_api::serve(listener, api.clone(), until(stopped))));
+    serving.push({
+        let _in_runtime = clients.enter();
+        spawn_critical("serving clients", vital, rollcall_api::serve(listener, api.clone(), until(stopped)))
+    });
     let config = source.file().map(ToOwned::to_owned);
     let reloading = Reloader {
         source,
@@ -306,18 +311,23 @@ async fn resolve(address: &str) -> Result<SocketAddr, ServeError> {
 }
 
 /// The socket for clients with its address, and that for operators if they have one of their own.
-async fn listeners(settings: &Settings) -> Result<(TcpListener, String, Option<TcpListener>), ServeError> {
-    let clients = listen(&settings.http.listen).await?;
+async fn listeners(
+    settings: &Settings,
+    client_runtime: &Handle,
+) -> Result<(TcpListener, String, Option<TcpListener>), ServeError> {
+    let clients = listen(&settings.http.listen, client_runtime).await?;
     let http = clients.local_addr().map_or_else(|_| settings.http.listen.clone(), |a| a.to_string());
     Ok(match &settings.http.ops_listen {
-        Some(address) => (clients, http, Some(listen(address).await?)),
+        Some(address) => (clients, http, Some(listen(address, &Handle::current()).await?)),
         None => (clients, http, None),
     })
 }
 
-async fn listen(address: &str) -> Result<TcpListener, ServeError> {
+async fn listen(address: &str, runtime: &Handle) -> Result<TcpListener, ServeError> {
     let failed = |source| ServeError::Listen { address: address.to_owned(), source };
-    rollcall_api::bind(resolve(address).await?).map_err(failed)
+    let resolved = resolve(address).await?;
+    let _in_runtime = runtime.enter();
+    rollcall_api::bind(resolved).map_err(failed)
 }
 
 async fn options(

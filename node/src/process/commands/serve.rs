@@ -2,21 +2,17 @@
 //!
 //! Owns the options that are settings. Their values override the environment and the settings file.
 
-use crate::{
-    base::limits::{BLOCKING_THREADS_WITH_DATA_LIMIT, IDLE_THREAD_MS},
-    process::{
-        data_dir, logging,
-        reload::SettingsSource,
-        serve::{self, ServeError},
-    },
+use crate::process::{
+    data_dir, logging,
+    reload::SettingsSource,
+    runtimes::Runtimes,
+    serve::{self, ServeError},
 };
 use clap::{Args, builder::NonEmptyStringValueParser};
 use rollcall_config::{LoadError, Loaded, LogFormat, Override, load::EXAMPLES_KEY_VARIABLE};
-use rustix::process::{Resource, getrlimit};
 use std::{
     io::{self, Write as _},
     path::PathBuf,
-    time::Duration,
 };
 use tracing_subscriber::filter::ParseError;
 
@@ -138,15 +134,6 @@ pub fn run(options: &ServeOptions) -> Result<(), ServeCommandError> {
     serve(options, loaded).map_err(|error| error.log_as(format))
 }
 
-fn runtime_builder() -> tokio::runtime::Builder {
-    let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    runtime.thread_keep_alive(Duration::from_millis(IDLE_THREAD_MS));
-    if getrlimit(Resource::Data).current.is_some() {
-        runtime.max_blocking_threads(BLOCKING_THREADS_WITH_DATA_LIMIT);
-    }
-    runtime
-}
-
 fn serve(options: &ServeOptions, loaded: Loaded) -> Result<(), ServeCommandError> {
     data_dir::set_private_umask();
     if std::env::var_os(EXAMPLES_KEY_VARIABLE).is_some() && loaded.settings.auth.key_file.is_none() {
@@ -156,33 +143,13 @@ fn serve(options: &ServeOptions, loaded: Loaded) -> Result<(), ServeCommandError
     }
     let again = options.clone();
     let source = SettingsSource::new(options.config.clone(), move || load(&again).map(|loaded| loaded.settings));
-    let runtime = runtime_builder().enable_all().build().map_err(ServeCommandError::Threads)?;
-    let outcome = runtime.block_on(serve::run(loaded.settings, source));
-    // Doesn't wait for blocking tasks, such as a slow name lookup.
-    runtime.shutdown_background();
-    Ok(outcome?)
+    let runtimes = Runtimes::new().map_err(ServeCommandError::Threads)?;
+    Ok(runtimes.run(|clients| serve::run(loaded.settings, source, clients))?)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::{Arc, Barrier, mpsc};
-
-    #[test]
-    fn occasional_blocking_work_does_not_keep_the_threads_of_a_burst_alive() {
-        const BURST: usize = 32;
-        let (stop, stopped) = mpsc::channel();
-        let runtime =
-            runtime_builder().max_blocking_threads(BURST).on_thread_stop(move || _ = stop.send(())).build().unwrap();
-        for barrier in std::iter::repeat_n(Arc::new(Barrier::new(BURST)), BURST) {
-            runtime.spawn_blocking(move || barrier.wait());
-        }
-        let ended = (0..600).filter(|_| {
-            runtime.spawn_blocking(|| ());
-            stopped.recv_timeout(Duration::from_millis(50)).is_ok()
-        });
-        assert_eq!(ended.take(BURST / 2).count(), BURST / 2);
-    }
 
     #[test]
     fn each_option_is_a_setting_that_exists() {
