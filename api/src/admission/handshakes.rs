@@ -30,8 +30,8 @@ const HANDSHAKES_PER_WORKER: usize = 16;
 const OLDEST_EVERY: u64 = 64;
 /// Handshakes that may wait on a full node. Further ones are closed, so that descriptors remain for health checks.
 const WAITING_WHEN_FULL_MAX: u64 = 256;
-/// The longest deferral if as many wait as were served meanwhile: three times what the queue needs, since most clients are between attempts.
-const DEFERRAL: Duration = Duration::from_millis(3 * DEFER_AFTER_MS);
+/// The longest deferral if as many wait as were served meanwhile: twice what the queue needs, since other clients are between attempts.
+const DEFERRAL: Duration = Duration::from_millis(2 * DEFER_AFTER_MS);
 
 /// What becomes of a handshake that has waited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
