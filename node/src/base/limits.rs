@@ -362,7 +362,9 @@ pub const PROFILE_READ_CONCURRENCY: usize = 64;
 /// How long a thread for blocking work may be idle, ms. Idle threads take turns as workers, and each then keeps megabytes of partly used heap
 /// pages until it ends. With tokio's 10 s, periodic reads from the disk keep every thread of a past burst alive.
 pub const IDLE_THREAD_MS: u64 = 100;
-/// Threads for blocking work under `RLIMIT_DATA`, which counts about 4 MB for the stack and the heap pages of each.
+/// A runtime's threads for blocking work under `RLIMIT_DATA`, which counts about 4 MB for the stack and the heap pages of each.
 pub const BLOCKING_THREADS_WITH_DATA_LIMIT: usize = 6;
-/// The same for the runtime of client connections, which reads the disk only for homes on this node.
-pub const CLIENT_BLOCKING_THREADS_WITH_DATA_LIMIT: usize = 2;
+/// How often the runtime of the client connections shows that it is running, ms. Each time wakes a thread of an idle node.
+pub const CLIENT_PROBE_MS: u64 = 200;
+/// How long a stall of that runtime holds the timers of this node's homes, ms. Their users on other nodes must not become ghosts.
+pub const CLIENT_STALL_MAX_MS: u64 = 30_000;

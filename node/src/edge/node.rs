@@ -16,7 +16,7 @@ use super::{
 use crate::{
     base::limits::{FULL_RETRY_AFTER_MS, RETRY_AFTER_MS, TURNS_PER_WORKER},
     routing::homes::Homes,
-    time::{clock::Clock, grace_clock::GraceClock},
+    time::{client_stalls::ClientStalls, clock::Clock, grace_clock::GraceClock},
 };
 use rollcall_api::{admission::gate::Gate, service::ServiceError, warnings::Warnings};
 use rollcall_cluster::Pressure;
@@ -44,6 +44,9 @@ pub struct Node {
     pub grace: Arc<GraceClock>,
     /// The conditions that this node reports to operators.
     pub warnings: Warnings,
+    /// The runtime of Raft and the homes.
+    pub(crate) runtime: Handle,
+    pub(crate) client_stalls: ClientStalls,
     pub(crate) sync: Arc<HomeSync>,
     pub(crate) lost: LostConnections,
     pub(crate) surplus: parking_lot::Mutex<Surplus>,
@@ -83,6 +86,8 @@ impl Node {
                 clock: clock.clone(),
                 followed_max: limits.followed_groups,
             },
+            runtime: Handle::current(),
+            client_stalls: ClientStalls::default(),
             surplus: Default::default(),
             gateways: Gateways::default(),
             admission: Admission::default(),

@@ -220,7 +220,12 @@ async fn tick(node: Arc<Node>, home_sync: Arc<HomeSync>) {
         node.gate.update_partitions(|partition| home_sync.is_cut_off(partition));
         node.grace.tick(*node.homes.peers().links().reaches_majority().borrow(), node.clock.monotonic_ms());
         node.lost.report_due();
-        node.homes.partitions().iter().for_each(|p| p.guard("advancing timers", || p.tick()));
+        let is_stalled = node.client_stalls.holds_timers();
+        node.grace.set_clients_stalled(is_stalled, node.clock.monotonic_ms());
+        // The next tick of a partition is then late, which moves its deadlines.
+        if !is_stalled {
+            node.homes.partitions().iter().for_each(|p| p.guard("advancing timers", || p.tick()));
+        }
         node.homes.backup_sections().drop_idle();
         node.registry.delivered.tick(node.clock.monotonic_ms());
         node.rooms.update_members();

@@ -1,9 +1,9 @@
 //! The two Tokio runtimes of a node: one for client connections, and one for Raft, the peer links, the homes and the socket writers.
 //!
 //! A runtime has no priorities, and clients can make any number of its tasks runnable. The kernel schedules the threads of the two
-//! separately, so a heartbeat never queues behind sockets. See docs/decisions/0047-client-threads.md.
+//! separately, so Raft never queues behind connection tasks. See docs/decisions/0047-client-threads.md.
 
-use crate::base::limits::{BLOCKING_THREADS_WITH_DATA_LIMIT, CLIENT_BLOCKING_THREADS_WITH_DATA_LIMIT, IDLE_THREAD_MS};
+use crate::base::limits::{BLOCKING_THREADS_WITH_DATA_LIMIT, IDLE_THREAD_MS};
 use rustix::process::{Resource, getrlimit};
 use std::{io, time::Duration};
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -15,10 +15,7 @@ pub(super) struct Runtimes {
 
 impl Runtimes {
     pub(super) fn new() -> io::Result<Self> {
-        Ok(Self {
-            cluster: builder("rollcall-core", BLOCKING_THREADS_WITH_DATA_LIMIT).build()?,
-            clients: builder("rollcall-client", CLIENT_BLOCKING_THREADS_WITH_DATA_LIMIT).build()?,
-        })
+        Ok(Self { cluster: builder("rollcall-core").build()?, clients: builder("rollcall-client").build()? })
     }
 
     /// Runs `node` in the cluster's runtime, and passes it the one for clients.
@@ -31,11 +28,11 @@ impl Runtimes {
     }
 }
 
-fn builder(name: &str, blocking_threads_with_data_limit: usize) -> Builder {
+fn builder(name: &str) -> Builder {
     let mut runtime = Builder::new_multi_thread();
     runtime.enable_all().thread_name(name).thread_keep_alive(Duration::from_millis(IDLE_THREAD_MS));
     if getrlimit(Resource::Data).current.is_some() {
-        runtime.max_blocking_threads(blocking_threads_with_data_limit);
+        runtime.max_blocking_threads(BLOCKING_THREADS_WITH_DATA_LIMIT);
     }
     runtime
 }
@@ -43,52 +40,60 @@ fn builder(name: &str, blocking_threads_with_data_limit: usize) -> Builder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::process::{reload::SettingsSource, serve::start_from};
-    use rollcall_api::service::{PresenceService as _, ServiceError};
+    use crate::{
+        process::{reload::SettingsSource, serve::start_from},
+        time::grace_clock::Holder,
+    };
+    use parking_lot::Mutex;
+    use rollcall_api::{mint, service::PresenceService as _};
     use rollcall_cluster::Environment;
-    use rollcall_config::Settings;
+    use rollcall_config::{Scope, Settings};
     use rollcall_presence::{Intent, ManualStatus, Meta, UserId};
     use std::sync::{Arc, Barrier, mpsc};
-    use tokio::{
-        io::{AsyncReadExt as _, AsyncWriteExt as _},
-        net::TcpStream,
-        time::timeout,
-    };
+    use tokio::time::{sleep, timeout};
 
     const DEADLINE: Duration = Duration::from_secs(60);
+    const TTL_MS: u64 = 5_000;
+
+    /// Blocks all workers of a runtime until the sender is dropped.
+    fn stall(runtime: &Handle) -> mpsc::Sender<()> {
+        let (workers, (release, released)) = (runtime.metrics().num_workers(), mpsc::channel());
+        let shared = Arc::new((Barrier::new(workers + 1), Mutex::new(released)));
+        for shared in std::iter::repeat_n(shared.clone(), workers) {
+            runtime.spawn(async move { (shared.0.wait(), shared.1.lock().recv()) });
+        }
+        shared.0.wait();
+        release
+    }
 
     #[test]
-    fn writes_are_committed_while_no_thread_can_serve_a_client() {
+    fn while_no_thread_can_serve_a_client_writes_are_committed_and_no_session_expires() {
         let (folder, mut settings) = (tempfile::tempdir().unwrap(), Settings::default());
         (settings.node.data_dir, settings.cluster.partitions) = (folder.path().join("data"), 1);
         (settings.http.listen, settings.peer.listen) = ("127.0.0.1:0".into(), "127.0.0.1:0".into());
+        (settings.presence.session_ttl_ms, settings.presence.heartbeat_ms) = (TTL_MS, TTL_MS / 3);
         Runtimes::new().unwrap().run(async |clients| {
             let source = SettingsSource::fixed(settings.clone());
             let node = start_from(settings, source, Environment::default(), clients.clone()).await.unwrap();
-            let workers = clients.metrics().num_workers();
-            let barrier = Arc::new(Barrier::new(workers + 1));
-            for barrier in std::iter::repeat_n(barrier.clone(), workers) {
-                clients.spawn(async move { [barrier.wait(), barrier.wait()] });
-            }
-            barrier.wait();
-            let mut client = TcpStream::connect(node.http()).await.unwrap();
-            client.write_all(b"GET /healthz HTTP/1.1\r\nHost: node\r\n\r\n").await.unwrap();
-            let writes = async {
-                for user in (0..20).map(|n| UserId::new(&format!("user{n}")).unwrap()) {
-                    let (status, meta) = (ManualStatus::Dnd, Meta::empty());
-                    let intent = Intent::PutStatus { status, text: None, meta, expires_in_s: None };
-                    node.service().write(&user, intent, None).await?;
-                }
-                Ok::<_, ServiceError>(())
-            };
-            let (written, mut status) = (timeout(DEADLINE, writes).await, [0; 12]);
-            let early = client.try_read(&mut status);
-            barrier.wait();
-            written.unwrap().unwrap();
-            assert_eq!(early.unwrap_err().kind(), io::ErrorKind::WouldBlock);
-            timeout(DEADLINE, client.read_exact(&mut status)).await.unwrap().unwrap();
-            assert_eq!(&status, b"HTTP/1.1 200");
-            drop(client);
+            let (key, alice) =
+                (std::fs::read(folder.path().join("data/auth.key")).unwrap(), UserId::new("alice").unwrap());
+            let (clock, grace) = (&node.node().clock, &node.node().grace);
+            let token = mint(&key, &alice, &[Scope::Service], clock.unix_ms(), DEADLINE).unwrap();
+            let (http, sessions) = (reqwest::Client::new(), format!("http://{}/v1/users/alice/sessions", node.http()));
+            let opened = http.post(&sessions).bearer_auth(&token).send().await.unwrap();
+            let opened: serde_json::Value = opened.json().await.unwrap();
+            let heartbeat = http.put(format!("{sessions}/{}", opened["session"].as_str().unwrap())).bearer_auth(&token);
+
+            let (stalled, since) = (stall(&clients), clock.monotonic_ms());
+            let heartbeat = tokio::spawn(heartbeat.timeout(DEADLINE).send());
+            let (status, meta) = (ManualStatus::Dnd, Meta::empty());
+            let intent = Intent::PutStatus { status, text: None, meta, expires_in_s: None };
+            timeout(DEADLINE, node.service().write(&alice, intent, None)).await.unwrap().unwrap();
+            sleep(Duration::from_millis(TTL_MS + 2_000)).await;
+            assert!(!heartbeat.is_finished());
+            assert!(grace.elapsed(since, Holder::Current, clock.monotonic_ms()) < TTL_MS);
+            drop(stalled);
+            assert_eq!(heartbeat.await.unwrap().unwrap().status(), 204);
             node.stop().await;
         });
     }
@@ -97,11 +102,8 @@ mod tests {
     fn occasional_blocking_work_does_not_keep_the_threads_of_a_burst_alive() {
         const BURST: usize = 32;
         let (stop, stopped) = mpsc::channel();
-        let runtime = builder("test", BURST)
-            .max_blocking_threads(BURST)
-            .on_thread_stop(move || _ = stop.send(()))
-            .build()
-            .unwrap();
+        let runtime =
+            builder("test").max_blocking_threads(BURST).on_thread_stop(move || _ = stop.send(())).build().unwrap();
         for barrier in std::iter::repeat_n(Arc::new(Barrier::new(BURST)), BURST) {
             runtime.spawn_blocking(move || barrier.wait());
         }

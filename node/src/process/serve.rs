@@ -195,15 +195,7 @@ pub(super) async fn start_from(
     let api = api(&settings, sockets_max, service, &core.keys, certificates.clone());
     core.set_stats_sources(&api, webhooks.clone());
     let (stopping, stopped) = watch::channel(false);
-    let (mut serving, vital) = (Vec::new(), &core.assembled.on_fatal);
-    if let Some(ops) = ops {
-        let server = rollcall_api::serve_ops(ops, api.clone(), until(stopped.clone()));
-        serving.push(spawn_critical("serving health checks and metrics", vital, server));
-    }
-    serving.push({
-        let _in_runtime = clients.enter();
-        spawn_critical("serving clients", vital, rollcall_api::serve(listener, api.clone(), until(stopped)))
-    });
+    let (serving, vital) = (serve_in(&clients, &core, &api, listener, ops, stopped), &core.assembled.on_fatal);
     let config = source.file().map(ToOwned::to_owned);
     let reloading = Reloader {
         source,
@@ -237,6 +229,23 @@ pub(super) async fn start_from(
     core.adopt([spawn_supervised("monitoring disk space", monitor)]);
     let shutdown_delay = Duration::from_millis(settings.http.shutdown_delay_ms);
     Ok(RunningNode { http, core, api, shutdown_delay, stopping, serving })
+}
+
+/// Starts the tasks of the listeners in `runtime`, and returns them.
+fn serve_in(
+    runtime: &Handle,
+    core: &NodeCore,
+    api: &Api,
+    listener: TcpListener,
+    ops: Option<TcpListener>,
+    stopped: watch::Receiver<bool>,
+) -> Vec<JoinHandle<()>> {
+    let (_in_runtime, vital) = (runtime.enter(), &core.assembled.on_fatal);
+    core.adopt([spawn_critical("probing the runtime of clients", vital, core.node().client_stalls.clone().probe())]);
+    let ops = ops.map(|ops| rollcall_api::serve_ops(ops, api.clone(), until(stopped.clone())));
+    let mut serving = Vec::from_iter(ops.map(|ops| spawn_critical("serving health checks and metrics", vital, ops)));
+    serving.push(spawn_critical("serving clients", vital, rollcall_api::serve(listener, api.clone(), until(stopped))));
+    serving
 }
 
 fn api(
@@ -313,12 +322,12 @@ async fn resolve(address: &str) -> Result<SocketAddr, ServeError> {
 /// The socket for clients with its address, and that for operators if they have one of their own.
 async fn listeners(
     settings: &Settings,
-    client_runtime: &Handle,
+    runtime: &Handle,
 ) -> Result<(TcpListener, String, Option<TcpListener>), ServeError> {
-    let clients = listen(&settings.http.listen, client_runtime).await?;
+    let clients = listen(&settings.http.listen, runtime).await?;
     let http = clients.local_addr().map_or_else(|_| settings.http.listen.clone(), |a| a.to_string());
     Ok(match &settings.http.ops_listen {
-        Some(address) => (clients, http, Some(listen(address, &Handle::current()).await?)),
+        Some(address) => (clients, http, Some(listen(address, runtime).await?)),
         None => (clients, http, None),
     })
 }

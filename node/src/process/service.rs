@@ -419,7 +419,13 @@ impl PresenceService for NodeService {
     }
 
     async fn repair(&self, lost: &[NodeName], dry_run: bool) -> Result<RepairStatus, ServiceError> {
-        Ok(self.admin.repair(lost, dry_run).await?)
+        let mut repair = self.admin.repair(lost, dry_run);
+        // It restarts a Raft group, whose tasks must not end up in the runtime of the clients.
+        let repair = std::future::poll_fn(|cx| {
+            let _in_runtime = self.node.runtime.enter();
+            repair.as_mut().poll(cx)
+        });
+        Ok(repair.await?)
     }
 
     async fn backup(&self) -> Result<BoxStream<'static, BackupChunk>, ServiceError> {

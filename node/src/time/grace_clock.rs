@@ -56,6 +56,7 @@ struct State {
     is_starting: bool,
     was_absent: bool,
     is_first_start: bool,
+    are_clients_stalled: bool,
     without_majority_since: Option<u64>,
     /// The first generation of each node since the cluster started.
     generations: BTreeMap<NodeName, u64>,
@@ -77,7 +78,7 @@ impl State {
         let passed = now.saturating_sub(self.now);
         let mut causes = self.causes();
         // A stalled process accepts no connections either.
-        if passed > TICK_MS + TICK_LATE_MAX_MS {
+        if passed > TICK_MS + TICK_LATE_MAX_MS || self.are_clients_stalled {
             (causes.outage, causes.is_down) = (true, true);
         }
         self.was_absent |= passed > OUTAGE_MIN_MS && !self.is_starting;
@@ -149,6 +150,11 @@ impl GraceClock {
     /// Notes that this node is new. If all nodes are, there are no earlier sessions to wait for.
     pub(crate) fn set_first_start(&self) {
         self.state.lock().is_first_start = true;
+    }
+
+    /// Notes whether resumes wait unread, from `now` on.
+    pub(crate) fn set_clients_stalled(&self, is: bool, now: u64) {
+        self.at(now).are_clients_stalled = is;
     }
 
     /// Call it every [`TICK_MS`].

@@ -1,5 +1,6 @@
 //! The clocks of a node, the clock that measures grace periods, and the time zones of quiet hours.
 
+pub(crate) mod client_stalls;
 pub mod clock;
 pub mod grace_clock;
 pub(crate) mod quiet_hours;
