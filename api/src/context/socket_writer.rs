@@ -25,8 +25,8 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-/// How many connections a writer serves before it yields to other tasks: about a sixth of a millisecond. With more, a saturated
-/// node spends its time on smaller frames.
+/// How many connections a writer serves before it yields to other tasks: about a sixth of a millisecond. A larger number
+/// would let fewer changes accumulate per frame, which lowers the throughput of a saturated node.
 const YIELD_EVERY: usize = 16;
 
 /// A connection that a socket writer serves.
@@ -50,8 +50,8 @@ struct SocketWriter {
 }
 
 impl SocketWriters {
-    /// They will run in the current runtime, if there is one, and not in that of the connections. Beside the tasks that publish changes,
-    /// they yield to those, and so fill larger frames under load.
+    /// The writers will run in the current runtime, if there is one, and not in that of the connections. There they yield to the tasks
+    /// that publish changes, and so fill larger frames under load.
     pub(crate) fn new() -> Self {
         Self { runtime: Handle::try_current().ok(), all: OnceLock::new(), next: AtomicUsize::new(0) }
     }
