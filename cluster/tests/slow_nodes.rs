@@ -150,6 +150,31 @@ async fn a_node_that_reaches_no_quorum_gets_no_leadership_until_its_links_are_ba
     stage.cluster.stop_all().await;
 }
 
+/// Saturated nodes respond to heartbeats after their timeout. The followers still receive them, and have no reason to campaign.
+#[tokio::test(start_paused = true)]
+async fn responses_that_are_late_for_a_few_seconds_cause_no_election() {
+    let stage = Stage::start(|_| ()).await;
+    let terms = stage.terms();
+    for _ in 0..3 {
+        stage.separate([600; 3]);
+        sleep(Duration::from_millis(2_500)).await;
+        stage.cluster.network.heal_all();
+        stage.run(8).await;
+        assert_eq!(stage.terms(), terms);
+    }
+    stage.cluster.stop_all().await;
+}
+
+/// Such a leader has no lease, so it can neither write nor transfer its leadership.
+#[tokio::test(start_paused = true)]
+async fn a_leader_whose_responses_stay_late_is_replaced() {
+    let stage = Stage::start(|_| ()).await;
+    stage.separate([600, 600, 0]);
+    sleep(Duration::from_secs(8)).await;
+    assert_eq!(stage.led()[0], 0);
+    stage.cluster.stop_all().await;
+}
+
 /// The rows of the table in docs/operations/network.md.
 #[tokio::test(start_paused = true)]
 async fn the_documented_settings_for_three_regions_keep_all_leaders() {

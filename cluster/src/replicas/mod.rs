@@ -17,6 +17,7 @@ mod pipeline;
 pub(crate) mod placement_group;
 pub(crate) mod probation;
 pub(crate) mod proposer;
+mod quorum_loss;
 pub(crate) mod replica;
 pub(crate) mod replica_set;
 pub(crate) mod retention;

@@ -7,7 +7,7 @@
 //! Heartbeats are most of what an idle cluster costs, and a leader's lease lasts for six of them. So they are sent every 1.5 ×
 //! `cluster.heartbeat_ms`: two may still be lost, and after the loss of a node the lease ends sooner.
 
-use super::{fast_failover::campaign_if_due, replica::Replica, replica_set::ReplicaSet};
+use super::{fast_failover::campaign_if_due, quorum_loss::QuorumLoss, replica::Replica, replica_set::ReplicaSet};
 use crate::base::time::ticks::aligned_interval;
 use futures::FutureExt;
 use std::{sync::Arc, time::Duration};
@@ -27,12 +27,14 @@ pub(crate) fn heartbeat_period(heartbeat: Duration) -> Duration {
 pub(crate) async fn pace_groups(replica_set: Arc<ReplicaSet>, heartbeat: Duration, election: Duration) {
     let mut ticks = aligned_interval(heartbeat / 2);
     let mut phase = 0;
+    let mut quorum_loss = QuorumLoss::new(heartbeat_period(heartbeat), election * 2);
     loop {
         ticks.tick().await;
         phase = (phase + 1) % TICKS_PER_HEARTBEAT;
         for (_, replica) in replica_set.replicas() {
+            let is_beat = phase == 0 && quorum_loss.allows_heartbeat(&replica);
             // A heartbeat arrives at least every half of the shortest election timeout.
-            if pace(&replica, phase == 0, election * 3 / 4) {
+            if pace(&replica, is_beat, election * 3 / 4) {
                 campaign_if_due(&replica, replica_set.link(), election * 2, heartbeat);
             }
         }

@@ -105,9 +105,6 @@ pub(crate) fn config(heartbeat_ms: u64, election_ms: u64) -> Result<Arc<Config>,
         // A leader that restarted and went on in its old term would look unchanged, although it has lost its sessions.
         enable_leader_restore: Some(false),
         enable_pre_vote: Some(true),
-        // A leader without a quorum may still reach one voter whose vote the others need. That voter gives no vote while it receives a
-        // leader's heartbeats, so the leader must be silent for a while. That matters in groups of more than three voters.
-        quorum_loss_probe_interval: Some(limits::QUIET_ELECTIONS * 2 * election_ms),
         // A replica can be dropped and opened again while its leader still sends to it. Without this setting the leader would panic. A
         // voter that loses its log would be dangerous, but there is none: only replicas that are no longer members are dropped, and a
         // store that lost data does not start.

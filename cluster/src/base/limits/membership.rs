@@ -28,9 +28,9 @@ pub(crate) const QUORUM_CONTACT_MS: u64 = 2_000;
 pub(crate) const REACH_CHECK_MS: u64 = 500;
 /// How long a node may reach no majority before that counts, ms. A dropped link is back by then if the peer is.
 pub(crate) const REACH_LOST_MS: u64 = 1_000;
-/// A leader without a quorum stops its heartbeats for this many of the longest election timeouts: one for the lease of a voter that still
-/// received its heartbeats, one until that voter starts an election, and one for an election without a winner.
-pub(crate) const QUIET_ELECTIONS: u64 = 3;
+/// A leader without a quorum alternately sends and pauses its heartbeats, each for this many leases. The pause needs one for the lease of
+/// a voter that still received them, one until that voter starts an election, and one for an election without a winner.
+pub(crate) const QUORUM_LOSS_PHASE_LEASES: u32 = 3;
 /// A leader's lease in percent of the smallest promise of its voters. The rest covers clocks that run at different rates.
 pub(crate) const LEASE_PERCENT: u64 = 90;
 /// Time without a response after which a node contacts the known addresses, ms. The leader may be a node that it does not know.
