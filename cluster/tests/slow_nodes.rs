@@ -165,7 +165,7 @@ async fn responses_that_are_late_for_a_few_seconds_cause_no_election() {
     stage.cluster.stop_all().await;
 }
 
-/// Such a leader has no lease, so it can neither write nor transfer its leadership.
+/// This leader has no lease, so it can neither write nor transfer its leadership.
 #[tokio::test(start_paused = true)]
 async fn a_leader_whose_responses_stay_late_is_replaced() {
     let stage = Stage::start(|_| ()).await;

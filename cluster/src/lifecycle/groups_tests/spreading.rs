@@ -4,6 +4,7 @@ use super::*;
 use crate::{
     protocol::types::Vote,
     raft::{link::GroupNetwork, read_lease::ReadLease},
+    replicas::pacing::pace_groups,
 };
 use openraft::{
     RaftNetworkFactory,
@@ -136,11 +137,15 @@ async fn a_home_that_reaches_one_of_three_other_voters_gives_way_to_them() {
     three.nodes[&1].voters(P, &[1, 2, 3, 4]).await;
     let votes = |n: &u64| three.nodes[n].replica_set.replica(P).is_some_and(|replica| replica.may_vote());
     until("all others may vote", || [2, 3, 4].iter().all(votes)).await;
+    // Unlike openraft's heartbeats, those of `pacing` pause without a quorum.
+    let (heartbeat, election) = (Duration::from_millis(50), Duration::from_millis(three.election_ms));
+    let pacing = tokio::spawn(pace_groups(Arc::clone(&three.nodes[&1].replica_set), heartbeat, election));
     for other in [3, 4] {
         three.network.cut(&name(1), &name(other));
         three.network.cut(&name(other), &name(1));
     }
     three.home_among(&[2, 3, 4]).await;
+    pacing.abort();
     three.network.heal_all();
     three.stop().await;
 }
