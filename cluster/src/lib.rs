@@ -28,6 +28,7 @@ pub use lifecycle::fuzzing;
 pub use base::{
     atomic_file, injected,
     limits::DISK_AVAILABLE_MIN_PERCENT,
+    off_worker::off_worker,
     panics::panic_text,
     pressure::Pressure,
     tasks::{OnFatal, spawn_boxed, spawn_critical, spawn_supervised},

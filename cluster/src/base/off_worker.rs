@@ -13,8 +13,8 @@ thread_local! {
 static IS_OFF_WORKER: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Runs `work`, which may block. A nested call costs nothing. A runtime with one thread, as in the simulation, just runs it.
-pub(crate) fn off_worker<T>(work: impl FnOnce() -> T) -> T {
+/// Runs `work`, which may block or take long. A nested call costs nothing. A runtime with one thread, as in the simulation, just runs it.
+pub fn off_worker<T>(work: impl FnOnce() -> T) -> T {
     let (mut work, mut result) = (Some(work), None);
     run_off_worker(&mut || result = work.take().map(|work| work()));
     result.unwrap_or_else(|| unreachable!("the work runs exactly once"))

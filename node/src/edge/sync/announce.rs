@@ -2,6 +2,8 @@
 //!
 //! A resumed announcement names the watched users without their viewers, and the home checks only those that have changed since the
 //! resume point. A full announcement has every permission checked. It is the fallback if there is no point, or the home cannot use it.
+//!
+//! Passes over all of a partition's connections and watches run off the workers, which Raft needs most during a failover.
 
 use super::{
     driver::{HomeLost, HomeSync},
@@ -29,6 +31,7 @@ use crate::{
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rollcall_api::service::GoodbyeReason;
+use rollcall_cluster::off_worker;
 use rollcall_presence::{ConnectionRef, PartitionId, UserId, visibility::viewer_allows};
 use std::sync::{Arc, atomic::Ordering};
 
@@ -49,8 +52,9 @@ struct Announcing<'a> {
 impl Announcing<'_> {
     /// Announces everything. Returns the number from which on connections are not included.
     async fn in_full(&mut self) -> Result<u64, HomeLost> {
-        let PartitionConnections { connections, below } = self.sync.registry.of_partition(self.partition);
-        let subjects = self.sync.registry.subjects().of_partition(self.partition);
+        let registry = &self.sync.registry;
+        let (PartitionConnections { connections, below }, subjects) =
+            off_worker(|| (registry.of_partition(self.partition), registry.subjects().of_partition(self.partition)));
         for connections in connections.chunks(ENTRIES_PER_PAGE) {
             self.send_pages(vec![connection_page(connections)]).await?;
         }
@@ -60,7 +64,8 @@ impl Announcing<'_> {
 
     /// The same from a resume point; `None` if the home cannot resume from it.
     async fn resume(&mut self, from: ResumePoint) -> Result<Option<u64>, HomeLost> {
-        let Resumption { pages, mut recheck, below } = self.sync.registry.resumption(self.partition, from);
+        let Resumption { pages, mut recheck, below } =
+            off_worker(|| self.sync.registry.resumption(self.partition, from));
         for page in pages {
             self.note_sent(&page.connections, page.subjects.iter().map(|entry| &entry.user));
             let step = AnnouncementStep::Resume(self.leader_term.clone(), page);
@@ -176,7 +181,7 @@ impl HomeSync {
                 (announcing.in_full().await?, &self.full_announcements)
             }
         };
-        announcing.withdraw_ended();
+        off_worker(|| announcing.withdraw_ended());
         let Announcing { leader_term, stale, left, .. } = announcing;
         let PeerReply::Done = self.send_step(partition, AnnouncementStep::End(leader_term.clone(), below)).await?
         else {
@@ -184,9 +189,9 @@ impl HomeSync {
         };
         self.announce_rooms(partition, &leader_term).await?;
         // Before the viewers' blocks are checked, so that the partition's users do not wait for that.
-        self.on(partition, SyncEvent::Decided { leader_term: leader_term.clone(), number, stale });
+        off_worker(|| self.on(partition, SyncEvent::Decided { leader_term: leader_term.clone(), number, stale }));
         self.check_observers(partition).await?;
-        self.track(&self.registry.tracked_users(partition)).await.map_err(|_| HomeLost)?;
+        self.track(&off_worker(|| self.registry.tracked_users(partition))).await.map_err(|_| HomeLost)?;
         let fixes = stream::iter(left).map(Ok);
         fixes.try_for_each_concurrent(CONNECTION_FIXES_CONCURRENCY, |correction| self.fix(correction)).await?;
         counter.fetch_add(1, Ordering::Relaxed);

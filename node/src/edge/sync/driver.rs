@@ -42,7 +42,7 @@ pub struct HomeSync {
     partitions: Vec<Mutex<PartitionSync>>,
     /// Users that homes sent presences of, although no connection here watches them. The homes are notified.
     unwatched_users: Mutex<HashSet<UserId>>,
-    stale_marks: Mutex<StaleMarks>,
+    stale_marks: StaleMarks,
     pub(crate) homes: Arc<Homes>,
     pub(crate) registry: Arc<ConnectionRegistry>,
     pub(crate) clock: Arc<dyn Clock>,
@@ -84,7 +84,7 @@ impl HomeSync {
         Arc::new(Self {
             partitions: (0..count).map(|n| Mutex::new(PartitionSync::new(now, spread(n)))).collect(),
             unwatched_users: Mutex::default(),
-            stale_marks: Mutex::default(),
+            stale_marks: StaleMarks::default(),
             homes,
             registry,
             clock,
@@ -262,7 +262,7 @@ impl HomeSync {
             }
             self.on(id, SyncEvent::Tick { in_use });
         }
-        self.stale_marks.lock().tick(&self.registry);
+        self.stale_marks.tick(&self.registry);
         // After a pause, this node first has to find out which links are gone.
         let has_recovered = now.saturating_sub(self.resumed_at.load(Ordering::Relaxed)) >= PAUSE_RECOVERY_MS;
         if self.was_isolated.load(Ordering::Acquire) && has_recovered && self.is_settled() {
@@ -312,7 +312,7 @@ impl HomeSync {
         match effect {
             SyncEffect::Stale(stale) => {
                 tracing::debug!(%partition, stale, "partition staleness changed");
-                self.stale_marks.lock().set(&self.registry, partition, stale);
+                self.stale_marks.set(&self.registry, partition, stale);
             }
             SyncEffect::Decided => self.registry.complete_decisions(partition),
             SyncEffect::Announce(from) => {

@@ -11,7 +11,11 @@ use crate::edge::{
 };
 use rollcall_api::service::Delivery;
 use rollcall_presence::{NodeInstance, NodeName, PartitionId, UserId, Viewer, partition_of};
-use std::sync::Arc;
+use std::{
+    sync::{Arc, Barrier, mpsc},
+    task::{Context, Wake, Waker},
+    time::Duration,
+};
 
 const LOST: PartitionId = PartitionId(0);
 
@@ -49,7 +53,7 @@ fn delivered(watches: &[Watch]) -> Vec<Vec<bool>> {
 
 #[test]
 fn the_flag_applies_at_once_and_each_connection_gets_one_delivery_in_its_turn() {
-    let (registry, watches, mut marks) = connect();
+    let (registry, watches, marks) = connect();
     for stale in [true, false] {
         marks.set(&registry, LOST, stale);
         assert!(registry.subjects().of_partition(LOST).iter().all(|subject| subject.latest().unwrap().stale == stale));
@@ -63,7 +67,7 @@ fn the_flag_applies_at_once_and_each_connection_gets_one_delivery_in_its_turn() 
 
 #[test]
 fn a_home_that_returns_during_the_sweep_concerns_only_those_already_notified() {
-    let (registry, watches, mut marks) = connect();
+    let (registry, watches, marks) = connect();
     marks.set(&registry, LOST, true);
     marks.advance(&registry, 1);
     assert_eq!(delivered(&watches), [[true; 2]]);
@@ -75,7 +79,7 @@ fn a_home_that_returns_during_the_sweep_concerns_only_those_already_notified() {
 #[test]
 fn a_later_presence_keeps_its_own_staleness_until_the_flag_is_set_again() {
     for stale in [false, true] {
-        let (registry, watches, mut marks) = connect();
+        let (registry, watches, marks) = connect();
         marks.set(&registry, LOST, stale);
         marks.tick(&registry);
         delivered(&watches);
@@ -86,4 +90,37 @@ fn a_later_presence_keeps_its_own_staleness_until_the_flag_is_set_again() {
         marks.tick(&registry);
         assert_eq!(delivered(&watches), [[stale]; 8]);
     }
+}
+
+/// Holds up whoever wakes it: it passes the barrier once on arrival, and once more to leave.
+struct SlowWaker(Barrier);
+
+impl Wake for SlowWaker {
+    fn wake(self: Arc<Self>) {
+        self.0.wait();
+        self.0.wait();
+    }
+}
+
+#[test]
+fn a_slow_sweep_holds_up_neither_its_worker_nor_a_change_of_the_flag() {
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).build().unwrap();
+    let (registry, watches, marks) = connect();
+    let slow = Arc::new(SlowWaker(Barrier::new(2)));
+    let waker = Waker::from(Arc::clone(&slow));
+    assert!(watches[0].outbox.poll_pending(&Context::from_waker(&waker), false).is_pending());
+    marks.set(&registry, LOST, true);
+    let sweeping = Arc::new((marks, registry));
+    let setting = Arc::clone(&sweeping);
+    runtime.spawn(async move { sweeping.0.tick(&sweeping.1) });
+    slow.0.wait();
+
+    let (done, is_done) = mpsc::channel();
+    runtime.spawn(async move {
+        setting.0.set(&setting.1, LOST, false);
+        done.send(())
+    });
+    let outcome = is_done.recv_timeout(Duration::from_secs(30));
+    slow.0.wait();
+    outcome.expect("the task waited for the sweep");
 }
