@@ -167,6 +167,9 @@ pub(crate) fn is_oversized(len: usize, capacity: usize) -> bool {
 pub const SYNC_DEADLINE_MS: u64 = 3_000;
 /// How long a step with a page may take, ms: eight pages of 300 kB at 2 Mbit/s. A timeout repeats all pages, and a lost link needs none.
 pub const SYNC_PAGE_DEADLINE_MS: u64 = 10_000;
+/// How long a worker waits for the lock of a partition's sync before it hands its tasks to another thread, ms. That is longer than a
+/// holder is usually preempted, and far below a heartbeat's timeout.
+pub const SYNC_LOCK_WAIT_MS: u64 = 10;
 /// Partitions that are announced at once: limits the memory for their pages.
 pub const ANNOUNCE_CONCURRENCY: usize = 8;
 /// How long a request that was not sent yet waits for a home, ms: an election, but less than the caller waits.
@@ -362,7 +365,8 @@ pub const PROFILE_READ_CONCURRENCY: usize = 64;
 /// How long a thread for blocking work may be idle, ms. Idle threads take turns as workers, and each then keeps megabytes of partly used heap
 /// pages until it ends. With tokio's 10 s, periodic reads from the disk keep every thread of a past burst alive.
 pub const IDLE_THREAD_MS: u64 = 100;
-/// A runtime's threads for blocking work under `RLIMIT_DATA`, which counts about 4 MB for the stack and the heap pages of each.
+/// A runtime's threads for blocking work under `RLIMIT_DATA`, which counts about 4 MB for the stack and the heap pages of each. While all
+/// of them are busy, further blocking work stalls its worker.
 pub const BLOCKING_THREADS_WITH_DATA_LIMIT: usize = 6;
 /// How often the runtime of the client connections shows that it is running, ms. Each time wakes a thread of an idle node.
 pub const CLIENT_PROBE_MS: u64 = 200;

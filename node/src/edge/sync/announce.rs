@@ -200,7 +200,7 @@ impl HomeSync {
 
     /// Closes the observers whose ban or revocation this node has missed.
     async fn check_observers(&self, partition: PartitionId) -> Result<(), HomeLost> {
-        let observers = self.registry.observer_tokens(partition);
+        let observers = off_worker(|| self.registry.observer_tokens(partition));
         for page in observers.chunks(SUBJECTS_PER_REQUEST) {
             let users = page.iter().map(|(_, token)| token.user.clone()).collect();
             let Ok((all, false)) = self.homes.request_partition(partition, call::restrictions(users)).await else {

@@ -9,7 +9,8 @@ use super::{
 };
 use crate::{
     base::limits::{
-        ANNOUNCE_CONCURRENCY, PAUSE_RECOVERY_MS, PAUSE_THRESHOLD_MS, SYNC_DEADLINE_MS, SYNC_PAGE_DEADLINE_MS,
+        ANNOUNCE_CONCURRENCY, PAUSE_RECOVERY_MS, PAUSE_THRESHOLD_MS, SYNC_DEADLINE_MS, SYNC_LOCK_WAIT_MS,
+        SYNC_PAGE_DEADLINE_MS,
     },
     edge::{connections::registry::ConnectionRegistry, watches::latest::KnownDecisions},
     routing::homes::Homes,
@@ -21,9 +22,9 @@ use crate::{
     },
 };
 use futures::FutureExt as _;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use rollcall_api::service::GoodbyeReason;
-use rollcall_cluster::{Pressure, Role, panic_text, spawn_boxed};
+use rollcall_cluster::{Pressure, Role, off_worker, panic_text, spawn_boxed};
 use rollcall_presence::{NodeName, PartitionId, UserId};
 use std::{
     collections::HashSet,
@@ -74,6 +75,11 @@ async fn catch_panic<T>(partition: PartitionId, work: impl Future<Output = T>) -
     .ok()
 }
 
+/// The holder of this lock may be passing over all watched users of the partition, so a worker waits for it only briefly.
+fn lock(sync: &Mutex<PartitionSync>) -> MutexGuard<'_, PartitionSync> {
+    sync.try_lock_for(Duration::from_millis(SYNC_LOCK_WAIT_MS)).unwrap_or_else(|| off_worker(|| sync.lock()))
+}
+
 impl HomeSync {
     /// Nothing is announced yet.
     #[must_use]
@@ -98,8 +104,12 @@ impl HomeSync {
         })
     }
 
+    fn lock(&self, partition: PartitionId) -> Option<MutexGuard<'_, PartitionSync>> {
+        self.partitions.get(usize::from(partition.0)).map(lock)
+    }
+
     pub(super) fn on(self: &Arc<Self>, partition: PartitionId, event: SyncEvent) {
-        let Some(mut sync) = self.partitions.get(usize::from(partition.0)).map(Mutex::lock) else { return };
+        let Some(mut sync) = self.lock(partition) else { return };
         // Still under the lock, so that effects are executed in the order in which they were decided.
         for effect in sync.on(event, self.clock.monotonic_ms()) {
             self.execute(partition, effect);
@@ -108,7 +118,7 @@ impl HomeSync {
 
     /// How much this node knows of the decisions that the home had made before it sent a batch; `None` if the batch is outdated.
     fn decisions(&self, partition: PartitionId, leader_term: &LeaderTerm, number: u64) -> Option<KnownDecisions> {
-        let sync = self.partitions.get(usize::from(partition.0))?.lock();
+        let sync = self.lock(partition)?;
         if sync.is_outdated(leader_term, number) {
             return None;
         }
@@ -141,7 +151,8 @@ impl HomeSync {
         if decisions == KnownDecisions::Partial
             && self.decisions(partition, &leader_term, number) != Some(KnownDecisions::Partial)
         {
-            self.registry.complete_decisions(partition); // the missing part has arrived in the meantime
+            // The missing part has arrived in the meantime.
+            off_worker(|| self.registry.complete_decisions(partition));
         }
         if !unwatched_users.is_empty() {
             self.unwatched_users.lock().extend(unwatched_users);
@@ -185,25 +196,25 @@ impl HomeSync {
     /// Whether everything is announced, to homes that could confirm their lease.
     #[must_use]
     pub fn is_settled(&self) -> bool {
-        self.partitions.iter().all(|sync| sync.lock().is_settled())
+        self.partitions.iter().all(|sync| lock(sync).is_settled())
     }
 
     /// A number that changes with every announcement. `None` while one to the home of `user` is due or in flight.
     pub(crate) fn settled_epoch(&self, user: &UserId) -> Option<u64> {
-        let is_settled = self.partitions.get(usize::from(self.homes.partition_of(user).0))?.lock().is_settled();
+        let is_settled = self.lock(self.homes.partition_of(user))?.is_settled();
         is_settled.then(|| self.full_announcements() + self.resumed_announcements())
     }
 
     /// Schedules an announcement, without casting doubt on the partition's presences.
     pub(crate) fn announce_soon(&self, partition: PartitionId) {
-        if let Some(sync) = self.partitions.get(usize::from(partition.0)) {
-            sync.lock().announce_soon(self.clock.monotonic_ms());
+        if let Some(mut sync) = self.lock(partition) {
+            sync.announce_soon(self.clock.monotonic_ms());
         }
     }
 
     /// Whether the updates of a partition's home have failed to arrive.
     pub(crate) fn is_cut_off(&self, partition: PartitionId) -> bool {
-        self.partitions.get(usize::from(partition.0)).is_some_and(|sync| sync.lock().is_lost())
+        self.lock(partition).is_some_and(|sync| sync.is_lost())
     }
 
     /// Whether this node may have missed that a connection of `user` was replaced.
@@ -224,7 +235,7 @@ impl HomeSync {
     /// Whether the next announcement to the home of `partition` can be a resumed one.
     #[must_use]
     pub fn can_resume(&self, partition: PartitionId) -> bool {
-        self.partitions.get(usize::from(partition.0)).is_some_and(|sync| sync.lock().can_resume())
+        self.lock(partition).is_some_and(|sync| sync.can_resume())
     }
 
     /// How many full announcements this node has completed.

@@ -24,6 +24,7 @@ pub(super) struct StaleMarks {
 
 impl StaleMarks {
     /// Sets a partition's flag. A sweep in progress goes on for a full circle, so repeated changes starve no connection.
+    /// Calls for one partition must not overlap.
     pub(super) fn set(&self, registry: &ConnectionRegistry, partition: PartitionId, stale: bool) {
         if registry.subjects().set_stale(partition, stale) {
             self.has_changed.store(true, Ordering::Release);

@@ -9,10 +9,11 @@ use crate::edge::{
     },
     watches::{latest::KnownDecisions, subject::Subjects},
 };
+use parking_lot::Mutex;
 use rollcall_api::service::Delivery;
 use rollcall_presence::{NodeInstance, NodeName, PartitionId, UserId, Viewer, partition_of};
 use std::{
-    sync::{Arc, Barrier, mpsc},
+    sync::{Arc, mpsc},
     task::{Context, Wake, Waker},
     time::Duration,
 };
@@ -92,35 +93,43 @@ fn a_later_presence_keeps_its_own_staleness_until_the_flag_is_set_again() {
     }
 }
 
-/// Holds up whoever wakes it: it passes the barrier once on arrival, and once more to leave.
-struct SlowWaker(Barrier);
+/// Reports that it is being woken, and holds up the caller while its gate is locked.
+struct SlowWaker {
+    woken: mpsc::Sender<()>,
+    gate: Mutex<()>,
+}
 
 impl Wake for SlowWaker {
     fn wake(self: Arc<Self>) {
-        self.0.wait();
-        self.0.wait();
+        self.woken.send(()).unwrap();
+        drop(self.gate.lock());
     }
 }
 
 #[test]
 fn a_slow_sweep_holds_up_neither_its_worker_nor_a_change_of_the_flag() {
+    const DEADLINE: Duration = Duration::from_secs(30);
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).build().unwrap();
     let (registry, watches, marks) = connect();
-    let slow = Arc::new(SlowWaker(Barrier::new(2)));
+    let (woken, steps) = mpsc::channel();
+    let slow = Arc::new(SlowWaker { woken: woken.clone(), gate: Mutex::default() });
     let waker = Waker::from(Arc::clone(&slow));
     assert!(watches[0].outbox.poll_pending(&Context::from_waker(&waker), false).is_pending());
     marks.set(&registry, LOST, true);
-    let sweeping = Arc::new((marks, registry));
-    let setting = Arc::clone(&sweeping);
-    runtime.spawn(async move { sweeping.0.tick(&sweeping.1) });
-    slow.0.wait();
+    let shared = Arc::new((marks, registry));
+    let (sweeping, setting) = (Arc::clone(&shared), Arc::clone(&shared));
 
-    let (done, is_done) = mpsc::channel();
+    let gate = slow.gate.lock();
+    let sweep = runtime.spawn(async move { sweeping.0.tick(&sweeping.1) });
+    steps.recv_timeout(DEADLINE).expect("the sweep woke no connection");
     runtime.spawn(async move {
-        setting.0.set(&setting.1, LOST, false);
-        done.send(())
+        setting.0.set(&setting.1, PartitionId(1), true);
+        woken.send(())
     });
-    let outcome = is_done.recv_timeout(Duration::from_secs(30));
-    slow.0.wait();
-    outcome.expect("the task waited for the sweep");
+    steps.recv_timeout(DEADLINE).expect("the task waited for the sweep");
+    drop(gate);
+
+    runtime.block_on(sweep).unwrap();
+    shared.0.tick(&shared.1);
+    assert_eq!(delivered(&watches), [[true; 4]; 8]);
 }
