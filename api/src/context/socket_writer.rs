@@ -25,9 +25,9 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-/// How many connections a writer serves before it yields to other tasks: about a sixth of a millisecond. A larger number
-/// would let fewer changes accumulate per frame, which lowers the throughput of a saturated node.
-const YIELD_EVERY: usize = 16;
+/// How many connections a writer serves before it yields to other tasks. A larger number would let fewer changes accumulate per frame,
+/// which lowers the throughput of a saturated node. With a smaller one, a fan-out would wait more often in a busy run queue.
+const YIELD_EVERY: usize = 4;
 
 /// A connection that a socket writer serves.
 pub(crate) trait Flush: Debug + Send + Sync {
