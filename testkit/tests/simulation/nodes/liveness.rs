@@ -69,6 +69,8 @@ struct Member {
     node: Arc<Incarnation>,
     /// The times at which that node could not announce it to a new home.
     unannounced_at: Vec<u64>,
+    /// Whether that node was dead at the last sample.
+    was_node_dead: bool,
     /// Whether its session has joined the room again under another id.
     is_replaced: bool,
 }
@@ -130,6 +132,7 @@ impl Liveness {
             evidence: Evidence::new(GRACE_MS, sent),
             node: Arc::clone(&node),
             unannounced_at: Vec::new(),
+            was_node_dead: false,
             is_replaced: false,
         });
         member.evidence.add(sent, now);
@@ -189,7 +192,9 @@ impl Liveness {
             if member.evidence.holder.as_ref().is_some_and(reaches_home) {
                 member.evidence.add(now, now);
             }
-            if !reaches_home(&member.node) && home.is_some_and(|(_, is_new)| *is_new) {
+            // The takeover may have happened between two samples, just before the node was declared up again.
+            let was_dead = std::mem::replace(&mut member.was_node_dead, !is_live(&member.node));
+            if (was_dead || !reaches_home(&member.node)) && home.is_some_and(|(_, is_new)| *is_new) {
                 member.unannounced_at.push(now);
             }
         }
