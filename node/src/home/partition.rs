@@ -152,7 +152,8 @@ impl HomePartition {
         if self.term().is_none() || self.ticks.is_idle() {
             return;
         }
-        let has_timers = match self.mailbox.ask(|state, _| state.sessions.has_timers()).await {
+        let asking = self.mailbox.ask(|state, _| state.sessions.has_timers() || state.rooms.has_timers());
+        let has_timers = match asking.await {
             Ok(has_timers) => has_timers,
             Err(HomeError::Busy) => true,
             Err(_) => return,

@@ -10,7 +10,7 @@ use rollcall_api::{
     service::{ConnectedGateway, Connection, Disconnect, GatewayRequest, PresenceService, StreamRequest},
 };
 use rollcall_presence::{MemberState, Meta, RoomId, UserId, gateway::StreamCommand, partition_of, partition_of_room};
-use std::time::Duration;
+use std::{sync::atomic::Ordering, time::Duration};
 use tokio::time::sleep;
 
 fn listed() -> Option<RoomEntry> {
@@ -125,5 +125,53 @@ async fn synced_keeps_the_members_of_an_unavailable_partition_until_they_can_joi
     sleep(Duration::from_secs(1)).await; // the gateway's backoff
     let _stream = stream_in(&new, 1, &waiting, &room).await;
     assert_eq!(until(&stage, &room, "served", |_| true).await.members, kept);
+    stage.end().await;
+}
+
+/// Makes node 0 the home of `room`. Node 1 loses its quorum, but keeps its role.
+fn depose_node_1(stage: &Stage, room: &RoomId) {
+    let partition = partition_of_room(room, PARTITIONS);
+    let deposed = &stage.nodes[1].groups[usize::from(partition.0)];
+    deposed.confirms.store(false, Ordering::Relaxed);
+    *stage.nodes[0].links.unreachable.lock().unwrap() = Some(node_name(1));
+    stage.elect(partition, 0);
+    stage.set_known_leader(partition, 2, Some(0));
+}
+
+/// The members that node 1 has in its rooms.
+async fn members_at_node_1(stage: &Stage, room: &RoomId) -> u64 {
+    stage.group_home(1, partition_of_room(room, PARTITIONS)).room_counts().await.members
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deposed_home_keeps_the_members_of_a_gateway_that_has_synced_elsewhere() {
+    let (stage, room) = stage(LONG_GRACE_MS, 1).await;
+    let (old, alice) = (gateway(&stage, 2, None).await, Stage::user_at(0, 0));
+    let stream = stream_in(&old, 1, &alice, &room).await;
+    depose_node_1(&stage, &room);
+    *stage.nodes[1].links.unreachable.lock().unwrap() = Some(node_name(2));
+    let new = gateway(&stage, 0, Some(&old.resume)).await;
+    drop((old, stream));
+    let _stream = stream_in(&new, 1, &alice, &room).await;
+    new.streams.mark_synced().await.unwrap();
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(members_at_node_1(&stage, &room).await, 1);
+    stage.end().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deposed_home_keeps_a_member_of_a_dead_node_until_its_session_ends() {
+    let (stage, room) = stage(1_000, 1).await;
+    let alice = Stage::user_at(0, 0);
+    let old = member(&stage, 2, &alice, &room, true).await;
+    depose_node_1(&stage, &room);
+    let mut new = old.resume(&stage, 0, &alice).await;
+    lose_node_2(&stage);
+    new.connection.join_room(room.clone(), listed()).await.unwrap();
+    sleep(Duration::from_secs(30)).await;
+    assert_eq!(members_at_node_1(&stage, &room).await, 1);
+    new.connection.close(Disconnect::Closed).await;
+    sleep(Duration::from_secs(5)).await;
+    assert_eq!(members_at_node_1(&stage, &room).await, 0);
     stage.end().await;
 }

@@ -1,12 +1,15 @@
 //! Applies changes of users to their members: invisibility, device privacy, ended sessions and deletion.
 
 use super::{members::Rooms, read_rounds::ReadRounds, room::LocalRoom};
-use crate::{base::limits::GRACE_CHECK_MS, edge::gateways::majority::lease, wire::room::Orphan};
+use crate::{
+    base::limits::GRACE_CHECK_MS, edge::gateways::majority::lease, home::partition::HomePartition,
+    routing::homes::Homes, wire::room::Orphan,
+};
 use rollcall_api::service::ServiceError;
 use rollcall_cluster::{aligned_sleep, spawn_boxed};
 use rollcall_presence::{GatewayId, NodeInstance, PartitionId, UserId};
 use std::{
-    collections::{BTreeMap, btree_map::Entry},
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
     sync::Arc,
     time::Duration,
 };
@@ -15,8 +18,32 @@ use tokio::{sync::Mutex, task::JoinHandle};
 /// Users to read, each with its orphans in the rooms that this node is the home of.
 type DueUsers = BTreeMap<UserId, Vec<Orphan>>;
 
-/// The node of each gateway that has synced. A lease takes a request to every partition, so the reads of one round share them.
-type SyncedOn = Arc<Mutex<BTreeMap<GatewayId, Option<NodeInstance>>>>;
+/// What the reads of one round share, because it is slow to find out.
+#[derive(Default)]
+struct RoundFindings {
+    /// The node of each gateway that has synced.
+    synced_on: BTreeMap<GatewayId, Option<NodeInstance>>,
+    /// The homes on this node that could not confirm their lease.
+    without_quorum: BTreeSet<PartitionId>,
+}
+
+impl RoundFindings {
+    /// Whether `gateway` has given up an orphan of `home`: it has named all its members on another node, and not this one.
+    async fn is_given_up(&mut self, homes: &Homes, home: &HomePartition, gateway: GatewayId, orphan: &Orphan) -> bool {
+        if let Entry::Vacant(entry) = self.synced_on.entry(gateway) {
+            let synced = lease(homes, gateway).await.ok().flatten().filter(|lease| lease.unsynced_since.is_none());
+            entry.insert(synced.map(|lease| lease.held_by.instance));
+        }
+        let has_moved = matches!(self.synced_on.get(&gateway), Some(Some(node)) if *node != orphan.node);
+        if !has_moved || self.without_quorum.contains(&home.id()) {
+            return false;
+        }
+        // A deposed home has missed the gateway's joins.
+        let is_current = home.confirm_lease().await.is_ok();
+        self.without_quorum.extend((!is_current).then(|| home.id()));
+        is_current
+    }
+}
 
 /// One read per partition at a time, so that an unavailable home delays only its own users.
 type Reads = BTreeMap<PartitionId, JoinHandle<()>>;
@@ -69,9 +96,9 @@ impl Rooms {
         loop {
             aligned_sleep(Duration::from_millis(GRACE_CHECK_MS)).await;
             reads.retain(|_, read| !read.is_finished());
-            let synced_on = SyncedOn::default();
+            let findings = Arc::<Mutex<RoundFindings>>::default();
             for (partition, users) in self.due_users(&mut rounds, &reads).await {
-                reads.entry(partition).or_insert_with(|| spawn_boxed(self.clone().refresh(users, synced_on.clone())));
+                reads.entry(partition).or_insert_with(|| spawn_boxed(self.clone().refresh(users, findings.clone())));
             }
         }
     }
@@ -99,29 +126,20 @@ impl Rooms {
         due
     }
 
-    async fn refresh(self: Arc<Self>, due: DueUsers, synced_on: SyncedOn) {
+    async fn refresh(self: Arc<Self>, due: DueUsers, findings: Arc<Mutex<RoundFindings>>) {
         let users: Vec<UserId> = due.keys().cloned().collect();
         let Ok(snapshots) = self.sync.track(&users).await else { return }; // their next turn repeats it
-        let mut synced_on = synced_on.lock().await;
+        let mut findings = findings.lock().await;
         for (orphans, snapshot) in due.into_values().zip(snapshots) {
             for orphan in orphans {
+                let Some(home) = self.homes.partition(self.homes.partition_of_room(&orphan.room)) else { continue };
+                let mut user = snapshot.clone();
                 for gateway in snapshot.sessions.iter().filter_map(|session| session.id.gateway()) {
-                    if let Entry::Vacant(entry) = synced_on.entry(gateway) {
-                        let lease = lease(&self.homes, gateway)
-                            .await
-                            .ok()
-                            .flatten()
-                            .filter(|lease| lease.unsynced_since.is_none());
-                        entry.insert(lease.map(|lease| lease.held_by.instance));
+                    if findings.is_given_up(&self.homes, home, gateway, &orphan).await {
+                        user.sessions.retain(|session| session.id.gateway() != Some(gateway));
                     }
                 }
-                // A gateway that has named all its members on another node has given up this one.
-                let has_moved = |gateway| matches!(synced_on.get(&gateway), Some(Some(node)) if *node != orphan.node);
-                let mut snapshot = snapshot.clone();
-                snapshot.sessions.retain(|session| !session.id.gateway().is_some_and(has_moved));
-                if let Some(home) = self.homes.partition(self.homes.partition_of_room(&orphan.room)) {
-                    home.update_room_orphan(orphan, snapshot);
-                }
+                home.update_room_orphan(orphan, user);
             }
         }
     }

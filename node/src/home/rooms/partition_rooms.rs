@@ -482,6 +482,11 @@ impl PartitionRooms {
             || (!self.rooms.is_empty() && now.monotonic_ms.saturating_sub(self.checked_at) >= ROOM_THROTTLE_MS)
     }
 
+    /// Whether any member may be in a grace period that this home measures.
+    pub(crate) fn has_timers(&self) -> bool {
+        !self.rooms.is_empty() && (self.has_abandoned || self.nodes.values().any(|node| node.lost_at.is_some()))
+    }
+
     /// Whether to notify the nodes of this leader term again. One that has no replica and no clients may not learn of it otherwise.
     pub(crate) fn take_reminder(&mut self, now: Moment) -> bool {
         let next = now.monotonic_ms + TERM_REMINDER_MS;

@@ -311,6 +311,11 @@ impl Sessions {
         (self.has_quorum && !self.has_timers() && !self.reports.is_behind).then(|| due.min().unwrap_or(UnixMs::MAX))
     }
 
+    /// Whether the last check has found a quorum.
+    pub(crate) fn has_quorum(&self) -> bool {
+        self.has_quorum
+    }
+
     /// Whether any session has a timer.
     pub(crate) fn has_timers(&self) -> bool {
         !self.timers.is_empty()

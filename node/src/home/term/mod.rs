@@ -460,7 +460,8 @@ impl TermState {
             grace_ms,
             || cx.nodes.reachable(),
             |node| cx.nodes.is_live(node),
-            &|since, holder| cx.grace_elapsed(since, holder),
+            // A home without a quorum may have been deposed, and the members may have rejoined at its successor.
+            &|since, holder| if self.sessions.has_quorum() { cx.grace_elapsed(since, holder) } else { 0 },
             updates,
         );
     }
