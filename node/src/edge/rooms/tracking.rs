@@ -1,10 +1,7 @@
 //! Applies changes of users to their members: invisibility, device privacy, ended sessions and deletion.
 
 use super::{members::Rooms, read_rounds::ReadRounds, room::LocalRoom};
-use crate::{
-    base::limits::GRACE_CHECK_MS, edge::gateways::majority::lease, home::partition::HomePartition,
-    routing::homes::Homes, wire::room::Orphan,
-};
+use crate::{base::limits::GRACE_CHECK_MS, edge::gateways::majority::lease, routing::homes::Homes, wire::room::Orphan};
 use rollcall_api::service::ServiceError;
 use rollcall_cluster::{aligned_sleep, spawn_boxed};
 use rollcall_presence::{GatewayId, NodeInstance, PartitionId, UserId};
@@ -28,16 +25,17 @@ struct RoundFindings {
 }
 
 impl RoundFindings {
-    /// Whether `gateway` has given up an orphan of `home`: it has named all its members on another node, and not this one.
-    async fn is_given_up(&mut self, homes: &Homes, home: &HomePartition, gateway: GatewayId, orphan: &Orphan) -> bool {
+    /// Whether `gateway` has given up an orphan: it has named all its members on another node, and not this one.
+    async fn is_given_up(&mut self, homes: &Homes, gateway: GatewayId, orphan: &Orphan) -> bool {
         if let Entry::Vacant(entry) = self.synced_on.entry(gateway) {
             let synced = lease(homes, gateway).await.ok().flatten().filter(|lease| lease.unsynced_since.is_none());
             entry.insert(synced.map(|lease| lease.held_by.instance));
         }
         let has_moved = matches!(self.synced_on.get(&gateway), Some(Some(node)) if *node != orphan.node);
-        if !has_moved || self.without_quorum.contains(&home.id()) {
+        let home = homes.partition(homes.partition_of_room(&orphan.room));
+        let Some(home) = home.filter(|home| has_moved && !self.without_quorum.contains(&home.id())) else {
             return false;
-        }
+        };
         // A deposed home has missed the gateway's joins.
         let is_current = home.confirm_lease().await.is_ok();
         self.without_quorum.extend((!is_current).then(|| home.id()));
@@ -132,14 +130,15 @@ impl Rooms {
         let mut findings = findings.lock().await;
         for (orphans, snapshot) in due.into_values().zip(snapshots) {
             for orphan in orphans {
-                let Some(home) = self.homes.partition(self.homes.partition_of_room(&orphan.room)) else { continue };
                 let mut user = snapshot.clone();
                 for gateway in snapshot.sessions.iter().filter_map(|session| session.id.gateway()) {
-                    if findings.is_given_up(&self.homes, home, gateway, &orphan).await {
+                    if findings.is_given_up(&self.homes, gateway, &orphan).await {
                         user.sessions.retain(|session| session.id.gateway() != Some(gateway));
                     }
                 }
-                home.update_room_orphan(orphan, user);
+                if let Some(home) = self.homes.partition(self.homes.partition_of_room(&orphan.room)) {
+                    home.update_room_orphan(orphan, user);
+                }
             }
         }
     }
