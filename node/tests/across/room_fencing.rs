@@ -3,7 +3,7 @@
 use super::{
     client::Services,
     room_grace::{LONG_GRACE_MS, lose_node_2, member, stage, until},
-    stage::{PARTITIONS, Stage, node_name},
+    stage::{DEADLINE, PARTITIONS, Stage, node_name},
 };
 use rollcall_api::{
     rooms::RoomEntry,
@@ -11,7 +11,7 @@ use rollcall_api::{
 };
 use rollcall_presence::{MemberState, Meta, RoomId, UserId, gateway::StreamCommand, partition_of, partition_of_room};
 use std::{sync::atomic::Ordering, time::Duration};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 fn listed() -> Option<RoomEntry> {
     Some(RoomEntry { state: Meta::empty(), is_listed: true })
@@ -171,7 +171,11 @@ async fn a_deposed_home_keeps_a_member_of_a_dead_node_until_its_session_ends() {
     sleep(Duration::from_secs(30)).await;
     assert_eq!(members_at_node_1(&stage, &room).await, 1);
     new.connection.close(Disconnect::Closed).await;
-    sleep(Duration::from_secs(5)).await;
-    assert_eq!(members_at_node_1(&stage, &room).await, 0);
+    let has_left = async {
+        while members_at_node_1(&stage, &room).await > 0 {
+            sleep(Duration::from_millis(10)).await;
+        }
+    };
+    timeout(DEADLINE, has_left).await.expect("the member outlived its session");
     stage.end().await;
 }

@@ -15,7 +15,7 @@ use tokio::{sync::Mutex, task::JoinHandle};
 /// Users to read, each with its orphans in the rooms that this node is the home of.
 type DueUsers = BTreeMap<UserId, Vec<Orphan>>;
 
-/// What the reads of one round share, because it is slow to find out.
+/// What the reads of one round share: a gateway's lease takes a request to every partition, and a failed confirmation may time out.
 #[derive(Default)]
 struct RoundFindings {
     /// The node of each gateway that has synced.
