@@ -168,6 +168,22 @@ async fn a_heartbeat_that_overtakes_the_recovery_counts_and_starts_no_actor() {
     online.node.stop().await;
 }
 
+/// Watchers and readers can learn of the end before the user's actor does.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_heartbeat_is_rejected_as_soon_as_the_end_of_its_session_is_applied() {
+    let online = Online::new(1).await;
+    online.group.delays_outcomes.send_replace(true);
+    online.pass(2 * TTL_MS).await;
+    until("the session has ended", async || online.home.last_seen(true).await.concat().is_empty()).await;
+    assert_eq!((online.sessions(), online.home.user_actors()), (0, 1));
+    for request in [heartbeat(0, None), heartbeat(0, Some(Activity::Active))] {
+        let reply = online.home.serve(request).await;
+        assert!(matches!(reply, Err(HomeError::Rejected(Rejection::UnknownSession))), "{reply:?}");
+    }
+    online.group.delays_outcomes.send_replace(false);
+    online.node.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_partition_actor_reports_a_heartbeat_to_the_replicas() {
     let online = Online::new(3).await;

@@ -21,12 +21,14 @@ pub struct ObservedGroup {
     during_recovery: Mutex<Option<Box<dyn FnOnce() + Send>>>,
     /// While this is `true`, proposals wait.
     pub is_stalled: watch::Sender<bool>,
+    /// While this is `true`, the outcomes of applied proposals wait.
+    pub delays_outcomes: watch::Sender<bool>,
 }
 
 impl ObservedGroup {
     pub fn new(inner: Arc<Partition>) -> Arc<Self> {
-        let (reads, proposals, during_recovery, is_stalled) = Default::default();
-        Arc::new(Self { inner, reads, proposals, during_recovery, is_stalled })
+        let (reads, proposals, during_recovery, is_stalled, delays_outcomes) = Default::default();
+        Arc::new(Self { inner, reads, proposals, during_recovery, is_stalled, delays_outcomes })
     }
 
     /// Runs `work` right after a new home has read its first users. The read before that is of the revision.
@@ -56,6 +58,13 @@ impl RaftGroup for ObservedGroup {
 
     fn propose(self: Arc<Self>, command: Command) -> BoxFuture<'static, Result<Arc<Outcome>, ProposeError>> {
         self.proposals.fetch_add(1, Ordering::Relaxed);
+        if *self.delays_outcomes.borrow() {
+            return Box::pin(async move {
+                let outcome = self.inner.propose_until_applied(command).await;
+                self.delays_outcomes.subscribe().wait_for(|delays| !delays).await.unwrap();
+                outcome
+            });
+        }
         if !*self.is_stalled.borrow() {
             return self.inner.propose_until_applied(command);
         }

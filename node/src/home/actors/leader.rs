@@ -334,7 +334,8 @@ impl Leader {
                 Ok(Some(stored)) if stored.kind == SessionKind::Http => {
                     self.on(TermEvent::Found { user: user.clone(), session: Box::new(stored) });
                 }
-                Ok(None) if key.is_none() && !self.users.contains(user) => {
+                // The user's actor learns of the end after the watchers. It is needed only to store the response under a key.
+                Ok(None) if key.is_none() || update.is_empty() => {
                     reply.send(Err(HomeError::Rejected(Rejection::UnknownSession)));
                     return;
                 }
