@@ -107,7 +107,9 @@ async fn a_receiver_that_fails_now_and_then_ends_with_what_the_homes_hold() {
     assert!(!taken(&receiver).contains_key("d-1"), "only users whose ids begin so");
     let ids: BTreeMap<&str, &Value> = posted.iter().map(|posted| (posted.id.as_str(), &posted.body)).collect();
     assert!(posted.iter().all(|posted| *ids[posted.id.as_str()] == posted.body), "another body has another id");
-    for posted in posted.iter().skip_while(|posted| posted.body["type"] == "presence.reset") {
+    assert_eq!(posted[0].body["type"], "presence.reset");
+    // The failover can interrupt that reset. Another node then repeats it, after the changes of some partitions.
+    for posted in posted.iter().filter(|posted| posted.body["type"] != "presence.reset") {
         assert_eq!(posted.body["type"], "presence.changed", "{posted:?}");
         assert!(posted.body["timestamp"].as_str().is_some_and(|at| at.len() == 20 && at.ends_with('Z')), "{posted:?}");
     }
