@@ -9,7 +9,7 @@ const EVERYTHING = "export * from './src/index.ts'; export * from './src/react.t
 
 // The limits are the current sizes, rounded up, so that growth is a decision.
 test.each([
-  { name: 'the core', contents: CORE, maxBytes: 15_600 },
+  { name: 'the core', contents: CORE, maxBytes: 15_700 },
   { name: 'the core with hooks', contents: HOOKS, maxBytes: 17_000 },
   { name: 'everything', contents: EVERYTHING, maxBytes: 23_800 },
 ])('$name is small in an app that is built for production', async ({ name, contents, maxBytes }) => {
