@@ -107,10 +107,14 @@ export class DndState {
 
 /** The time until the next `from` on any day. The server decides whether a period starts then. */
 function untilNextStart({ timeZone, periods }: DndSchedule, now: number): number {
-  const toMs = (time: string) => Date.parse(`1970-01-01T${time}Z`);
   try {
-    const local = toMs(new Date(now).toLocaleTimeString('en-GB', { timeZone }));
-    return Math.min(...periods.map(({ from }) => DAY_MS - ((local - toMs(from) + DAY_MS) % DAY_MS))) || WAIT_MAX_MS;
+    // The clocks may just have jumped over a `from`, so the offset of an hour ago counts too.
+    const waits = [0, WAIT_MAX_MS].flatMap((ago) => {
+      // The later date keeps the difference positive.
+      const local = Date.parse(`1970-01-02T${new Date(now - ago).toLocaleTimeString('en-GB', { timeZone })}Z`) + ago;
+      return periods.map(({ from }) => DAY_MS - ((local - Date.parse(`1970-01-01T${from}Z`)) % DAY_MS));
+    });
+    return Math.min(...waits) || WAIT_MAX_MS;
   } catch {
     // The runtime does not know the zone.
     return WAIT_MAX_MS;

@@ -34,6 +34,17 @@ test('quiet hours start and end without a frame, across a clock change and a fai
   expect(fetch).toHaveBeenCalledTimes(2);
 });
 
+test.each(['02:45', '03:00'])('a start at %s is noticed although the clocks jump over it', async (from) => {
+  const { rollcall, fetch, push } = await start();
+  await pass(10 * MINUTE);
+  push({ ...OFF, schedule: { ...schedule, periods: [{ days: ['sun'], from, to: '10:00' }] } });
+  // 02:45 becomes 03:45.
+  await pass(154 * MINUTE);
+  expect(fetch).not.toHaveBeenCalled();
+  await pass(17 * MINUTE);
+  expect(rollcall.dnd()?.active).toBe(true);
+});
+
 test('a zone that the runtime does not know is checked hourly', async () => {
   const { fetch, push } = await start();
   push({ ...OFF, schedule: { ...schedule, time_zone: 'Europe/Atlantis' } });

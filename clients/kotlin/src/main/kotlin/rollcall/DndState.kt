@@ -84,8 +84,10 @@ private fun DndSchedule.untilNextStart(now: Long): Long? {
     val zone = TimeZone.getTimeZone(timeZone)
     // An unknown name yields GMT.
     if (zone.id != timeZone) return WAIT_MAX_MS
+    // The clocks may just have jumped over a `from`, so the offset of an hour ago counts too.
+    val offsets = listOf(zone.getOffset(now), zone.getOffset(now - WAIT_MAX_MS))
     return periods.minOfOrNull { period ->
         val minutes = period.from.split(':').fold(0L) { sum, part -> sum * 60 + (part.toLongOrNull() ?: 0) }
-        (minutes * 60_000 - now - zone.getOffset(now)).mod(DAY_MS)
+        offsets.minOf { (minutes * 60_000 - now - it).mod(DAY_MS) }
     }
 }

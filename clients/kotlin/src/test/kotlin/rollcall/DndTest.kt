@@ -21,6 +21,20 @@ class DndTest {
     }
 
     @Test
+    fun `a start is noticed although the clocks have jumped over it`() = scripted(pingInterval = 600.minutes) {
+        // It is 03:10 in Berlin on 29 March 2026, where 02:45 becomes 03:45.
+        push("welcome", "'user':'alice','resumed':false,'resume':'r','ping_ms':36000000,'protocol':8,'now':1774746600000")
+        take("track_contacts").forEach { it.accept() }
+        push("snapshot", "'more':false,'presences':[]")
+        push("dnd", "'dnd':{'schedule':{'time_zone':'Europe/Berlin','periods':[{'days':['sun'],'from':'02:45','to':'09:00'}]}}")
+        httpResponse = "'active':true"
+        for ((wait, active) in listOf(25 to false, 11 to true)) {
+            advance(wait.minutes)
+            assertEquals(active, client.dnd.value?.active, "after another $wait minutes")
+        }
+    }
+
+    @Test
     fun `a manual status keeps the signatures that compiled apps use`() {
         val type = ManualStatus::class.java
         assertTrue(type.constructors.map { it.parameterCount }.containsAll(listOf(0, 4, 6)))
