@@ -1,4 +1,5 @@
 import 'dart:async';
+import 'dart:convert';
 
 import 'package:rollcall/rollcall.dart';
 
@@ -120,6 +121,21 @@ void dndTests() {
     expect(t.calls.length, 0);
     await t.elapse(4 * 60);
     expect((t.client.dnd.value?.active, t.calls.length), (true, 1));
+  });
+
+  scripted('a period that starts while the state is in transit is noticed', (t) async {
+    await t.start();
+    await t.elapse();
+    // No real time passes between these frames. The period began 100 ms before them.
+    final now = serverTime.add(const Duration(minutes: 10, milliseconds: 100)).millisecondsSinceEpoch;
+    const inactive = {'active': false, 'schedule': schedule};
+    t.socket
+      ..onText(jsonEncode({...t.welcomeFrame(), 'now': now}))
+      ..onText(jsonEncode({'type': 'dnd', 'dnd': inactive}));
+    t.http = (_) => {'active': true, 'schedule': schedule};
+    await t.push(snapshotOf([]));
+    await t.elapse(33);
+    expect(t.client.dnd.value?.active, true);
   });
 
   scripted('without a connection, a read does not hide a concurrent write', (t) async {

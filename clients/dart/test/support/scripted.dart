@@ -89,17 +89,19 @@ final class Script implements Transport {
     return elapse();
   }
 
+  Json welcomeFrame([String user = 'alice']) => {
+    'type': 'welcome',
+    'user': user,
+    'resumed': socket.url.queryParameters.containsKey('resume'),
+    'resume': 'r',
+    'ping_ms': 300000,
+    'protocol': 8,
+    'now': serverTime.millisecondsSinceEpoch,
+  };
+
   Future<void> welcome({String user = 'alice', List<String> friends = const []}) async {
     await start();
-    await push({
-      'type': 'welcome',
-      'user': user,
-      'resumed': socket.url.queryParameters.containsKey('resume'),
-      'resume': 'r',
-      'ping_ms': 300000,
-      'protocol': 8,
-      'now': serverTime.millisecondsSinceEpoch,
-    });
+    await push(welcomeFrame(user));
     await push(snapshotOf(friends));
   }
 

@@ -76,7 +76,8 @@ final class DndState {
       case Dnd(active: true, :final until?):
         _restartTimer().after(until.difference(now), () => _update(Dnd(schedule: dnd.schedule)));
       case Dnd(active: false, :final schedule?):
-        _refreshIn(_untilPossibleStart(schedule, now) + _frameWait + _spread * random.nextDouble());
+        // A period may have started while this state was in transit.
+        _refreshIn(_untilPossibleStart(schedule, now.subtract(_frameWait)) + _spread * random.nextDouble());
       default:
         _timer?.cancel();
     }
