@@ -67,9 +67,11 @@ rollcall.on('status', (mine) => {
   // The user may be typing in this field.
   if (document.activeElement !== text) text.value = mine.text ?? '';
 });
-$('#me').addEventListener('change', () =>
-  rollcall.setStatus(status.value, { text: text.value, showOffline: rollcall.myStatus()?.showOffline }),
-);
+$('#me').addEventListener('change', () => {
+  const mine = rollcall.myStatus();
+  // The new status does not expire, so a temporary text must not stay while the user is offline.
+  rollcall.setStatus(status.value, { text: text.value, showOffline: mine?.expiresAt === null && mine.showOffline });
+});
 $('#me').addEventListener('submit', (event) => event.preventDefault());
 
 // The room shows who is typing.
