@@ -32,7 +32,7 @@ use crate::{
     },
 };
 use futures::{StreamExt, stream::FuturesUnordered};
-use openraft::{ChangeMembers, async_runtime::watch::WatchReceiver, metrics::RaftMetrics};
+use openraft::{ChangeMembers, ReadPolicy, async_runtime::watch::WatchReceiver, metrics::RaftMetrics};
 use parking_lot::Mutex;
 use rollcall_presence::{NodeName, PartitionId, Placement, PlacementCommand, placement_voters};
 use std::{
@@ -217,6 +217,7 @@ impl Reconciler {
                 Step::Voters(voters) => {
                     are_voters_ready(&self.node, group_task.id, &group_task.group, voters, &desired, &observed).await
                 }
+                Step::Report => self.still_leads(&group_task, term).await,
                 _ => true,
             };
             if !may_execute || !self.execute_step(&mut group_task, step, &observed, &now).await {
@@ -272,6 +273,13 @@ impl Reconciler {
             return false;
         }
         true
+    }
+
+    /// Whether a quorum confirms this node's leadership in `term`. A deposed leader must not report: its outdated members can equal the
+    /// target after a change and its reversal, while its successor still has others.
+    async fn still_leads(&self, group_task: &GroupTask, term: u64) -> bool {
+        with_step_timeout(group_task.group.ensure_linearizable(ReadPolicy::ReadIndex)).await.is_ok()
+            && self.node.leader_term(group_task.id) == Some(term)
     }
 
     async fn report(&self, id: PartitionId, placement: &Placement) -> bool {
