@@ -3,7 +3,7 @@
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use rollcall_tests::{Client, Piped, ProcessCluster, Server, eventually, now_s, program};
+use rollcall_tests::{Client, Piped, ProcessCluster, Server, eventually, free_address, now_s, program};
 use serde_json::{Value, json};
 use std::{
     fs,
@@ -363,6 +363,18 @@ async fn a_term_signal_is_a_clean_stop_and_a_second_start_keeps_the_keys() {
     assert_eq!(fs::read(folder.path().join("rollcall-data/auth.key")).expect("a key"), key);
     again.terminate();
     assert_eq!(again.end().code(), Some(0), "{}", again.output);
+}
+
+#[tokio::test]
+async fn the_address_for_operators_may_be_that_for_clients() {
+    let (folder, address) = (tempfile::tempdir().expect("a directory"), free_address());
+    let args = ["serve", "--http", &address, "--peer", "127.0.0.1:0"];
+    let node = Piped::start(folder.path(), &args, &[("ROLLCALL_HTTP__OPS_LISTEN", &address)]);
+    node.output.line("an address", |l| l.contains("http://"));
+    let client = Client::new(&address, "alice", String::new());
+    for path in ["/healthz", "/metrics", "/rollcall.js"] {
+        assert_eq!(client.get(path).await.status, 200, "{path}");
+    }
 }
 
 #[tokio::test]

@@ -326,7 +326,9 @@ async fn listeners(
 ) -> Result<(TcpListener, String, Option<TcpListener>), ServeError> {
     let clients = listen(&settings.http.listen, runtime).await?;
     let http = clients.local_addr().map_or_else(|_| settings.http.listen.clone(), |a| a.to_string());
-    Ok(match &settings.http.ops_listen {
+    // The clients' address names their socket, unless port 0 asks for another free port.
+    let is_separate = |address: &&String| **address != settings.http.listen || address.ends_with(":0");
+    Ok(match settings.http.ops_listen.as_ref().filter(is_separate) {
         Some(address) => (clients, http, Some(listen(address, runtime).await?)),
         None => (clients, http, None),
     })
