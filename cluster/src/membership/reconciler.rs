@@ -220,11 +220,13 @@ impl Reconciler {
                 Step::Report => self.still_leads(&group_task, term).await,
                 _ => true,
             };
+            // Only the placement shows the result of a report. The metrics change with every confirmation, and would repeat it at once.
+            let awaits_placement = step == Step::Report;
             if !may_execute || !self.execute_step(&mut group_task, step, &observed, &now).await {
                 let changed = async {
                     tokio::select! {
                         _ = placement.changed() => {}
-                        _ = metrics.changed() => {}
+                        _ = metrics.changed(), if !awaits_placement => {}
                     }
                 };
                 let _ = timeout(Duration::from_millis(SWEEP_MS), changed).await;
