@@ -16,6 +16,7 @@ mod forming;
 mod joining;
 mod leaving;
 mod migration;
+mod move_reports;
 mod over_sockets;
 mod power_cut;
 mod proposing;

@@ -158,6 +158,9 @@ impl PeerLink for Link {
         let strips = self.medium.state.lock().without_promises.contains(peer);
         Box::pin(async move {
             let other = self.other_end(peer)?;
+            if self.medium.drops_raft_request(self.endpoint.name(), peer, partition) {
+                return Err(LinkError::NoResponse(peer.clone()));
+            }
             let (handler, from) = (other.handler.clone(), self.endpoint.peer.clone());
             let bytes = request.entry_bytes();
             let handling = async move { handler?.raft(&from, partition, request).await };

@@ -3,7 +3,7 @@
 use super::endpoint::Endpoint;
 use crate::{bottleneck::Bottleneck, rng::SeededRng};
 use parking_lot::Mutex;
-use rollcall_presence::NodeName;
+use rollcall_presence::{NodeName, PartitionId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Range,
@@ -21,6 +21,9 @@ const HEADER_BYTES: usize = 48;
 
 /// The sender and the receiver of a message.
 pub type Direction = (NodeName, NodeName);
+
+/// Selects Raft requests by their sender, their receiver and their group.
+type RaftFilter = Box<dyn Fn(&NodeName, &NodeName, PartitionId) -> bool + Send>;
 
 /// What is wrong with one direction of a link. Only a simulated network has faults other than [`LinkFault::CUT`].
 #[derive(Debug, Clone, Copy, Default)]
@@ -55,6 +58,7 @@ pub(super) struct State {
     /// The bytes of the log entries that were sent to each node.
     pub(super) entry_bytes: BTreeMap<NodeName, usize>,
     pub(super) raft_delay: Duration,
+    pub(super) dropped_raft_requests: Option<RaftFilter>,
     pub(super) without_promises: BTreeSet<NodeName>,
     pub(super) notifications_to_lose: BTreeMap<Direction, u32>,
     pub(super) losing_responses: BTreeSet<Direction>,
@@ -81,6 +85,10 @@ impl Medium {
 
     pub(super) fn is_cut(&self, from: &NodeName, to: &NodeName) -> bool {
         self.faults(from, to).iter().any(LinkFault::is_cut)
+    }
+
+    pub(super) fn drops_raft_request(&self, from: &NodeName, to: &NodeName, group: PartitionId) -> bool {
+        self.state.lock().dropped_raft_requests.as_ref().is_some_and(|filter| filter(from, to, group))
     }
 
     pub(super) fn faults(&self, from: &NodeName, to: &NodeName) -> Vec<LinkFault> {

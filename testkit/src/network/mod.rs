@@ -19,7 +19,7 @@ use lane::Lanes;
 use medium::{Medium, State};
 use parking_lot::Mutex;
 use rollcall_cluster::{LinkFactory, NoPresence, Peer, PeerHandler, PresenceLane};
-use rollcall_presence::NodeName;
+use rollcall_presence::{NodeName, PartitionId};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::OwnedMutexGuard;
 
@@ -126,6 +126,11 @@ impl Network {
     /// Delays every request to a Raft group.
     pub fn delay(&self, delay: Duration) {
         self.medium.state.lock().raft_delay = delay;
+    }
+
+    /// Drops the Raft requests that `filter` selects by sender, receiver and group, until the next call. Other messages still arrive.
+    pub fn drop_raft_requests(&self, filter: impl Fn(&NodeName, &NodeName, PartitionId) -> bool + Send + 'static) {
+        self.medium.state.lock().dropped_raft_requests = Some(Box::new(filter));
     }
 
     /// Holds back every snapshot until the result is dropped.
