@@ -72,13 +72,18 @@ impl Member {
 
     /// Whether `viewer` may see this user, given that they share a group. `own` is the viewer's state.
     pub(super) fn is_visible_in_group(&self, viewer: &Viewer, own: &Self) -> bool {
-        subject_allows(Visibility::Contacts, self.user(), viewer, true, self.blocks(own))
-            && viewer_allows(self.user(), viewer, own.blocks(self))
+        self.allows_member(viewer, own) && viewer_allows(self.user(), viewer, own.blocks(self))
     }
 
-    /// Whether a shared group lets `viewer` see this user.
+    /// The subject's half of that decision.
+    fn allows_member(&self, viewer: &Viewer, own: &Self) -> bool {
+        subject_allows(Visibility::Contacts, self.user(), viewer, true, self.blocks(own))
+    }
+
+    /// Whether a shared group lets `viewer` watch this user. This ignores the viewer's blocks: a watch gets those from the viewer's home,
+    /// and the feed may report a block after the home has reported its removal.
     pub(super) fn is_visible_through_groups(&self, viewer: &Viewer, own: &Self) -> bool {
-        shares_group(&self.groups, &own.groups) && self.is_visible_in_group(viewer, own)
+        shares_group(&self.groups, &own.groups) && self.allows_member(viewer, own)
     }
 }
 

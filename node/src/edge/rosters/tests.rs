@@ -294,6 +294,24 @@ fn a_view_that_ends_without_a_lease_is_stale_until_the_renewal() {
 }
 
 #[test]
+fn a_block_that_the_feed_reports_late_does_not_hide_a_watched_user_again() {
+    let mut f = Fixture::new(&["alice"], 100);
+    f.watch.subjects.get(&user("alice")).unwrap().decide(2, true, |outbox| {
+        outbox.await_own_member();
+        Some(false)
+    });
+    assert_eq!([f.sent(), f.step(), f.step()], [NOTHING; 3]);
+    f.outbox().viewer_decides(&user("alice"), Decision { allowed: false, revision: 3 });
+    assert_eq!(f.sent(), ["presence alice@0"]);
+    f.outbox().viewer_decides(&user("alice"), Decision { allowed: true, revision: 4 });
+    assert_eq!(f.sent(), ["presence alice@1"]);
+    f.change("bob", |state| state.blocks = vec![fingerprint(&user("alice"))]);
+    assert_eq!(f.step(), NOTHING, "bob has removed this block already");
+    f.change("alice", |state| state.blocks = vec![fingerprint(&user("bob"))]);
+    assert_eq!(f.step(), ["presence alice@0"], "only the feed reports alice's blocks");
+}
+
+#[test]
 fn nothing_is_followed_after_the_last_connection() {
     let f = Fixture::following(100);
     assert_eq!(f.directory.counts(), (1, 1));

@@ -82,7 +82,7 @@ impl GroupWatches {
         (1..watch.highest).contains(&presence.version)
     }
 
-    /// What `viewer` may see of `user` now. The client was last sent `sent_version`.
+    /// What `viewer` may see of `user` now, if it does not block `user`. The client was last sent `sent_version`.
     pub(crate) fn access(&mut self, viewer: &Viewer, user: &UserId, sent_version: u64) -> GroupAccess {
         let own = match (&self.own, self.until_known) {
             (Some(own), _) if !own.member.groups.is_empty() => own,
