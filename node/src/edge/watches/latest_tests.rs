@@ -5,6 +5,7 @@ use crate::edge::connections::{
     outbox::Outbox,
     outbox_tests::{Watch, allowed_at, presence, sent, unblocked, user},
 };
+use rollcall_api::service::Delivery;
 use rollcall_presence::Viewer;
 
 #[test]
@@ -83,10 +84,10 @@ fn whom_a_replica_allows_is_shown_nothing_newer_until_the_home_has_said_the_same
     };
     let ((carol, unknown), (dave, nothing), (erin, same)) =
         (join("carol", None), join("dave", Some(11)), join("erin", Some(12)));
-    assert_eq!((unknown, nothing, same), (vec![(0, true)], vec![], vec![]), "alice may have hidden at 11");
+    assert_eq!((unknown, nothing, same), (vec![(0, true)], vec![], vec![(12, true)]), "alice may have hidden at 11");
     let alice = watch.subjects.get(&user("alice")).unwrap();
     alice.set_stale(true);
-    assert_eq!((carol.versions(), dave.versions(), erin.versions()), (vec![], vec![], vec![sent("alice", 12)]));
+    assert_eq!((carol.versions(), dave.versions(), erin.versions()), (vec![], vec![], vec![]));
     watch.set_presence("alice", 13, 13);
     assert_eq!((carol.versions(), dave.versions()), (vec![], vec![]), "her home does not know that they watch");
     alice.decide(12, false, |_| Some(true));
@@ -111,6 +112,25 @@ fn whom_a_replica_allows_is_shown_what_it_holds() {
         assert_eq!((snapshot[0].version, snapshot[0].stale), (version, true));
     }
     assert_eq!((watch.versions(), alice.count_before()), (vec![sent("alice", 12)], 3));
+}
+
+#[test]
+fn a_permission_from_a_replica_stays_stale_when_the_home_confirms_the_presence_for_another_viewer() {
+    for (allowed, confirmed) in [(true, (1, false)), (false, (0, false))] {
+        let bob = Watch::of(&["alice"]);
+        let alice = bob.subjects.get(&user("alice")).unwrap();
+        let outbox = Outbox::new(Viewer { user: user("carol"), service: false });
+        assert!(outbox.add(&bob.subjects, &user("alice"), true));
+        alice.set_presence(&presence("alice", 1), 2, true, KnownDecisions::Ahead);
+        outbox.granted(&user("alice"), allowed_at(1), allowed_at(2), true);
+        assert!(outbox.snapshot(&[(user("alice"), None)])[0].stale);
+        let carol = Watch { outbox, subjects: Subjects::default() };
+        alice.set_presence(&presence("alice", 1), 3, false, KnownDecisions::Ahead);
+        assert_eq!(carol.versions(), [], "alice may have removed carol at revision 3");
+        bob.decide("alice", allowed, 3);
+        let Some(Delivery::Presences(shown)) = carol.poll() else { panic!("the home's decision was not sent") };
+        assert_eq!((shown[0].version, shown[0].stale), confirmed);
+    }
 }
 
 #[test]

@@ -194,9 +194,12 @@ impl WatchSlot {
         self.pending_presence(access).or_else(|| known.is_none().then(|| self.hidden(true)))
     }
 
-    /// The presence as this viewer is sent it.
+    /// The presence as this viewer is sent it: stale while a part of the permission comes only from a replica. The presence itself may be
+    /// fresh, since the home may have confirmed it for another viewer.
     pub(crate) fn as_sent(&self, presence: Arc<EncodedPresence>) -> Arc<EncodedPresence> {
-        if self.is(BLOCK_UNCONFIRMED) && !presence.stale { Arc::new(presence.with_stale(true)) } else { presence }
+        let is_unconfirmed =
+            self.is(BLOCK_UNCONFIRMED) || (self.is(UNCONFIRMED) && self.is_allowed() && !self.is(ALWAYS));
+        if is_unconfirmed && !presence.stale { Arc::new(presence.with_stale(true)) } else { presence }
     }
 
     pub(crate) fn progress(&self) -> WatcherProgress {
