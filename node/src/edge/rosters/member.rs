@@ -66,7 +66,7 @@ impl Member {
         (self.presence.version, self.presence.stale) == (other.presence.version, other.presence.stale)
     }
 
-    fn blocks(&self, other: &Self) -> bool {
+    pub(super) fn blocks(&self, other: &Self) -> bool {
         self.blocks.binary_search(&other.fingerprint).is_ok()
     }
 
@@ -80,8 +80,7 @@ impl Member {
         subject_allows(Visibility::Contacts, self.user(), viewer, true, self.blocks(own))
     }
 
-    /// Whether a shared group lets `viewer` watch this user. This ignores the viewer's blocks: a watch gets those from the viewer's home,
-    /// and the feed may report a block after the home has reported its removal.
+    /// Whether a shared group lets `viewer` see this user, unless the viewer blocks the user.
     pub(super) fn is_visible_through_groups(&self, viewer: &Viewer, own: &Self) -> bool {
         shares_group(&self.groups, &own.groups) && self.allows_member(viewer, own)
     }

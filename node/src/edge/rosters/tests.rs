@@ -294,7 +294,7 @@ fn a_view_that_ends_without_a_lease_is_stale_until_the_renewal() {
 }
 
 #[test]
-fn a_block_that_the_feed_reports_late_does_not_hide_a_watched_user_again() {
+fn a_viewers_block_that_only_the_feed_reports_withholds_changes_without_hiding_the_user() {
     let mut f = Fixture::new(&["alice"], 100);
     f.watch.subjects.get(&user("alice")).unwrap().decide(2, true, |outbox| {
         outbox.await_own_member();
@@ -307,6 +307,10 @@ fn a_block_that_the_feed_reports_late_does_not_hide_a_watched_user_again() {
     assert_eq!(f.sent(), ["presence alice@1"]);
     f.change("bob", |state| state.blocks = vec![fingerprint(&user("alice"))]);
     assert_eq!(f.step(), NOTHING, "bob has removed this block already");
+    f.change("alice", set_version(2));
+    assert_eq!(f.step(), NOTHING, "it may also be a new block, whose report from the home was lost");
+    f.change("bob", |state| state.blocks.clear());
+    assert_eq!(f.step(), ["presence alice@2"]);
     f.change("alice", |state| state.blocks = vec![fingerprint(&user("bob"))]);
     assert_eq!(f.step(), ["presence alice@0"], "only the feed reports alice's blocks");
 }

@@ -82,7 +82,7 @@ impl GroupWatches {
         (1..watch.highest).contains(&presence.version)
     }
 
-    /// What `viewer` may see of `user` now, if it does not block `user`. The client was last sent `sent_version`.
+    /// What `viewer` may see of `user` now, if its home has reported no block. The client was last sent `sent_version`.
     pub(crate) fn access(&mut self, viewer: &Viewer, user: &UserId, sent_version: u64) -> GroupAccess {
         let own = match (&self.own, self.until_known) {
             (Some(own), _) if !own.member.groups.is_empty() => own,
@@ -103,10 +103,11 @@ impl GroupWatches {
             *shown = None;
             return GroupAccess::Denied;
         }
-        if own.lease.is_valid() {
+        // A block that only the feed reports withholds changes, but does not hide the user: it may have been removed already.
+        if own.lease.is_valid() && !own.member.blocks(member) {
             return GroupAccess::Shown(shown.insert(member.presence.clone()).clone());
         }
-        // The viewer may have left. Repeating what the client has reveals nothing, and can mark it as stale.
+        // The viewer may have left, or blocked the user. Repeating what the client has reveals nothing, and can mark it as stale.
         match shown.as_ref().filter(|shown| shown.version == sent_version) {
             Some(shown) => GroupAccess::Shown(Arc::new(shown.with_stale(shown.stale || own.member.presence.stale))),
             None => GroupAccess::Withheld,
