@@ -164,7 +164,9 @@ impl LatestPresence {
     pub(crate) fn of(&self, progress: WatcherProgress) -> Option<&PackedPresence> {
         let held = self.held.as_ref()?;
         let is_for_all = (self.decisions == KnownDecisions::Complete && progress.followed) || held.version() == 0;
-        if is_for_all || held.version() == progress.sent || held.is_decided(progress.decided) {
+        // While only a replica allows the watcher, `sent` may be a version that the client merely claims to know.
+        let was_sent = |known: &KnownPresence| progress.followed && known.version() == progress.sent;
+        if is_for_all || was_sent(held) || held.is_decided(progress.decided) {
             return Some(&held.presence);
         }
         let complete = self.before.as_ref().and_then(|before| before.complete).filter(|_| progress.keeps_access);
@@ -174,7 +176,7 @@ impl LatestPresence {
         let may_see = |before: &&KnownPresence| {
             let is_older = progress.sent != NOTHING_SENT && before.version() < progress.sent;
             let is_allowed = complete == Some(before.version()) || before.is_decided(progress.decided);
-            before.version() == progress.sent || (is_allowed && !is_older)
+            was_sent(before) || (is_allowed && !is_older)
         };
         self.before.as_ref()?.held.iter().rev().find(may_see).map(|before| &before.presence)
     }

@@ -84,10 +84,11 @@ fn whom_a_replica_allows_is_shown_nothing_newer_until_the_home_has_said_the_same
     };
     let ((carol, unknown), (dave, nothing), (erin, same)) =
         (join("carol", None), join("dave", Some(11)), join("erin", Some(12)));
-    assert_eq!((unknown, nothing, same), (vec![(0, true)], vec![], vec![(12, true)]), "alice may have hidden at 11");
+    assert_eq!((unknown, nothing, same), (vec![(0, true)], vec![], vec![]), "alice may have hidden at 11");
     let alice = watch.subjects.get(&user("alice")).unwrap();
     alice.set_stale(true);
-    assert_eq!((carol.versions(), dave.versions(), erin.versions()), (vec![], vec![], vec![]));
+    assert_eq!((carol.versions(), dave.versions()), (vec![], vec![]));
+    assert_eq!(erin.versions(), [], "she may have guessed the version");
     watch.set_presence("alice", 13, 13);
     assert_eq!((carol.versions(), dave.versions()), (vec![], vec![]), "her home does not know that they watch");
     alice.decide(12, false, |_| Some(true));
