@@ -147,8 +147,11 @@ fn who_asks_a_replica_anew_is_not_shown_what_the_home_may_have_hidden() {
     let watch = Watch::of(&["alice"]);
     watch.subjects.get(&user("alice")).unwrap().set_presence(&presence("alice", 12), 12, false, KnownDecisions::Ahead);
     watch.outbox.granted(&user("alice"), allowed_at(1), allowed_at(0), true);
-    assert!(watch.outbox.snapshot(&[(user("alice"), Some(1))]).is_empty(), "the end of the permission was lost, maybe");
-    assert_eq!(watch.outbox.snapshot(&[(user("alice"), None)])[0].version, 1);
+    for known in [Some(1), None] {
+        let shown: Vec<_> =
+            watch.outbox.snapshot(&[(user("alice"), known)]).iter().map(|p| (p.version, p.stale)).collect();
+        assert_eq!(shown, [(1, true)], "the end of the permission may have been lost");
+    }
 }
 
 #[test]
