@@ -369,8 +369,7 @@ impl Outbox {
             held.sent(&presence);
             if let Some(known) = known.filter(|known| (1..*known).contains(&presence.version)) {
                 // The client knows a newer version than this node can confirm. Send it nothing older until this node has caught up.
-                held.set_sent_version(known);
-                held.put(SENT_STALE, false);
+                held.claim(known);
             }
             let is_newer = |known| presence.version > known || (presence.version == 0 && known > 0);
             if known.is_none_or(|known| is_newer(known) || (presence.stale && presence.version == known)) {
@@ -569,8 +568,9 @@ impl OutboxState {
             if is_outdated || (presence.stale && held.was_sent_more_than(&presence)) {
                 continue;
             }
-            if presence.version != held.sent_version() || presence.stale != held.is(SENT_STALE) {
-                held.sent(&presence);
+            let is_new = presence.version != held.sent_version() || presence.stale != held.is(SENT_STALE);
+            held.sent(&presence);
+            if is_new {
                 presences.push(presence);
             }
         }

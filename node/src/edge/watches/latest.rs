@@ -9,7 +9,7 @@ use rollcall_presence::{PublicPresence, UserId};
 use std::{collections::HashSet, sync::Arc};
 
 /// The sentinel version while the client was sent nothing about the subject: the highest that a slot can hold.
-pub(crate) const NOTHING_SENT: u64 = (1 << 56) - 1;
+pub(crate) const NOTHING_SENT: u64 = (1 << 55) - 1;
 /// A user with this many watchers stays encoded, which costs each of them a few bytes and speeds up their snapshots.
 pub(super) const KEEP_ENCODED_FROM: u8 = 64;
 
@@ -60,6 +60,8 @@ impl Presence for PackedPresence {
 pub(crate) struct WatcherProgress {
     /// The version that it was sent last.
     pub(crate) sent: u64,
+    /// Whether the client only claims to know that version, which proves no permission.
+    pub(super) is_claimed: bool,
     /// One more than the revision at which the home decided about it.
     pub(super) decided: u64,
     /// Whether it may see the presence that was the latest when all decisions were last known.
@@ -164,8 +166,7 @@ impl LatestPresence {
     pub(crate) fn of(&self, progress: WatcherProgress) -> Option<&PackedPresence> {
         let held = self.held.as_ref()?;
         let is_for_all = (self.decisions == KnownDecisions::Complete && progress.followed) || held.version() == 0;
-        // While only a replica allows the watcher, `sent` may be a version that the client merely claims to know.
-        let was_sent = |known: &KnownPresence| progress.followed && known.version() == progress.sent;
+        let was_sent = |known: &KnownPresence| !progress.is_claimed && known.version() == progress.sent;
         if is_for_all || was_sent(held) || held.is_decided(progress.decided) {
             return Some(&held.presence);
         }

@@ -155,6 +155,32 @@ fn who_asks_a_replica_anew_is_not_shown_what_the_home_may_have_hidden() {
 }
 
 #[test]
+fn a_watch_that_a_lagging_replica_renews_keeps_what_it_was_sent() {
+    for known in [Some(12), None] {
+        let watch = Watch::of(&["alice"]);
+        watch.set_presence("alice", 12, 12);
+        assert_eq!(watch.versions(), [sent("alice", 12)]);
+        let alice = watch.subjects.get(&user("alice")).unwrap();
+        alice.set_presence(&presence("alice", 11), 11, true, KnownDecisions::Ahead);
+        watch.outbox.granted(&user("alice"), allowed_at(1), allowed_at(11), true);
+        let snapshot = watch.outbox.snapshot(&[(user("alice"), known)]);
+        assert_eq!((snapshot[0].version, snapshot[0].stale), (12, true));
+    }
+}
+
+#[test]
+fn claiming_a_future_version_does_not_reveal_it_after_a_lost_revocation() {
+    let watch = Watch::of(&["alice"]);
+    assert!(watch.outbox.snapshot(&[(user("alice"), Some(5))]).is_empty());
+    let alice = watch.subjects.get(&user("alice")).unwrap();
+    alice.set_presence(&presence("alice", 5), 5, false, KnownDecisions::Partial);
+    alice.set_stale(true);
+    assert_eq!(watch.versions(), []);
+    watch.decide("alice", true, 5);
+    assert_eq!(watch.versions(), [sent("alice", 5)], "the stale flag, once the home has allowed that version");
+}
+
+#[test]
 fn what_a_replica_allowed_counts_once_the_home_says_so_at_the_same_revision() {
     let watch = Watch::of(&["alice"]);
     watch.outbox.granted(&user("alice"), allowed_at(1), allowed_at(10), true);

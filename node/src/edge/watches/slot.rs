@@ -35,6 +35,8 @@ pub(crate) const BLOCK_UNCONFIRMED: u16 = 1_024;
 const VIEWER_DECIDED: u16 = 2_048;
 /// The bits above the flags hold the [`tag_of`] the subject.
 const TAG_SHIFT: u32 = 12;
+/// The bit above a slot's sent version: the client has named that version, and this node has not sent it.
+const CLAIMED: u64 = NOTHING_SENT + 1;
 
 /// Why a user is watched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,7 +74,7 @@ struct U56([u8; 7]);
 
 impl U56 {
     fn new(value: u64) -> Self {
-        let [low @ .., _] = value.min(NOTHING_SENT).to_le_bytes();
+        let [low @ .., _] = value.min(NOTHING_SENT | CLAIMED).to_le_bytes();
         Self(low)
     }
 
@@ -110,11 +112,13 @@ impl WatchSlot {
     }
 
     pub(crate) fn sent_version(&self) -> u64 {
-        self.sent_version.get()
+        self.sent_version.get() & NOTHING_SENT
     }
 
-    pub(crate) fn set_sent_version(&mut self, version: u64) {
-        self.sent_version = U56::new(version);
+    /// Records that the client says it knows `version`, so that it is sent nothing older.
+    pub(crate) fn claim(&mut self, version: u64) {
+        self.sent_version = U56::new(version.min(NOTHING_SENT) | CLAIMED);
+        self.put(SENT_STALE, false);
     }
 
     /// One more than the revision of the last decision of the subject's home; 0 before the first.
@@ -188,8 +192,7 @@ impl WatchSlot {
         }
         let known = known.filter(|known| *known > 0);
         if let Some(known) = known.filter(|known| self.sent_version() == NOTHING_SENT || self.sent_version() < *known) {
-            self.set_sent_version(known);
-            self.put(SENT_STALE, false);
+            self.claim(known);
         }
         self.pending_presence(access).or_else(|| known.is_none().then(|| self.hidden(true)))
     }
@@ -203,8 +206,13 @@ impl WatchSlot {
     }
 
     pub(crate) fn progress(&self) -> WatcherProgress {
-        let (sent, decided) = (self.sent_version(), self.subject_decided());
-        WatcherProgress { sent, decided, keeps_access: self.is(KEEPS_ACCESS), followed: !self.is(UNCONFIRMED) }
+        WatcherProgress {
+            sent: self.sent_version(),
+            is_claimed: self.sent_version.get() & CLAIMED != 0,
+            decided: self.subject_decided(),
+            keeps_access: self.is(KEEPS_ACCESS),
+            followed: !self.is(UNCONFIRMED),
+        }
     }
 
     /// Records what the viewer may see, because decisions may be missing from now on.
@@ -263,7 +271,7 @@ impl WatchSlot {
     }
 
     pub(crate) fn sent(&mut self, presence: &EncodedPresence) {
-        self.set_sent_version(presence.version);
+        self.sent_version = U56::new(presence.version.min(NOTHING_SENT));
         self.put(SENT_STALE, presence.stale);
         self.put(DIRTY, false);
     }
