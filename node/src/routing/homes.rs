@@ -1,11 +1,12 @@
 //! Sends each request to the home of its user: to this node if it leads the partition, otherwise to the leader, usually in one hop.
 //!
 //! A node that is not the home names the leader that it knows. That node is tried next, and remembered. If no leader is known, the nodes
-//! with replicas are tried in turn. Guarantees that a write that may have taken effect is never sent twice, and that the response of a
-//! replica is marked as stale.
+//! with replicas are tried in turn. Guarantees that a write that may have taken effect is sent again only if it has an idempotency key,
+//! and that the response of a replica is marked as stale.
 
 use super::{
     leader_lookup::LeaderLookup,
+    lost_writes::{LostWrites, Path},
     open_rounds::{OpenRounds, RoundKey},
     peers::{PeerError, PeerNodes},
     subscribe_rounds::SubscribeRounds,
@@ -81,6 +82,7 @@ struct Attempts {
     began: Instant,
     /// Whether another node was used to relay the request. One try is enough to get around a broken link.
     relayed: bool,
+    lost_writes: LostWrites,
 }
 
 impl Attempts {
@@ -283,7 +285,7 @@ impl Homes {
         request: HomeRequest,
         began: Instant,
     ) -> Result<HomeReply, HomeError> {
-        let mut tries = Attempts { began, relayed: false };
+        let mut tries = Attempts { began, relayed: false, lost_writes: LostWrites::default() };
         let wait_ms = self.wait_ms(&request);
         let mut role = partition.role_changes();
         loop {
@@ -330,6 +332,9 @@ impl Homes {
             let Some(node) = at.take().filter(|node| *node != self.peers.this().node) else {
                 return Attempt::NoLeader;
             };
+            if !tries.lost_writes.allows(&node, Path::Direct) {
+                return Attempt::NoLeader;
+            }
             match self.request_node(&node, partition.id(), request, tries).await {
                 Ok(PeerReply::Home(reply)) => {
                     remember_leader(partition, node);
@@ -340,12 +345,24 @@ impl Homes {
                     partition.group().set_leader_hint(hint.clone());
                     at = hint;
                 }
-                Ok(_) | Err(PeerError::NoResponse) => return Attempt::NoResponse,
+                Ok(_) | Err(PeerError::NoResponse) => {
+                    tries.lost_writes.record(request, node, Path::Direct);
+                    return Attempt::NoResponse;
+                }
                 Err(PeerError::Busy) => return Attempt::Responded(Err(HomeError::Busy)),
+                Err(PeerError::Unreachable) if !tries.lost_writes.allows(&node, Path::Relayed) => {
+                    return Attempt::NoLeader;
+                }
                 Err(PeerError::Unreachable) if std::mem::replace(&mut tries.relayed, true) => {
                     return Attempt::NoLeader;
                 }
-                Err(PeerError::Unreachable) => return self.relay(&node, partition, request, tries).await,
+                Err(PeerError::Unreachable) => {
+                    let attempt = self.relay(&node, partition, request, tries).await;
+                    if matches!(attempt, Attempt::NoResponse) {
+                        tries.lost_writes.record(request, node, Path::Relayed);
+                    }
+                    return attempt;
+                }
             }
         }
         Attempt::NoLeader

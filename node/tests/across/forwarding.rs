@@ -3,15 +3,19 @@
 
 use super::{
     client::{Services, status},
-    stage::{PARTITIONS, Stage},
+    links::Sent,
+    stage::{PARTITIONS, Stage, node_name},
 };
 use rollcall_api::service::{GroupScope, PresenceService, ServiceError};
 use rollcall_cluster::Role;
-use rollcall_node::home::raft_group::RaftGroup;
-use rollcall_presence::{
-    Activity, Device, Intent, SessionId, SessionKind, SessionUpdate, UserId, Viewer, partition_of,
+use rollcall_node::{
+    home::raft_group::RaftGroup,
+    wire::{peer::PeerRequest, request::HomeRequest},
 };
-use std::sync::atomic::Ordering;
+use rollcall_presence::{
+    Activity, Device, Intent, RequestKey, SessionId, SessionKind, SessionUpdate, UserId, Viewer, partition_of,
+};
+use std::{sync::atomic::Ordering, time::Duration};
 
 /// A user with an active HTTP session.
 async fn http_session(stage: &Stage) -> (UserId, SessionId) {
@@ -148,6 +152,53 @@ async fn a_write_whose_answer_is_lost_is_not_sent_again() {
     let reasons = stage.reasons(0, &user).await;
     assert_eq!(reasons.len(), 1, "applied {} times", reasons.len());
     stage.end().await;
+}
+
+/// Sends a write with an idempotency key to node 2, and calls `meanwhile` while its first attempt waits. Returns whether it was
+/// acknowledged, and how often it was relayed.
+async fn write_with_key(stage: &Stage, user: &UserId, meanwhile: impl FnOnce()) -> (bool, usize) {
+    let key = RequestKey { key: "once".into(), digest: [7; 32] };
+    let interrupting = async {
+        tokio::time::sleep(Duration::from_millis(500)).await; // the clock is paused
+        meanwhile();
+    };
+    let (written, ()) = tokio::join!(stage.nodes[2].service.write(user, status("once"), Some(key)), interrupting);
+    assert!(matches!(written, Ok(_) | Err(ServiceError::Unavailable { .. })), "{written:?}");
+    let is_relayed_write = |(_, sent): &&(_, Sent)| match sent {
+        Sent::Request(request) => matches!(**request, PeerRequest::Relay { request: HomeRequest::Write { .. }, .. }),
+        Sent::Message(_) => false,
+    };
+    (written.is_ok(), stage.nodes[2].links.sent.lock().unwrap().iter().filter(is_relayed_write).count())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_that_may_be_in_transit_is_not_overtaken_through_a_relay() {
+    let stage = Stage::new().await;
+    let user = Stage::user_at(0, 0);
+    stage.net.lose_responses(&node_name(0), &node_name(2));
+    assert_eq!(write_with_key(&stage, &user, || stage.net.cut(&node_name(2), &node_name(0))).await, (false, 0));
+    assert_eq!(write_with_key(&stage, &user, || ()).await, (true, 1), "the client's own retry is relayed");
+    assert_eq!(stage.reasons(0, &user).await.len(), 1);
+    stage.end().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_relayed_write_that_may_be_in_transit_is_repeated_only_at_a_new_home() {
+    for has_new_home in [false, true] {
+        let stage = Stage::new().await;
+        let user = Stage::user_at(0, 0);
+        stage.net.cut(&node_name(2), &node_name(0));
+        stage.net.lose_responses(&node_name(0), &node_name(1));
+        let recover = || {
+            stage.net.heal_all();
+            if has_new_home {
+                stage.make_home(partition_of(&user, PARTITIONS), 1);
+            }
+        };
+        assert_eq!(write_with_key(&stage, &user, recover).await, (has_new_home, 1));
+        assert_eq!(stage.reasons(2, &user).await.len(), 1);
+        stage.end().await;
+    }
 }
 
 #[tokio::test(start_paused = true)]
