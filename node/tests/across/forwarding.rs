@@ -154,7 +154,7 @@ async fn a_write_whose_answer_is_lost_is_not_sent_again() {
     stage.end().await;
 }
 
-/// Sends a write with an idempotency key to node 2, and calls `meanwhile` while its first attempt waits. Returns whether it was
+/// Sends a write with an idempotency key to node 2, and calls `meanwhile` after its first attempt has failed. Returns whether it was
 /// acknowledged, and how often it was relayed.
 async fn write_with_key(stage: &Stage, user: &UserId, meanwhile: impl FnOnce()) -> (bool, usize) {
     let key = RequestKey { key: "once".into(), digest: [7; 32] };
@@ -169,6 +169,21 @@ async fn write_with_key(stage: &Stage, user: &UserId, meanwhile: impl FnOnce()) 
         Sent::Message(_) => false,
     };
     (written.is_ok(), stage.nodes[2].links.sent.lock().unwrap().iter().filter(is_relayed_write).count())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_with_a_key_is_repeated_on_the_direct_path() {
+    let stage = Stage::new().await;
+    let user = Stage::user_at(0, 0);
+    stage.net.lose_responses(&node_name(0), &node_name(2));
+    assert_eq!(write_with_key(&stage, &user, || ()).await, (false, 0));
+    let is_write = |(_, sent): &&(_, Sent)| match sent {
+        Sent::Request(request) => matches!(**request, PeerRequest::Home { request: HomeRequest::Write { .. }, .. }),
+        Sent::Message(_) => false,
+    };
+    assert!(stage.nodes[2].links.sent.lock().unwrap().iter().filter(is_write).count() > 1);
+    assert_eq!(stage.reasons(0, &user).await.len(), 1);
+    stage.end().await;
 }
 
 #[tokio::test(start_paused = true)]
