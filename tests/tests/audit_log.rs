@@ -132,13 +132,21 @@ async fn a_line_has_the_parameters_and_says_how_the_call_ended() {
     exchange(&server.address, &malformed, b"").await.problem(400, "invalid_request");
     line_with(&server, json!({"request_id": "malformed", "status": 400, "target": "bob", "subject": null})).await;
 
-    // The node finds the request and the end of the connection at once.
-    server.pause();
-    let mut stream = TcpStream::connect(&server.address).await.expect("a connection");
-    send_head(&mut stream, &head("DELETE /v1/users/bob", &admin.token, "gone")).await;
-    drop(stream);
-    server.wake();
-    line_with(&server, json!({"request_id": "gone", "result": "interrupted", "status": null})).await;
+    // The node usually finds the request and the end of the connection at once. On a busy machine, it can respond first.
+    let mut attempts = 0;
+    let gone = eventually("an interrupted call", async || {
+        attempts += 1;
+        let id = format!("gone-{attempts}");
+        server.pause();
+        let mut stream = TcpStream::connect(&server.address).await.expect("a connection");
+        send_head(&mut stream, &head("DELETE /v1/users/bob", &admin.token, &id)).await;
+        drop(stream);
+        server.wake();
+        let line = line_with(&server, json!({"request_id": id})).await;
+        (line["status"] != 204).then_some(id)
+    })
+    .await;
+    line_with(&server, json!({"request_id": gone, "result": "interrupted", "status": null})).await;
 
     // A megabyte of contacts is more than the buffers of a connection hold.
     for user in 0..40 {
