@@ -3,7 +3,7 @@
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
 use futures::future::join_all;
-use rollcall_tests::{DEADLINE, Place, Server, Socket, befriend, exchange};
+use rollcall_tests::{DEADLINE, Place, Server, Socket, befriend, eventually, exchange};
 use serde_json::{Value, json};
 use std::sync::OnceLock;
 use tokio::{
@@ -54,7 +54,7 @@ async fn a_user_has_so_many_connections_and_no_more() {
     let refused = third.expect_err("two are the most");
     assert_eq!((refused.status, &refused.problem["code"]), (422, &json!("limit_exceeded")));
     first.close(Some(1000)).await;
-    rollcall_tests::eventually("the closed one makes room", async || {
+    eventually("the closed one makes room", async || {
         Socket::open(&server().address, "session=false&watch=none", &[("authorization", &bearer)]).await.ok()
     })
     .await;
@@ -83,7 +83,7 @@ async fn a_full_node_tells_whoever_connects_and_answers_requests_all_the_same() 
     let _ = exchange(&server.address, "GET /healthz HTTP/1.1", b"").await.must(200);
     second.must(json!({"type": "status", "status": "dnd"})).await;
     drop(first);
-    rollcall_tests::eventually("the closed one makes room", async || {
+    eventually("the closed one makes room", async || {
         Socket::open(&server.address, "watch=none", &[("authorization", &bearer)]).await.ok()
     })
     .await;
@@ -98,7 +98,7 @@ async fn a_closed_websocket_makes_room_on_a_full_node() {
     let second = Socket::open(&server.address, "watch=none", &[("authorization", &bearer)]).await;
     assert_eq!(second.expect_err("one is the most").status, 503);
     first.close(Some(1000)).await;
-    rollcall_tests::eventually("the closed one makes room", async || {
+    eventually("the closed one makes room", async || {
         Socket::open(&server.address, "watch=none", &[("authorization", &bearer)]).await.ok()
     })
     .await;
@@ -207,7 +207,7 @@ async fn all_connections_of_a_user_watch_so_many_together() {
         open.push(socket);
     }
     drop(second);
-    rollcall_tests::eventually("a closed connection makes room", async || {
+    eventually("a closed connection makes room", async || {
         (third.ask(json!({"type": "watch", "users": ["w1"]})).await["type"] == "snapshot").then_some(())
     })
     .await;
@@ -232,7 +232,8 @@ async fn clients_that_rest_leave_open_files_for_newcomers_and_the_node() {
     let [alice] = server.people(["alice"]);
     alice.set_status(json!({"status": "dnd"})).await;
     alice.connect("watch=none").await.fence().await;
-    assert!(server.output().to_string().contains("limits.connections"), "{}", server.output());
+    let is_logged = || server.output().err().contains("limits.connections");
+    eventually("the limit in the log", async || is_logged().then_some(())).await;
 }
 
 #[tokio::test]

@@ -87,7 +87,8 @@ async fn an_unknown_word_on_the_terminal_is_explained_and_nothing_ends() {
     terminal.type_line("dance");
     terminal.type_line("away");
     socket.until_status(&alice, "away").await;
-    assert!(terminal.output.to_string().contains("dnd"), "it names what it takes:\n{}", terminal.output);
+    let is_explained = || terminal.output.err().lines().any(|line| line.contains("dance") && line.contains("dnd"));
+    eventually("the word and the list of commands", async || is_explained().then_some(())).await;
     terminal.terminate();
     socket.until_status(&alice, "offline").await;
     let reasons = server().client(&alice, "user").reasons().await;

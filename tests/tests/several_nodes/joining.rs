@@ -24,7 +24,8 @@ async fn a_node_joins_whose_cluster_key_was_saved_by_an_editor() {
     fs::write(&saved, text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).expect("a key");
     cluster.try_join(|l| l.set("cluster.key_file", saved.display())).expect("a member");
     cluster.await_formed(FORMING_MAX).await;
-    assert!(cluster.node(1).output().err().contains("save it as plain text"), "it says how to mend that");
+    let is_logged = || cluster.node(1).output().err().contains("save it as plain text");
+    eventually("the advice in the log", async || is_logged().then_some(())).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
