@@ -1,6 +1,8 @@
 //! Rooms as backends read them over HTTP.
+//!
+//! Reads are stale for a grace period after several nodes start, so these tests need the stage with a short one.
 
-use super::usual as server;
+use super::{RARE_PINGS, brief as server};
 use rollcall_tests::{Claims, Client, Socket, eventually};
 use serde_json::{Value, json};
 
@@ -12,7 +14,7 @@ async fn room_with(count: usize) -> (String, Vec<Socket>) {
     for _ in 0..count {
         let [person] = server().people(["person"]);
         let token = Claims::of(&person.id).with("rooms", json!([room])).sign(server().secret());
-        let mut socket = server().holder(&person.id, token).connect("watch=none").await;
+        let mut socket = server().holder(&person.id, token).connect(&format!("watch=none&{RARE_PINGS}")).await;
         socket.join(&room, json!({"state": {"n": 1}})).await;
         sockets.push(socket);
     }
@@ -69,7 +71,8 @@ async fn invisible_members_are_read_only_on_request() {
     for (person, listed) in [(&first, true), (&second, true), (&counted, false)] {
         person.set_status(json!({"status": "invisible"})).await;
         let token = Claims::of(&person.id).with("rooms", json!([room])).sign(server().secret());
-        let mut socket = server().holder(&person.id, token).connect("watch=none&device=web").await;
+        let mut socket =
+            server().holder(&person.id, token).connect(&format!("watch=none&device=web&{RARE_PINGS}")).await;
         socket.join(&room, json!({"listed": listed, "state": {"n": 2}})).await;
         sockets.push(socket);
     }
