@@ -7,7 +7,7 @@ use rollcall_tests::{
         CUT_OFF, History, KILL, Observed, ObservedPlan, Op, Phase, Promises, Recorder, RequestOutcome, sample_process,
         sample_roles,
     },
-    invariants::{Finding, Judgement, judge},
+    invariants::{Finding, Judgement, judge, resources_return},
 };
 
 /// The grace of connections: long enough to resume on a slow machine, short enough to wait for.
@@ -22,6 +22,12 @@ const STAND_IN_US: u64 = 10_000_000;
 const LOAD: usize = 200;
 /// How many requests to a cut-off node must stay unanswered. Each takes 2 s, and many run at the same time.
 const UNANSWERED: usize = 10;
+/// How often resources are sampled before the fault. Each writer moves its connection from node to node, so the descriptors of a node vary.
+const SAMPLES_BEFORE: usize = 5;
+/// How often they are sampled afterwards at most. Unlike a crowd of writers, a leak is in every sample.
+const SAMPLES_AFTER_MAX: usize = 20;
+/// How many writes lie between two samples: one of each writer.
+const SAMPLE_EVERY: usize = 20;
 
 fn promises(fault: &str) -> Promises {
     Promises {
@@ -81,8 +87,10 @@ async fn a_killed_node_under_a_recorded_load_breaks_no_promise() {
     let recorder = Recorder::new(promises(KILL), &addresses);
     let observed = Observed::begin(&recorder, &Roll::of(&cluster), &ObservedPlan::default()).await;
     observed.more(LOAD).await;
-    sample(&recorder, &cluster, Phase::Before).await;
-    observed.more(LOAD / 2).await;
+    for _ in 0..SAMPLES_BEFORE {
+        sample(&recorder, &cluster, Phase::Before).await;
+        observed.more(SAMPLE_EVERY).await;
+    }
     cluster.kill9(2);
     let fault = recorder.fault_begins(KILL, &["n3"]);
     let stood_in = recorder.now() + STAND_IN_US;
@@ -93,7 +101,13 @@ async fn a_killed_node_under_a_recorded_load_breaks_no_promise() {
     cluster.restart(2);
     cluster.await_formed(FORMING_MAX).await;
     observed.more(LOAD).await;
-    sample(&recorder, &cluster, Phase::After).await;
+    for _ in 0..SAMPLES_AFTER_MAX {
+        sample(&recorder, &cluster, Phase::After).await;
+        if recorder.look(resources_return).holds() {
+            break;
+        }
+        observed.more(SAMPLE_EVERY).await;
+    }
     observed.falls_silent();
     observed.all_are_shown_offline().await;
     let judgement = must_hold(&observed.settle().await);
