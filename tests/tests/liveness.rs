@@ -2,12 +2,14 @@
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
-use rollcall_tests::{Server, Socket, eventually};
+use rollcall_tests::{DEADLINE, Server, Socket, eventually, eventually_within};
 use serde_json::json;
+use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_session_whose_socket_died_with_the_node_ends_though_its_user_goes_on() {
-    let mut server = Server::launch().set("presence.grace_ms", 4_000).start();
+    const GRACE_MS: u64 = 4_000;
+    let mut server = Server::launch().set("presence.grace_ms", GRACE_MS).start();
     let alice = server.client("alice", "user");
     let socket = alice.connect("device=web&watch=none").await;
     server.kill9();
@@ -15,7 +17,11 @@ async fn a_session_whose_socket_died_with_the_node_ends_though_its_user_goes_on(
     drop(socket);
     let alice = server.client("alice", "user");
     alice.set_status(json!({"status": "dnd"})).await;
-    eventually("the session to end", async || (alice.sees("alice").await["status"] == "offline").then_some(())).await;
+    // After a cluster start, grace periods pause for four periods.
+    eventually_within(DEADLINE + Duration::from_millis(4 * GRACE_MS), "the session to end", async || {
+        (alice.sees("alice").await["status"] == "offline").then_some(())
+    })
+    .await;
     assert_eq!(alice.reasons().await, ["connected", "status_set", "node_lost"]);
 }
 

@@ -1,8 +1,8 @@
 //! Rooms while nodes die: nobody who lives leaves and returns, and the dead are gone once.
 
-use rollcall_tests::{Claims, Client, FORMING_MAX, ProcessCluster, Socket, eventually};
+use rollcall_tests::{Claims, Client, DEADLINE, FORMING_MAX, ProcessCluster, Socket, eventually, eventually_within};
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 /// Rooms that are spread over the partitions, and so over the homes.
 const ROOMS: usize = 12;
@@ -85,7 +85,8 @@ async fn rooms_are_stale_after_a_restart_for_as_long_as_a_member_can_resume() {
     cluster.restart(0);
     // The first request may use a pooled connection to the previous process.
     eventually("the node responds", async || service.try_send("GET", "/v1/rooms", &[], None).await.ok()).await;
-    eventually("all reads are fresh", async || {
+    // After a cluster start, grace periods pause for four periods.
+    eventually_within(DEADLINE + Duration::from_millis(4 * GRACE_MS), "all reads are fresh", async || {
         let reads = [
             (service.get("/v1/rooms/room-0").await, "/stale"),
             (service.get("/v1/rooms").await, "/stale"),
