@@ -4,7 +4,7 @@
 
 use crate::alone::{NoLinks, OnlyNode};
 use rollcall_api::service::{
-    ConnectRequest, Connection, GroupScope, HistoryQuery, NewSession, PresenceService, ServiceError, Welcome,
+    ConnectRequest, Connection, GroupScope, HistoryQuery, NewSession, ServiceError, Welcome, prelude::*,
 };
 use rollcall_cluster::{Cluster, Environment, NoPresence, Observer, Options, Role};
 use rollcall_config::Settings;

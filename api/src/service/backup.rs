@@ -1,6 +1,12 @@
-//! The pieces in which a node streams a backup to the API.
+//! Backups and restores.
 
+use super::error::ServiceError;
+use async_trait::async_trait;
 use bytes::Bytes;
+use futures::stream::BoxStream;
+use rollcall_presence::{RequestKey, UserId};
+use serde::Serialize;
+use utoipa::ToSchema;
 
 /// The next bytes of a backup.
 #[derive(Debug, Clone)]
@@ -16,4 +22,53 @@ impl From<Vec<u8>> for BackupChunk {
     fn from(bytes: Vec<u8>) -> Self {
         Self { bytes: bytes.into(), is_end: false }
     }
+}
+
+/// The result of a restore.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, ToSchema)]
+pub struct RestoreCounts {
+    /// The number of users restored from the backup.
+    pub restored: u64,
+    /// The number of users skipped because they already exist.
+    pub left_alone: u64,
+    /// How many of the skipped users were restored from the same backup earlier.
+    pub restored_earlier: u64,
+    /// The first 100 of the other skipped users.
+    #[schema(value_type = Vec<crate::model::refs::UserId>)]
+    pub skipped_users: Vec<UserId>,
+}
+
+/// Backups and restores.
+#[async_trait]
+pub trait BackupService: Send + Sync {
+    /// Streams a backup of all users of the cluster. The backup is produced while it is read, and dropping the stream ends it. The
+    /// last bytes of an incomplete backup say that it is incomplete.
+    ///
+    /// # Errors
+    /// `Unavailable` if another backup is running.
+    async fn backup(&self) -> Result<BoxStream<'static, BackupChunk>, ServiceError>;
+
+    /// Records the current time as that of the last good backup.
+    ///
+    /// # Errors
+    /// `Unavailable` without a quorum.
+    async fn confirm_backup(&self) -> Result<(), ServiceError>;
+
+    /// Restores the users in `items`, which is a part of a backup. Existing users are replaced only with `overwrite`.
+    ///
+    /// # Errors
+    /// After `Malformed` or `Conflict` nothing changed. After `Unavailable` some users may be restored; it is safe to repeat the
+    /// call.
+    async fn restore(
+        &self,
+        items: Bytes,
+        overwrite: bool,
+        key: Option<RequestKey>,
+    ) -> Result<RestoreCounts, ServiceError>;
+
+    /// Ends the cluster's wait for a restore, if it awaits one.
+    ///
+    /// # Errors
+    /// `Unavailable` without a quorum.
+    async fn complete_restore(&self) -> Result<(), ServiceError>;
 }

@@ -45,7 +45,7 @@ mod tests {
         time::grace_clock::Holder,
     };
     use parking_lot::Mutex;
-    use rollcall_api::{mint, service::PresenceService as _};
+    use rollcall_api::{mint, service::prelude::*};
     use rollcall_cluster::Environment;
     use rollcall_config::{Scope, Settings};
     use rollcall_presence::{Intent, ManualStatus, Meta, UserId};

@@ -5,7 +5,7 @@ use super::{
     stage::{PARTITIONS, Stage},
 };
 use crate::single_home::until;
-use rollcall_api::service::PresenceService;
+use rollcall_api::service::prelude::*;
 use rollcall_presence::partition_of;
 use std::sync::atomic::Ordering;
 

@@ -6,7 +6,7 @@ use super::{
     stage::{DEADLINE, PARTITIONS, Stage, batches, node_name},
 };
 use futures::{FutureExt as _, future::join_all};
-use rollcall_api::service::{ConnectRequest, GroupScope, PresenceService, ServiceError};
+use rollcall_api::service::{ConnectRequest, GroupScope, ServiceError, prelude::*};
 use rollcall_cluster::{Peer, PresenceLane};
 use rollcall_config::Settings;
 use rollcall_node::{

@@ -8,7 +8,7 @@ use crate::single_home::open;
 use futures::{StreamExt as _, future::join_all};
 use rollcall_api::{
     change_feed::{FeedPosition, FeedStart},
-    service::PresenceService,
+    service::prelude::*,
 };
 use rollcall_node::base::limits::{CHANGES_KEPT, SUBJECTS_PER_REQUEST};
 use rollcall_presence::{Intent, PartitionId, UserId, partition_of};

@@ -2,8 +2,8 @@
 
 use super::stage::{DEADLINE, Stage};
 use rollcall_api::service::{
-    ConnectRequest, Connection, Delivery, GoodbyeReason, GroupScope, HistoryQuery, NewSession, PresenceService,
-    ServiceError, Welcome,
+    ConnectRequest, Connection, Delivery, GoodbyeReason, GroupScope, HistoryQuery, NewSession, ServiceError, Welcome,
+    prelude::*,
 };
 use rollcall_node::process::service::NodeService;
 use rollcall_presence::{Activity, Device, Intent, ListChanges, ListKind, ManualStatus, Meta, Reason, UserId, Viewer};

@@ -5,7 +5,7 @@ use super::{
     links::Sent,
     stage::{DEADLINE, PARTITIONS, Stage, node_name},
 };
-use rollcall_api::service::{Delivery, PresenceService};
+use rollcall_api::service::{Delivery, prelude::*};
 use rollcall_node::{
     base::limits::{COALESCE_ABOVE_BATCHES, COALESCE_MAX_UPDATES, COALESCE_WINDOW_MS},
     home::partition::Nodes,

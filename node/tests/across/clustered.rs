@@ -5,7 +5,7 @@ use super::{
     real::WholeNodes,
     stage::{DEADLINE, node_name},
 };
-use rollcall_api::service::{GoodbyeReason, GroupScope, PresenceService};
+use rollcall_api::service::{GoodbyeReason, GroupScope, prelude::*};
 use rollcall_presence::{ListKind, Reason};
 use std::time::Duration;
 use tokio::time::Instant;

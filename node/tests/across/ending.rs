@@ -6,7 +6,7 @@ use super::{
     stage::{PARTITIONS, Stage},
 };
 use crate::single_home::until;
-use rollcall_api::service::{Disconnect, GoodbyeReason, PresenceService};
+use rollcall_api::service::{Disconnect, GoodbyeReason, prelude::*};
 use rollcall_node::{
     base::limits::PAUSE_THRESHOLD_MS,
     home::partition::{HomePartition, Nodes},

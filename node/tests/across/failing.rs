@@ -5,7 +5,7 @@ use super::{
     client::{Client, Services, status},
     stage::{PARTITIONS, Stage},
 };
-use rollcall_api::service::{PresenceService, ServiceError};
+use rollcall_api::service::{ServiceError, prelude::*};
 use rollcall_node::{home::partition::HomePartition, wire::request::HomeRequest};
 use rollcall_presence::{
     Activity, Device, Intent, ListKind, PartitionId, SessionId, SessionKind, UserId, partition_of,

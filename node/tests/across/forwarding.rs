@@ -6,7 +6,7 @@ use super::{
     links::Sent,
     stage::{PARTITIONS, Stage, node_name},
 };
-use rollcall_api::service::{GroupScope, PresenceService, ServiceError};
+use rollcall_api::service::{GroupScope, ServiceError, prelude::*};
 use rollcall_cluster::Role;
 use rollcall_node::{
     home::raft_group::RaftGroup,

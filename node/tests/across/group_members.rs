@@ -4,7 +4,7 @@ use super::{
     client::{Client, Services},
     stage::{PARTITIONS, Stage},
 };
-use rollcall_api::service::{GroupScope, PresenceService, ServiceError, StatusQuery};
+use rollcall_api::service::{GroupScope, ServiceError, StatusQuery, prelude::*};
 use rollcall_node::base::limits::{MEMBER_PAGE_SCAN_MAX, MEMBER_SCAN_STEP};
 use rollcall_presence::{GroupId, Status, UserId, Viewer, groups::ActiveGroups, partition_of};
 use std::sync::atomic::Ordering;

@@ -9,7 +9,7 @@ use super::{
 };
 use futures::{future::join_all, poll};
 use rollcall_api::service::{
-    ConnectRequest, ConnectedGateway, Connection, GroupScope, NewSession, PresenceService, ServiceError, StreamRequest,
+    ConnectRequest, ConnectedGateway, Connection, GroupScope, NewSession, ServiceError, StreamRequest, prelude::*,
 };
 use rollcall_node::{
     base::limits::OPENS_PER_REQUEST,

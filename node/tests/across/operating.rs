@@ -6,7 +6,7 @@ use super::{
     stage::{DEADLINE, PARTITIONS, Stage, node_name},
 };
 use rollcall_api::{
-    service::{GoodbyeReason, PresenceService, ServiceError},
+    service::{GoodbyeReason, ServiceError, prelude::*},
     wire::NodeState,
 };
 use rollcall_node::wire::peer::PeerRequest;

@@ -5,7 +5,7 @@ use super::{
     stage::{DEADLINE, Stage, node_name},
 };
 use rollcall_api::{
-    service::{ConnectRequest, Connection, Delivery, GoodbyeReason, GroupScope, PresenceService, ServiceError},
+    service::{ConnectRequest, Connection, Delivery, GoodbyeReason, GroupScope, ServiceError, prelude::*},
     warnings::WarningCode,
 };
 use rollcall_cluster::{Peer, PresenceLane};

@@ -7,7 +7,7 @@ use super::{
 };
 use rollcall_api::{
     rooms::RoomEntry,
-    service::{ConnectedGateway, Connection, Disconnect, GatewayRequest, PresenceService, StreamRequest},
+    service::{ConnectedGateway, Connection, Disconnect, GatewayRequest, StreamRequest, prelude::*},
 };
 use rollcall_presence::{MemberState, Meta, RoomId, UserId, gateway::StreamCommand, partition_of, partition_of_room};
 use std::{sync::atomic::Ordering, time::Duration};

@@ -6,7 +6,7 @@ use super::{
 };
 use rollcall_api::{
     rooms::{MemberPage, RoomEntry},
-    service::PresenceService,
+    service::prelude::*,
 };
 use rollcall_presence::{
     Audience, EndCause, Intent, ManualStatus, MemberPhase, MemberState, Meta, PartitionId, Privacy, RoomId, UserId,

@@ -7,7 +7,7 @@ use super::{
 };
 use rollcall_api::{
     rooms::RoomEntry,
-    service::{PresenceService, ServiceError},
+    service::{ServiceError, prelude::*},
 };
 use rollcall_presence::{MemberState, Meta, RoomId, partition_of_room};
 

@@ -4,7 +4,7 @@ use super::{
     client::{Client, Services},
     stage::{DEADLINE, PARTITIONS, Stage},
 };
-use rollcall_api::{rooms::RoomEntry, service::PresenceService};
+use rollcall_api::{rooms::RoomEntry, service::prelude::*};
 use rollcall_presence::{Intent, ManualStatus, Meta, RoomId, partition_of_room};
 use std::{sync::atomic::Ordering, time::Duration};
 

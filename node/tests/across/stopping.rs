@@ -1,7 +1,7 @@
 //! A stopping node sends its clients to other nodes in batches.
 
 use super::stage::{DEADLINE, node_name};
-use rollcall_api::service::{ConnectRequest, Connection, Delivery, GoodbyeReason, GroupScope, PresenceService};
+use rollcall_api::service::{ConnectRequest, Connection, Delivery, GoodbyeReason, GroupScope, prelude::*};
 use rollcall_config::Settings;
 use rollcall_node::{
     base::limits::DRAIN_BATCH,

@@ -4,7 +4,7 @@ use super::{
     client::{Client, Services},
     stage::{PARTITIONS, Stage},
 };
-use rollcall_api::service::{Page, PresenceService, ServiceError, StatusQuery};
+use rollcall_api::service::{Page, ServiceError, StatusQuery, prelude::*};
 use rollcall_presence::{PartitionId, Status, UserId};
 use std::collections::BTreeSet;
 

@@ -6,7 +6,7 @@ use super::{
     stage::{PARTITIONS, node_name},
 };
 use futures::{FutureExt as _, future::ready};
-use rollcall_api::service::PresenceService;
+use rollcall_api::service::prelude::*;
 use rollcall_cluster::View;
 use rollcall_config::{Webhook, WebhookEvents};
 use rollcall_node::webhooks::Webhooks;

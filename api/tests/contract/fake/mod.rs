@@ -15,7 +15,7 @@ use rollcall_api::{
     service::{
         ConnectRequest, ConnectedGateway, Connection, Disconnect, DndState, Explanation, GatewayRequest, GoodbyeReason,
         GroupPage, GroupScope, HistoryQuery, LiveSession, Page, PresenceService, PrivateData, RestoreCounts,
-        ServiceError, StatusQuery, UserActivity, UserPosition, VisiblePresence, Welcome,
+        ServiceError, StatusQuery, UserActivity, UserPosition, VisiblePresence, Welcome, prelude::*,
     },
     stats::NodeStats,
     wire::{ClusterFigures, ClusterStatus, GroupSize, Located},
@@ -27,8 +27,7 @@ use rollcall_presence::{
     restrictions::UserToken,
 };
 use std::{
-    collections::BTreeMap,
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     sync::{
         Arc, Weak,
         atomic::{AtomicU64, Ordering},
@@ -177,8 +176,10 @@ fn name() -> NodeName {
     NodeName::new("n1").unwrap()
 }
 
+impl PresenceService for Fake {}
+
 #[async_trait]
-impl PresenceService for Fake {
+impl UserService for Fake {
     async fn write(
         &self,
         user: &UserId,
@@ -206,22 +207,6 @@ impl PresenceService for Fake {
         unreachable!("{NOT_REQUESTED}")
     }
 
-    async fn activity(&self, _: &[UserId]) -> Result<Vec<UserActivity>, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
-    }
-
-    async fn explain(&self, _: &UserId, _: &UserId, _: &GroupScope) -> Result<Explanation, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
-    }
-
-    async fn banned_until(&self, _: &UserId) -> Result<Option<UnixMs>, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
-    }
-
-    async fn bans(&self, _: Option<UserId>, _: usize) -> Result<Page<(UserId, UnixMs), UserId>, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
-    }
-
     async fn private_data(&self, _: &UserId) -> Result<PrivateData, ServiceError> {
         unreachable!("{NOT_REQUESTED}")
     }
@@ -235,14 +220,6 @@ impl PresenceService for Fake {
     }
 
     fn has_time_zone(&self, _: &str) -> bool {
-        unreachable!("{NOT_REQUESTED}")
-    }
-
-    async fn check_token(&self, _: UserToken) -> Result<(), ServiceError> {
-        Ok(())
-    }
-
-    async fn room_users(&self, _: &RoomId) -> Result<BTreeSet<UserId>, ServiceError> {
         unreachable!("{NOT_REQUESTED}")
     }
 
@@ -266,11 +243,18 @@ impl PresenceService for Fake {
         unreachable!("{NOT_REQUESTED}")
     }
 
-    async fn has_caught_up(&self) -> bool {
-        false
+    async fn history(&self, _: &UserId, _: HistoryQuery) -> Result<Page<HistoryEntry, u64>, ServiceError> {
+        unreachable!("{NOT_REQUESTED}")
+    }
+}
+
+#[async_trait]
+impl ViewService for Fake {
+    async fn activity(&self, _: &[UserId]) -> Result<Vec<UserActivity>, ServiceError> {
+        unreachable!("{NOT_REQUESTED}")
     }
 
-    async fn connect_gateway(&self, _: GatewayRequest) -> Result<ConnectedGateway, ServiceError> {
+    async fn explain(&self, _: &UserId, _: &UserId, _: &GroupScope) -> Result<Explanation, ServiceError> {
         unreachable!("{NOT_REQUESTED}")
     }
 
@@ -292,6 +276,28 @@ impl PresenceService for Fake {
         self.allowed().map(|()| Page { items: Vec::new(), next: None })
     }
 
+    async fn change_feed(&self, _: FeedStart) -> Result<BoxStream<'static, FeedUpdate>, ServiceError> {
+        unreachable!("{NOT_REQUESTED}")
+    }
+}
+
+#[async_trait]
+impl BanService for Fake {
+    async fn banned_until(&self, _: &UserId) -> Result<Option<UnixMs>, ServiceError> {
+        unreachable!("{NOT_REQUESTED}")
+    }
+
+    async fn bans(&self, _: Option<UserId>, _: usize) -> Result<Page<(UserId, UnixMs), UserId>, ServiceError> {
+        unreachable!("{NOT_REQUESTED}")
+    }
+
+    async fn check_token(&self, _: UserToken) -> Result<(), ServiceError> {
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl GroupService for Fake {
     async fn change_members(&self, _: &GroupId, _: Vec<UserId>, _: Vec<UserId>) -> Result<(), ServiceError> {
         self.allowed()
     }
@@ -331,32 +337,12 @@ impl PresenceService for Fake {
     async fn use_groups(&self, _: &UserId, _: ActiveGroups) -> Result<(), ServiceError> {
         self.allowed()
     }
+}
 
-    async fn change_feed(&self, _: FeedStart) -> Result<BoxStream<'static, FeedUpdate>, ServiceError> {
+#[async_trait]
+impl RoomService for Fake {
+    async fn room_users(&self, _: &RoomId) -> Result<BTreeSet<UserId>, ServiceError> {
         unreachable!("{NOT_REQUESTED}")
-    }
-
-    async fn history(&self, _: &UserId, _: HistoryQuery) -> Result<Page<HistoryEntry, u64>, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
-    }
-
-    async fn connect(&self, request: ConnectRequest) -> Result<(Welcome, Box<dyn Connection>), ServiceError> {
-        self.allowed()?;
-        let user = request.viewer.user;
-        if user.as_str().starts_with("held") {
-            let _held = self.held.clone();
-            std::future::pending::<()>().await;
-        }
-        let session = request.session.map(|_| self.open(&user, SessionKind::WebSocket)).transpose()?;
-        let number = self.next.fetch_add(1, Ordering::Relaxed);
-        self.connections.lock().insert(number, Outbox::new(user, session.clone()));
-        let connection = FakeConnection { fake: self.me.upgrade().unwrap(), number, ending: None };
-        let resume = session.as_ref().map(ToString::to_string);
-        Ok((Welcome { session, resumed: false, node: name(), resume }, Box::new(connection)))
-    }
-
-    fn has_resume_backlog(&self) -> bool {
-        Arc::strong_count(&self.held) > *self.backlog_from.lock()
     }
 
     async fn room_members(
@@ -381,17 +367,49 @@ impl PresenceService for Fake {
     async fn remove_from_room(&self, _: &RoomId, _: &UserId) -> Result<(), ServiceError> {
         self.allowed()
     }
+}
 
-    async fn stats(&self) -> NodeStats {
-        let frames_sent = [(name(), 3)].into();
-        NodeStats { node: "n1".into(), frames_sent, rss_bytes: Some(1), ..NodeStats::default() }
+#[async_trait]
+impl ConnectService for Fake {
+    async fn connect(&self, request: ConnectRequest) -> Result<(Welcome, Box<dyn Connection>), ServiceError> {
+        self.allowed()?;
+        let user = request.viewer.user;
+        if user.as_str().starts_with("held") {
+            let _held = self.held.clone();
+            std::future::pending::<()>().await;
+        }
+        let session = request.session.map(|_| self.open(&user, SessionKind::WebSocket)).transpose()?;
+        let number = self.next.fetch_add(1, Ordering::Relaxed);
+        self.connections.lock().insert(number, Outbox::new(user, session.clone()));
+        let connection = FakeConnection { fake: self.me.upgrade().unwrap(), number, ending: None };
+        let resume = session.as_ref().map(ToString::to_string);
+        Ok((Welcome { session, resumed: false, node: name(), resume }, Box::new(connection)))
     }
 
+    async fn connect_gateway(&self, _: GatewayRequest) -> Result<ConnectedGateway, ServiceError> {
+        unreachable!("{NOT_REQUESTED}")
+    }
+
+    fn has_resume_backlog(&self) -> bool {
+        Arc::strong_count(&self.held) > *self.backlog_from.lock()
+    }
+}
+
+#[async_trait]
+impl ClusterService for Fake {
     async fn cluster_status(&self) -> ClusterStatus {
         unreachable!("{NOT_REQUESTED}")
     }
 
     async fn cluster_stats(&self) -> ClusterFigures {
+        unreachable!("{NOT_REQUESTED}")
+    }
+
+    async fn cluster_top(&self) -> Result<rollcall_api::top::ClusterTop, ServiceError> {
+        Ok(Default::default())
+    }
+
+    fn cluster_events(&self, _: usize) -> Result<rollcall_api::wire::ClusterEvents, ServiceError> {
         unreachable!("{NOT_REQUESTED}")
     }
 
@@ -423,14 +441,6 @@ impl PresenceService for Fake {
         Ok(self.protocol_version())
     }
 
-    async fn cluster_top(&self) -> Result<rollcall_api::top::ClusterTop, ServiceError> {
-        Ok(Default::default())
-    }
-
-    fn cluster_events(&self, _: usize) -> Result<rollcall_api::wire::ClusterEvents, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
-    }
-
     async fn remove(&self, _: &NodeName) -> Result<(), ServiceError> {
         unreachable!("{NOT_REQUESTED}")
     }
@@ -438,14 +448,13 @@ impl PresenceService for Fake {
     async fn repair(&self, _: &[NodeName], _: bool) -> Result<rollcall_api::repair::RepairStatus, ServiceError> {
         unreachable!("{NOT_REQUESTED}")
     }
+}
 
+#[async_trait]
+impl BackupService for Fake {
     async fn backup(&self) -> Result<BoxStream<'static, BackupChunk>, ServiceError> {
         // More than the buffers of a connection hold.
         Ok(Box::pin(futures::stream::iter(vec![BackupChunk::from(vec![0; 1 << 20]); 16])))
-    }
-
-    async fn complete_restore(&self) -> Result<(), ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
     }
 
     async fn confirm_backup(&self) -> Result<(), ServiceError> {
@@ -456,7 +465,23 @@ impl PresenceService for Fake {
         unreachable!("{NOT_REQUESTED}")
     }
 
+    async fn complete_restore(&self) -> Result<(), ServiceError> {
+        unreachable!("{NOT_REQUESTED}")
+    }
+}
+
+#[async_trait]
+impl HealthService for Fake {
+    async fn stats(&self) -> NodeStats {
+        let frames_sent = [(name(), 3)].into();
+        NodeStats { node: "n1".into(), frames_sent, rss_bytes: Some(1), ..NodeStats::default() }
+    }
+
     async fn ready(&self) -> Result<(), &'static str> {
         self.allowed().map_err(|_| "no quorum")
+    }
+
+    async fn has_caught_up(&self) -> bool {
+        false
     }
 }

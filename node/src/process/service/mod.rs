@@ -1,0 +1,64 @@
+//! The presence service that the API calls. It passes every call to the homes of the users that it concerns.
+
+mod backup;
+mod bans;
+mod cluster;
+mod connect;
+mod groups;
+mod health;
+mod presences;
+mod rooms;
+mod users;
+
+use super::keys::certificates::CertificatesInUse;
+use crate::{
+    admin::{backups::create::BackupCreator, operations::Admin, status::ClusterView},
+    edge::{node::Node, reads::presences::Reads},
+    webhooks::Webhooks,
+    wire::call::Call,
+};
+use rollcall_api::service::{PresenceService, ServiceError};
+use rollcall_presence::UserId;
+use std::sync::Arc;
+
+/// The presence service of one node.
+pub struct NodeService {
+    node: Arc<Node>,
+    view: ClusterView,
+    admin: Arc<dyn Admin>,
+    backups: BackupCreator,
+    webhooks: Arc<Webhooks>,
+    certificates: CertificatesInUse,
+}
+
+impl NodeService {
+    /// The service of `node`. `view` serves an operator's requests, `admin` executes an operator's commands.
+    #[must_use]
+    pub fn new(node: Arc<Node>, view: ClusterView, admin: Arc<dyn Admin>) -> Self {
+        Self {
+            node,
+            view,
+            admin,
+            backups: BackupCreator::default(),
+            webhooks: Arc::default(),
+            certificates: CertificatesInUse::default(),
+        }
+    }
+
+    /// The same service, which also reports what is posted to the receivers of webhooks.
+    #[must_use]
+    pub fn with_webhooks(self, webhooks: Arc<Webhooks>) -> Self {
+        Self { webhooks, ..self }
+    }
+
+    /// The same service, which also reports when the certificates expire.
+    pub(crate) fn with_certificates(self, certificates: CertificatesInUse) -> Self {
+        Self { certificates, ..self }
+    }
+
+    async fn request<R>(&self, user: &UserId, call: Call<R>) -> Result<R, ServiceError> {
+        Reads::of(&self.node).request(user, call).await
+    }
+}
+
+impl PresenceService for NodeService {}
