@@ -25,7 +25,6 @@ pub use auth::{
     loaded_keys::LoadedKey,
     permitted_rooms::{RoomsClaimError, check_rooms_claim},
     token::{MintError, mint, mint_for_rooms},
-    token_check,
 };
 pub use base::{
     clock::TokenClock,

@@ -22,7 +22,7 @@ mod signature_cache;
 pub(crate) mod synced_claims;
 pub(crate) mod token;
 pub(crate) mod token_cache;
-pub mod token_check;
+pub(crate) mod token_check;
 
 use crate::http::{
     header_list,

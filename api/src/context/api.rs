@@ -7,14 +7,9 @@ use crate::{
         handshakes::Admission,
         rates::{Cost, RateLimits},
     },
-    auth::{
-        keys::Keys,
-        synced_claims::SyncedClaims,
-        token::Identity,
-        token_check::{self, TokenChecker},
-    },
+    auth::{keys::Keys, synced_claims::SyncedClaims, token::Identity, token_check::TokenChecker},
     http::{certificates::Certificates, cors::Cors, problem::Problem},
-    service::PresenceService,
+    service::{Caller, PresenceService},
     telemetry::{
         audit::AuditLog,
         callers::Callers,
@@ -29,9 +24,8 @@ use rollcall_config::{Http, Limits, Presence, Settings, table::network};
 use rollcall_presence::groups::ActiveGroups;
 use std::{
     fmt,
-    sync::OnceLock,
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -257,17 +251,18 @@ impl Api {
     }
 
     /// Stores what the token claims about its user.
-    pub(crate) async fn sync_claims(&self, identity: &Identity) -> Result<(), Problem> {
-        self.sync_groups(identity).await?;
+    pub(crate) async fn sync_claims(&self, caller: &Caller, identity: &Identity) -> Result<(), Problem> {
+        self.sync_groups(caller, identity).await?;
         let (user, synced) = (&identity.user, &self.0.synced_profiles);
         if let Some(profile) = identity.profile.as_deref()
             && !synced.contains(user, profile.claim.issued_at_s)
             && self.rates().user(identity, Cost::default()).is_ok()
         {
             let (service, owner, intent) = (self.options().service.clone(), user.clone(), profile.intent());
-            let writing = async move { service.write(&owner, intent, None).await };
+            let caller = caller.clone();
+            let writing = async move { service.write(&caller, &owner, intent, None).await };
             // The request is served either way. After a failure, a request tries again once the entry has expired.
-            let _ = timeout(PROFILE_WAIT, tokio::spawn(token_check::scope(identity.user_token(), writing))).await;
+            let _ = timeout(PROFILE_WAIT, tokio::spawn(writing)).await;
             synced.insert(user, profile.claim.issued_at_s, None);
         }
         Ok(())
@@ -277,7 +272,7 @@ impl Api {
     ///
     /// # Errors
     /// 429, and 503 if a needed change cannot be committed.
-    async fn sync_groups(&self, identity: &Identity) -> Result<(), Problem> {
+    async fn sync_groups(&self, caller: &Caller, identity: &Identity) -> Result<(), Problem> {
         let (user, synced) = (&identity.user, &self.0.synced_groups);
         let Some(claimed) = identity.groups.as_ref().filter(|claimed| !synced.contains(user, claimed.digest)) else {
             return Ok(());
@@ -288,8 +283,10 @@ impl Api {
         synced.remove(user);
         let (groups, issued_at_s) = (claimed.groups.to_vec(), claimed.issued_at_s);
         match claimed.keep_s {
-            None => self.service().sync_groups(user, groups, issued_at_s).await?,
-            Some(keep_s) => self.service().use_groups(user, ActiveGroups { groups, issued_at_s, keep_s }).await?,
+            None => self.service().sync_groups(caller, user, groups, issued_at_s).await?,
+            Some(keep_s) => {
+                self.service().use_groups(caller, user, ActiveGroups { groups, issued_at_s, keep_s }).await?
+            }
         }
         synced.insert(user, claimed.digest, claimed.keep_s);
         Ok(())

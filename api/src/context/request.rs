@@ -8,14 +8,14 @@ use crate::{
         bulk::Work,
         rates::{Cost, ServiceLimitExemption},
     },
-    auth::{self, token::Identity},
+    auth::{self, token::Identity, token_check::caller_of},
     http::{
         header_list, idempotency,
         json_object::ObjectMembers,
         problem::{Code, Problem},
         query::Query,
     },
-    service::{GroupScope, PresenceService, ServiceError},
+    service::{Caller, GroupScope, PresenceService, ServiceError},
     telemetry::audit::AuditEntry,
 };
 use axum::{
@@ -78,6 +78,7 @@ pub(crate) struct Call {
     api: Api,
     parts: Parts,
     identity: Arc<Identity>,
+    caller: Caller,
     body: Bytes,
 }
 
@@ -88,8 +89,9 @@ impl Call {
     /// 401, 403, and 503 if the token's key or groups are unavailable.
     pub(crate) async fn read(api: Api, request: Request, permission: Permission) -> Result<Self, Problem> {
         let (parts, _) = request.into_parts();
-        let identity = admit(&api, &parts, permission, None).await?;
-        Ok(Self { api, parts, identity, body: Bytes::new() })
+        let caller = caller_of(&parts.extensions)?;
+        let identity = admit(&api, &parts, &caller, permission, None).await?;
+        Ok(Self { api, parts, identity, caller, body: Bytes::new() })
     }
 
     /// Reads a call that has a body or changes something.
@@ -112,8 +114,9 @@ impl Call {
         typed: ContentTypeCheck,
     ) -> Result<Self, Problem> {
         let (parts, body) = request.into_parts();
+        let caller = caller_of(&parts.extensions)?;
         let typed = (!body.is_end_stream()).then_some(typed);
-        let identity = match admit(&api, &parts, permission, typed).await {
+        let identity = match admit(&api, &parts, &caller, permission, typed).await {
             Ok(identity) => identity,
             Err(problem) => {
                 drain(&parts, body).await;
@@ -122,7 +125,7 @@ impl Call {
         };
         let within = Duration::from_millis(api.options().http.body_timeout_ms);
         let body = if body.is_end_stream() { Bytes::new() } else { receive_body(&parts, body, within).await? };
-        Ok(Self { api, parts, identity, body })
+        Ok(Self { api, parts, identity, caller, body })
     }
 
     /// The call's entry in the audit log, if the route is audited.
@@ -187,6 +190,11 @@ impl Call {
     /// The groups that the token may use.
     pub(crate) fn group_scope(&self) -> &GroupScope {
         &self.identity.group_scope
+    }
+
+    /// The caller, for the check of bans and revocations at its home.
+    pub(crate) fn caller(&self) -> &Caller {
+        &self.caller
     }
 
     /// The identity of the caller.
@@ -329,6 +337,7 @@ pub(crate) fn require_user_scope(identity: &Identity) -> Result<(), Problem> {
 async fn admit(
     api: &Api,
     parts: &Parts,
+    caller: &Caller,
     permission: Permission,
     typed: Option<ContentTypeCheck>,
 ) -> Result<Arc<Identity>, Problem> {
@@ -339,7 +348,7 @@ async fn admit(
     if let Some(entry) = parts.extensions.get::<AuditEntry>() {
         entry.set_caller(&identity, authorized.is_ok());
     }
-    api.token_checker().begin(api.service(), identity.user_token()).await?;
+    api.token_checker().begin(api.service(), caller, identity.user_token()).await?;
     authorized?;
     if let Some(typed) = typed {
         typed(parts)?;
@@ -351,7 +360,7 @@ async fn admit(
         api.rates().service(&identity)?;
     }
     match api.service().admit_client() {
-        Ok(()) => api.sync_claims(&identity).await?,
+        Ok(()) => api.sync_claims(caller, &identity).await?,
         // Storing the claims would create the operator's user, whom the restore would then skip.
         Err(_) if matches!(permission, Permission::Admin | Permission::Monitor) => {}
         Err(_) if permission == Permission::Erasure && identity.admin => {}

@@ -5,7 +5,7 @@ use std::{net::IpAddr, time::Duration};
 
 /// Where a request for a WebSocket comes from. Its route needs this, because a browser can read a rejection only in a frame.
 #[derive(Debug, Clone)]
-pub(crate) struct Caller {
+pub(crate) struct Remote {
     pub(crate) address: IpAddr,
     /// The rejection, if the address sends too many requests or admission has rejected the handshake.
     pub(crate) limited: Option<Problem>,

@@ -95,7 +95,11 @@ pub(crate) async fn put(State(api): State<Api>, request: Request) -> HandlerResu
     let expires_in_s = body.integer("expires_in_s", 1, EXPIRES_IN_MAX_S)?;
     body.finish()?;
     audit(&call, "expires_in_s", expires_in_s);
-    match call.service().write(&user, Intent::Restrict(RestrictionChange::Ban(expires_in_s)), call.key()?).await? {
+    match call
+        .service()
+        .write(call.caller(), &user, Intent::Restrict(RestrictionChange::Ban(expires_in_s)), call.key()?)
+        .await?
+    {
         CommandReply::Restrictions(restrictions) => respond(restrictions.banned_until),
         other => Err(unexpected(&other)),
     }
@@ -106,7 +110,7 @@ pub(crate) async fn delete(State(api): State<Api>, request: Request) -> HandlerR
     let call = Call::write(api, request, Permission::Erasure).await?;
     let user = call.user()?;
     call.expect_empty()?;
-    call.service().write(&user, Intent::Restrict(RestrictionChange::Unban), call.key()?).await?;
+    call.service().write(call.caller(), &user, Intent::Restrict(RestrictionChange::Unban), call.key()?).await?;
     no_content()
 }
 
@@ -130,6 +134,6 @@ pub(crate) async fn revoke_tokens(State(api): State<Api>, request: Request) -> H
     let ahead_s = issued_before.map_or(0, |cutoff| cutoff.saturating_sub(now_ms()).div_ceil(1_000));
     let intent =
         Intent::Restrict(RestrictionChange::Revoke { issued_before, keep_s: ahead_s + keep_s + VALID_AFTER_EXP_S });
-    call.service().write(&user, intent, call.key()?).await?;
+    call.service().write(call.caller(), &user, intent, call.key()?).await?;
     no_content()
 }

@@ -119,7 +119,7 @@ fn read_schedule(mut body: ObjectMembers<'_>, has_time_zone: impl Fn(&str) -> bo
 async fn write(call: &Call, change: DndChange) -> HandlerResult {
     let (user, key) = (call.user()?, call.key()?);
     call.charge_write(0)?;
-    json(StatusCode::OK, &DndJson::from(&call.service().change_dnd(&user, change, key).await?))
+    json(StatusCode::OK, &DndJson::from(&call.service().change_dnd(call.caller(), &user, change, key).await?))
 }
 
 /// `GET /v1/users/{user}/dnd`
@@ -128,7 +128,7 @@ pub(crate) async fn get(State(api): State<Api>, request: Request) -> HandlerResu
     let user = call.user()?;
     call.query(&[])?;
     call.charge(0)?;
-    json(StatusCode::OK, &DndJson::from(&call.service().dnd(&user).await?))
+    json(StatusCode::OK, &DndJson::from(&call.service().dnd(call.caller(), &user).await?))
 }
 
 /// `DELETE /v1/users/{user}/dnd`

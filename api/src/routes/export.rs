@@ -101,15 +101,18 @@ pub(crate) async fn get(State(api): State<Api>, request: Request) -> HandlerResu
     call.query(&[])?;
     call.charge(1)?;
     let PrivateData { last_seen, inactive_since, groups, restrictions, dnd, before_invisible } =
-        service.private_data(user).await?;
-    let (setting, seen) = service.status(user).await?;
-    let (privacy, sessions) = (service.privacy(user).await?, service.sessions(user).await?);
-    let mut profiles = service.profiles(&call.viewer(), &GroupScope::All, std::slice::from_ref(user)).await?;
+        service.private_data(call.caller(), user).await?;
+    let (setting, seen) = service.status(call.caller(), user).await?;
+    let (privacy, sessions) =
+        (service.privacy(call.caller(), user).await?, service.sessions(call.caller(), user).await?);
+    let mut profiles =
+        service.profiles(call.caller(), &call.viewer(), &GroupScope::All, std::slice::from_ref(user)).await?;
     let profile = &profiles.pop().unwrap_or_else(Profile::empty);
-    let contacts = all_pages(&call, |after| service.list(user, ListKind::Contacts, after, PAGE_MAX)).await?;
-    let blocks = all_pages(&call, |after| service.list(user, ListKind::Blocks, after, PAGE_MAX)).await?;
+    let contacts =
+        all_pages(&call, |after| service.list(call.caller(), user, ListKind::Contacts, after, PAGE_MAX)).await?;
+    let blocks = all_pages(&call, |after| service.list(call.caller(), user, ListKind::Blocks, after, PAGE_MAX)).await?;
     let query = |before| HistoryQuery { from: 0, to: UnixMs::MAX, limit: PAGE_MAX, before };
-    let history = all_pages(&call, |before| service.history(user, query(before))).await?;
+    let history = all_pages(&call, |before| service.history(call.caller(), user, query(before))).await?;
     call.charge_results(contacts.len() + blocks.len() + groups.list.len() + history.len());
     let export = UserExport {
         user,

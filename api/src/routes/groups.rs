@@ -120,7 +120,7 @@ pub(crate) async fn members(State(api): State<Api>, request: Request) -> Handler
     let GroupPage { presences, next, scanned } = call
         .bulk(
             Work::read(wanted.limit),
-            call.service().group_members(&call.viewer(), call.group_scope(), &group, wanted),
+            call.service().group_members(call.caller(), &call.viewer(), call.group_scope(), &group, wanted),
         )
         .await?;
     call.charge_results(scanned);
@@ -135,7 +135,8 @@ pub(crate) async fn of_user(State(api): State<Api>, request: Request) -> Handler
     let query = call.query(&["limit", "cursor"])?;
     let (after, limit) = (query.get("cursor").map(cursor::to_group).transpose()?, query.limit()?);
     call.charge(1)?;
-    let Page { items, next } = call.service().user_groups(&user, call.group_scope(), after, limit).await?;
+    let Page { items, next } =
+        call.service().user_groups(call.caller(), &user, call.group_scope(), after, limit).await?;
     call.charge_results(items.len());
     let groups = items.into_iter().map(|(group, added)| UserGroup { group, added }).collect();
     json(StatusCode::OK, &UserGroups { groups, next: next.as_ref().map(cursor::after_group) })

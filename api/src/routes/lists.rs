@@ -55,7 +55,8 @@ async fn page(list: ListKind, api: Api, request: Request) -> HandlerResult {
     let after = query.get("cursor").map(|c| cursor::to_user(list, c)).transpose()?;
     let limit = query.limit()?;
     call.charge(1)?;
-    let Page { items, next } = call.bulk(Work::page(limit), call.service().list(&user, list, after, limit)).await?;
+    let Page { items, next } =
+        call.bulk(Work::page(limit), call.service().list(call.caller(), &user, list, after, limit)).await?;
     call.charge_results(items.len());
     let listed = items.iter().map(|(user, added)| ListedUsers { user, added: *added }).collect();
     let next = next.map(|user| cursor::after_user(list, &user));
@@ -79,7 +80,7 @@ async fn admit_write(list: ListKind, api: Api, request: Request) -> Result<Call,
 async fn write(call: &Call, user: &UserId, changes: ListChanges, work: Work) -> Result<CommandReply, Problem> {
     let key = call.key()?;
     call.charge_write(changes.add.len() + changes.remove.len())?;
-    Ok(call.bulk(work, call.service().write(user, Intent::ChangeList(changes), key)).await?)
+    Ok(call.bulk(work, call.service().write(call.caller(), user, Intent::ChangeList(changes), key)).await?)
 }
 
 async fn add(list: ListKind, api: Api, request: Request) -> HandlerResult {

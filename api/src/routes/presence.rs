@@ -64,7 +64,10 @@ pub(crate) async fn presence(State(api): State<Api>, request: Request) -> Handle
     let user = call.user()?;
     call.query(&[])?;
     call.charge(1)?;
-    let seen = call.service().presences(&call.viewer(), call.group_scope(), std::slice::from_ref(&user)).await?;
+    let seen = call
+        .service()
+        .presences(call.caller(), &call.viewer(), call.group_scope(), std::slice::from_ref(&user))
+        .await?;
     match seen.first() {
         Some(VisiblePresence { presence, stale }) => json(StatusCode::OK, &PresenceJson::new(presence, *stale)),
         None => Err(Problem::new(Code::Internal, "internal error")),
@@ -86,7 +89,8 @@ pub(crate) async fn query(State(api): State<Api>, request: Request) -> HandlerRe
     let mut body = call.members()?;
     let (viewer, scope) = acting_viewer(&call, &mut body)?;
     let users = queried_users(&call, body)?;
-    let seen = call.bulk(Work::read(users.len()), call.service().presences(&viewer, &scope, &users)).await?;
+    let seen =
+        call.bulk(Work::read(users.len()), call.service().presences(call.caller(), &viewer, &scope, &users)).await?;
     let presences = seen.iter().map(|s| PresenceJson::new(&s.presence, s.stale)).collect();
     json(StatusCode::OK, &Presences { presences })
 }
@@ -103,7 +107,8 @@ pub(crate) async fn history(State(api): State<Api>, request: Request) -> Handler
         before: given.get("cursor").map(cursor::to_entry).transpose()?,
     };
     call.charge(1)?;
-    let Page { items, next } = call.bulk(Work::page(query.limit), call.service().history(&user, query)).await?;
+    let Page { items, next } =
+        call.bulk(Work::page(query.limit), call.service().history(call.caller(), &user, query)).await?;
     call.charge_results(items.len());
     let next = next.map(cursor::before_entry);
     json(StatusCode::OK, &History { entries: items.iter().map(EntryJson::from).collect(), next })
@@ -118,7 +123,8 @@ pub(crate) async fn put_last_seen(State(api): State<Api>, request: Request) -> H
     if at > now_ms() {
         return Err(Problem::invalid("at", "must not be in the future; it is in Unix milliseconds"));
     }
-    call.bulk(Work::write(0), call.service().write(&user, Intent::ImportLastSeen(at), call.key()?)).await?;
+    call.bulk(Work::write(0), call.service().write(call.caller(), &user, Intent::ImportLastSeen(at), call.key()?))
+        .await?;
     no_content()
 }
 
@@ -129,6 +135,6 @@ pub(crate) async fn delete_user(State(api): State<Api>, request: Request) -> Han
     call.expect_empty()?;
     let key = call.key()?;
     call.charge_write(0)?;
-    call.service().write(&user, Intent::DeleteUser, key).await?;
+    call.service().write(call.caller(), &user, Intent::DeleteUser, key).await?;
     no_content()
 }

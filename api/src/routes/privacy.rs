@@ -43,7 +43,7 @@ pub(crate) async fn get(State(api): State<Api>, request: Request) -> HandlerResu
     let user = call.user()?;
     call.query(&[])?;
     call.charge(0)?;
-    respond(call.service().privacy(&user).await?)
+    respond(call.service().privacy(call.caller(), &user).await?)
 }
 
 /// `PUT /v1/users/{user}/privacy`
@@ -58,7 +58,7 @@ pub(crate) async fn put(State(api): State<Api>, request: Request) -> HandlerResu
     body.finish()?;
     let key = call.key()?;
     call.charge_write(0)?;
-    match call.service().write(&user, Intent::PutPrivacy(privacy), key).await? {
+    match call.service().write(call.caller(), &user, Intent::PutPrivacy(privacy), key).await? {
         CommandReply::Privacy(privacy) => respond(privacy),
         other => Err(unexpected(&other)),
     }

@@ -61,7 +61,7 @@ pub(crate) async fn get(State(api): State<Api>, request: Request) -> HandlerResu
     let user = call.user()?;
     call.query(&[])?;
     call.charge(1)?;
-    let mut profiles = call.service().profiles(&call.viewer(), call.group_scope(), &[user]).await?;
+    let mut profiles = call.service().profiles(call.caller(), &call.viewer(), call.group_scope(), &[user]).await?;
     respond(&profiles.pop().unwrap_or_else(Profile::empty))
 }
 
@@ -72,7 +72,8 @@ pub(crate) async fn query(State(api): State<Api>, request: Request) -> HandlerRe
     let (viewer, scope) = acting_viewer(&call, &mut body)?;
     let room = body.id("room", RoomId::new)?;
     let users = queried_users(&call, body)?;
-    let mut seen = call.bulk(Work::read(users.len()), call.service().profiles(&viewer, &scope, &users)).await?;
+    let mut seen =
+        call.bulk(Work::read(users.len()), call.service().profiles(call.caller(), &viewer, &scope, &users)).await?;
     if let Some(room) = room.filter(|_| call.api().options().presence.room_profiles)
         && may_join(&call, &room).await?
     {
@@ -93,7 +94,7 @@ async fn may_join(call: &Call, room: &RoomId) -> Result<bool, Problem> {
     }
     let Some(group) = identity.group_for_room(room) else { return Ok(false) };
     let scope = GroupScope::Only([group].into());
-    Ok(!call.service().user_groups(&identity.user, &scope, None, 1).await?.items.is_empty())
+    Ok(!call.service().user_groups(call.caller(), &identity.user, &scope, None, 1).await?.items.is_empty())
 }
 
 /// Fills in the name and the picture of those `users` who are in `room`, and whose profile the viewer has not `seen`.
@@ -102,7 +103,9 @@ async fn show_members(call: &Call, room: &RoomId, users: &[UserId], seen: &mut [
     let (users, hidden): (Vec<_>, Vec<_>) =
         users.iter().cloned().zip(seen).filter(|(user, seen)| members.contains(user) && **seen == empty).unzip();
     let service = Viewer { service: true, ..call.viewer() };
-    for (hidden, whole) in hidden.into_iter().zip(call.service().profiles(&service, &GroupScope::All, &users).await?) {
+    for (hidden, whole) in
+        hidden.into_iter().zip(call.service().profiles(call.caller(), &service, &GroupScope::All, &users).await?)
+    {
         *hidden = whole.shown_in_rooms();
     }
     Ok(())
@@ -127,7 +130,7 @@ pub(crate) async fn put(State(api): State<Api>, request: Request) -> HandlerResu
     call.charge_write(0)?;
     // An import of profiles consists of these calls.
     let work = if call.identity().service { Work::write(0) } else { Work::INTERACTIVE };
-    match call.bulk(work, call.service().write(&user, Intent::PutProfile(profile), key)).await? {
+    match call.bulk(work, call.service().write(call.caller(), &user, Intent::PutProfile(profile), key)).await? {
         CommandReply::Profile(profile) => respond(&profile),
         other => Err(unexpected(&other)),
     }
@@ -140,6 +143,6 @@ pub(crate) async fn delete(State(api): State<Api>, request: Request) -> HandlerR
     call.expect_empty()?;
     let key = call.key()?;
     call.charge_write(0)?;
-    call.service().write(&user, Intent::DeleteProfile, key).await?;
+    call.service().write(call.caller(), &user, Intent::DeleteProfile, key).await?;
     no_content()
 }

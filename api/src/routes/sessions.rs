@@ -146,7 +146,7 @@ pub(crate) async fn open(State(api): State<Api>, request: Request) -> HandlerRes
     };
     let key = call.key()?;
     call.charge_write(0)?;
-    let session = match call.service().write(&user, intent, key).await? {
+    let session = match call.service().write(call.caller(), &user, intent, key).await? {
         CommandReply::Session(session) => session.id,
         other => return Err(unexpected(&other)),
     };
@@ -173,7 +173,7 @@ pub(crate) async fn heartbeat(State(api): State<Api>, request: Request) -> Handl
     let session = session.ok_or(ServiceError::UnknownSession)?;
     // A heartbeat that changes nothing is never written to disk.
     if update.is_empty() { call.charge(0) } else { call.charge_write(0) }?;
-    call.service().heartbeat(&user, &session, update, key).await?;
+    call.service().heartbeat(call.caller(), &user, &session, update, key).await?;
     no_content()
 }
 
@@ -186,7 +186,7 @@ pub(crate) async fn end(State(api): State<Api>, request: Request) -> HandlerResu
     if let Some(session) = session {
         let intent = Intent::EndSession { session, attachment: None, cause: EndCause::Closed, last_contact: now_ms() };
         call.charge_write(0)?;
-        call.service().write(&user, intent, key).await?;
+        call.service().write(call.caller(), &user, intent, key).await?;
     }
     no_content()
 }
@@ -197,7 +197,7 @@ pub(crate) async fn list(State(api): State<Api>, request: Request) -> HandlerRes
     let user = call.user()?;
     call.query(&[])?;
     call.charge(0)?;
-    let live = call.service().sessions(&user).await?;
+    let live = call.service().sessions(call.caller(), &user).await?;
     json(StatusCode::OK, &Sessions { sessions: live.into_iter().map(Session::from).collect() })
 }
 

@@ -79,7 +79,7 @@ async fn write(call: &Call, intent: Intent) -> HandlerResult {
     let key = call.key()?;
     let user = call.user()?;
     call.charge_write(0)?;
-    match call.service().write(&user, intent, key).await? {
+    match call.service().write(call.caller(), &user, intent, key).await? {
         CommandReply::Status { setting, presence } => respond(&setting, &presence, false),
         other => Err(unexpected(&other)),
     }
@@ -108,6 +108,6 @@ pub(crate) async fn get(State(api): State<Api>, request: Request) -> HandlerResu
     let user = call.user()?;
     call.query(&[])?;
     call.charge(0)?;
-    let (setting, VisiblePresence { presence, stale }) = call.service().status(&user).await?;
+    let (setting, VisiblePresence { presence, stale }) = call.service().status(call.caller(), &user).await?;
     respond(&setting, &presence, stale)
 }

@@ -64,7 +64,8 @@ pub(crate) async fn get(State(api): State<Api>, request: Request) -> HandlerResu
     });
     let scope = scope_of(groups.transpose().map_err(|e| query.invalid("groups", e))?);
     let Explanation { reason, groups, is_invisible } = call.service().explain(&user, &viewer.user, &scope).await?;
-    let seen = call.service().presences(&viewer, &scope, &[user]).await?.pop().ok_or(ServiceError::Internal)?;
+    let seen =
+        call.service().presences(call.caller(), &viewer, &scope, &[user]).await?.pop().ok_or(ServiceError::Internal)?;
     let visible = matches!(reason, Own | Everyone | Contact | Group);
     let presence = PresenceJson::new(&seen.presence, seen.stale);
     json(StatusCode::OK, &VisibilityJson { visible, reason, groups, invisible: is_invisible, presence })

@@ -7,7 +7,7 @@ use crate::{
     http::{
         client_address,
         cors::Cors,
-        extensions::{Caller, RejectedInFrame},
+        extensions::{RejectedInFrame, Remote},
         path_normalization,
         problem::{Code, Problem},
         request_id::{self, X_REQUEST_ID},
@@ -143,7 +143,7 @@ fn charge(api: &Api, address: IpAddr, request: &mut Request<Body>) -> Result<(),
     let path = request.uri().path();
     if WEBSOCKET_PATHS.contains(&path) && matches!(*request.method(), Method::GET | Method::HEAD) {
         let limited = charged.err().or_else(|| request.extensions_mut().remove::<Problem>());
-        request.extensions_mut().insert(Caller { address, limited });
+        request.extensions_mut().insert(Remote { address, limited });
         return Ok(());
     }
     if path.starts_with("/v1/") { charged } else { Ok(()) }

@@ -3,7 +3,6 @@
 
 use crate::{
     admission::rates::ServiceLimitExemption,
-    auth::token_check,
     context::{api::Api, request::Permission},
     http::problem::{Code, Problem},
     openapi::{self, RouteDescription, descriptions},
@@ -11,6 +10,7 @@ use crate::{
         activity, bans, cluster, dnd, export, groups, health, lists, metrics, pages, presence, privacy, profile,
         rebalance, rooms, sessions, status, users_by_status, visibility,
     },
+    service::Caller,
     sse,
     telemetry::{audit::AuditedRoute, metrics::meter::Meter},
     websocket,
@@ -263,7 +263,7 @@ fn build(api: &Api, include: impl Fn(&Route) -> bool) -> Router {
     router.fallback(no_route).method_not_allowed_fallback(no_method).with_state(api.clone())
 }
 
-/// Wraps every handler: completes the [`token_check`], and attaches the route's counters to the response.
+/// Wraps every handler: completes the [`token_check`](crate::auth::token_check), and attaches the route's counters to the response.
 /// The envelope updates them once the response is complete.
 #[derive(Clone)]
 struct Wrapped {
@@ -274,17 +274,19 @@ struct Wrapped {
 impl Handler<(), Api> for Wrapped {
     type Future = ResponseFuture;
 
-    fn call(self, request: Request, api: Api) -> Self::Future {
+    fn call(self, mut request: Request, api: Api) -> Self::Future {
+        let caller = Caller::pending();
+        request.extensions_mut().insert(caller.clone());
         let (handling, meter) = ((self.handler)(request, api.clone()), self.meter);
-        Box::pin(token_check::scope(None, async move {
+        Box::pin(async move {
             let mut response = handling.await;
             let failure = response.extensions().get::<Problem>().map(|problem| problem.code);
-            if let Err(denied) = api.token_checker().finish(api.service(), failure).await {
+            if let Err(denied) = api.token_checker().finish(api.service(), &caller, failure).await {
                 response = denied.into_response();
             }
             response.extensions_mut().insert(meter);
             response
-        }))
+        })
     }
 }
 

@@ -1,6 +1,7 @@
 //! Groups and their members.
 
 use super::{
+    caller::Caller,
     error::ServiceError,
     group_scope::GroupScope,
     page::{Page, UserPosition},
@@ -37,6 +38,7 @@ pub trait GroupService: Send + Sync {
     /// or a service.
     async fn group_members(
         &self,
+        caller: &Caller,
         viewer: &Viewer,
         scope: &GroupScope,
         group: &GroupId,
@@ -46,6 +48,7 @@ pub trait GroupService: Send + Sync {
     /// One page of a user's groups within `scope`, in byte order, starting after `after`.
     async fn user_groups(
         &self,
+        caller: &Caller,
         user: &UserId,
         scope: &GroupScope,
         after: Option<GroupId>,
@@ -57,11 +60,17 @@ pub trait GroupService: Send + Sync {
     ///
     /// # Errors
     /// `LimitExceeded`; `Unavailable` without a quorum for a needed change, and while a node runs a version without groups.
-    async fn sync_groups(&self, user: &UserId, groups: Vec<GroupId>, issued_at_s: u64) -> Result<(), ServiceError>;
+    async fn sync_groups(
+        &self,
+        caller: &Caller,
+        user: &UserId,
+        groups: Vec<GroupId>,
+        issued_at_s: u64,
+    ) -> Result<(), ServiceError>;
 
     /// Joins or renews the groups that a token names, and drops those that have expired. Most calls write nothing.
     ///
     /// # Errors
     /// `LimitExceeded`; `Unavailable` if a group has to be joined without a quorum.
-    async fn use_groups(&self, user: &UserId, claim: ActiveGroups) -> Result<(), ServiceError>;
+    async fn use_groups(&self, caller: &Caller, user: &UserId, claim: ActiveGroups) -> Result<(), ServiceError>;
 }

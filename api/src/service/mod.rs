@@ -5,6 +5,7 @@
 
 mod backup;
 mod bans;
+mod caller;
 mod cluster;
 mod connect;
 mod connection;
@@ -24,6 +25,7 @@ mod whole;
 
 pub use backup::{BackupChunk, BackupService, RestoreCounts};
 pub use bans::BanService;
+pub use caller::Caller;
 pub use cluster::ClusterService;
 pub use connect::ConnectService;
 pub use connection::{

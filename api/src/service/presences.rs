@@ -1,6 +1,7 @@
 //! What viewers and services see of other users.
 
 use super::{
+    caller::Caller,
     error::ServiceError,
     group_scope::GroupScope,
     page::{Page, UserPosition},
@@ -89,6 +90,7 @@ pub trait ViewService: Send + Sync {
     /// The profiles of `users` as `viewer` may see them, in the given order, duplicates included.
     async fn profiles(
         &self,
+        caller: &Caller,
         viewer: &Viewer,
         scope: &GroupScope,
         users: &[UserId],
@@ -97,6 +99,7 @@ pub trait ViewService: Send + Sync {
     /// The presences of `users` as `viewer` may see them, in the given order, duplicates included.
     async fn presences(
         &self,
+        caller: &Caller,
         viewer: &Viewer,
         scope: &GroupScope,
         users: &[UserId],

@@ -1,6 +1,9 @@
 //! A user's own data: status, sessions, lists and history.
 
-use super::{dnd::DndState, error::ServiceError, page::Page, presences::VisiblePresence, private_data::PrivateData};
+use super::{
+    caller::Caller, dnd::DndState, error::ServiceError, page::Page, presences::VisiblePresence,
+    private_data::PrivateData,
+};
 use async_trait::async_trait;
 use rollcall_presence::{
     Activity, CommandReply, Device, HistoryEntry, Intent, ListKind, Meta, Privacy, RequestKey, SessionId, SessionKind,
@@ -50,8 +53,13 @@ pub trait UserService: Send + Sync {
     ///
     /// # Errors
     /// [`ServiceError`]. Only after `Unavailable` may the write still take effect.
-    async fn write(&self, user: &UserId, intent: Intent, key: Option<RequestKey>)
-    -> Result<CommandReply, ServiceError>;
+    async fn write(
+        &self,
+        caller: &Caller,
+        user: &UserId,
+        intent: Intent,
+        key: Option<RequestKey>,
+    ) -> Result<CommandReply, ServiceError>;
 
     /// Records a heartbeat of a session. The update is made durable if it changes anything.
     ///
@@ -59,6 +67,7 @@ pub trait UserService: Send + Sync {
     /// `UnknownSession` or `UserDeleted` when it has ended.
     async fn heartbeat(
         &self,
+        caller: &Caller,
         user: &UserId,
         session: &SessionId,
         update: SessionUpdate,
@@ -66,17 +75,18 @@ pub trait UserService: Send + Sync {
     ) -> Result<(), ServiceError>;
 
     /// The live sessions of a user, oldest first.
-    async fn sessions(&self, user: &UserId) -> Result<Vec<LiveSession>, ServiceError>;
+    async fn sessions(&self, caller: &Caller, user: &UserId) -> Result<Vec<LiveSession>, ServiceError>;
 
     /// What only an export shows of a user.
-    async fn private_data(&self, user: &UserId) -> Result<PrivateData, ServiceError>;
+    async fn private_data(&self, caller: &Caller, user: &UserId) -> Result<PrivateData, ServiceError>;
 
     /// The snooze and the quiet hours of a user.
-    async fn dnd(&self, user: &UserId) -> Result<DndState, ServiceError>;
+    async fn dnd(&self, caller: &Caller, user: &UserId) -> Result<DndState, ServiceError>;
 
     /// Changes them, like a [`write`](Self::write), and returns the result.
     async fn change_dnd(
         &self,
+        caller: &Caller,
         user: &UserId,
         change: DndChange,
         key: Option<RequestKey>,
@@ -86,11 +96,12 @@ pub trait UserService: Send + Sync {
     fn has_time_zone(&self, name: &str) -> bool;
 
     /// The manual status and the presence of a user.
-    async fn status(&self, user: &UserId) -> Result<(StatusSetting, VisiblePresence), ServiceError>;
+    async fn status(&self, caller: &Caller, user: &UserId) -> Result<(StatusSetting, VisiblePresence), ServiceError>;
 
     /// One page of a list, in byte order of the ids, starting after `after`.
     async fn list(
         &self,
+        caller: &Caller,
         user: &UserId,
         list: ListKind,
         after: Option<UserId>,
@@ -98,8 +109,13 @@ pub trait UserService: Send + Sync {
     ) -> Result<Page<(UserId, UnixMs), UserId>, ServiceError>;
 
     /// The privacy options of a user.
-    async fn privacy(&self, user: &UserId) -> Result<Privacy, ServiceError>;
+    async fn privacy(&self, caller: &Caller, user: &UserId) -> Result<Privacy, ServiceError>;
 
     /// One page of a user's history, newest entry first.
-    async fn history(&self, user: &UserId, query: HistoryQuery) -> Result<Page<HistoryEntry, u64>, ServiceError>;
+    async fn history(
+        &self,
+        caller: &Caller,
+        user: &UserId,
+        query: HistoryQuery,
+    ) -> Result<Page<HistoryEntry, u64>, ServiceError>;
 }

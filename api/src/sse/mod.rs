@@ -8,7 +8,6 @@ mod stream;
 
 use crate::{
     admission::rates::Cost,
-    auth::token_check,
     context::{
         api::Api,
         request::{Call, HandlerResult, Permission},
@@ -86,7 +85,7 @@ pub(crate) async fn events(State(api): State<Api>, request: Request) -> HandlerR
         Ok::<_, ServiceError>((connection, initial_state))
     });
     let (connection, initial_state) = opened.await.ok_or(ServiceError::Internal)??;
-    token_check::settle();
+    call.caller().mark_checked();
     let mut random = [0; 8];
     getrandom::fill(&mut random).map_err(|_| Problem::new(Code::Internal, "cannot generate a random event id"))?;
     let stream = u64::from_le_bytes(random);

@@ -23,11 +23,11 @@ use super::{
 };
 use crate::{
     admission::rates::Cost,
-    auth::{token::Identity, token_check},
+    auth::token::Identity,
     base::clock::now_ms,
     context::{api::Api, backpressure::Backpressure},
     http::problem::Problem,
-    service::{ConnectRequest, Connection, Delivery, GoodbyeReason, ServiceError, Welcome},
+    service::{Caller, ConnectRequest, Connection, Delivery, GoodbyeReason, ServiceError, Welcome},
 };
 use backlog::Backlog;
 use futures::{FutureExt as _, future::BoxFuture};
@@ -299,8 +299,8 @@ impl ConnectionHandler {
     fn write(&self, intent: Intent) -> PendingRequest {
         let (service, user): (_, UserId) =
             (self.client.api.options().service.clone(), self.client.identity.user.clone());
-        let writing = async move { Completed::Write(service.write(&user, intent, None).await.map(drop)) };
-        Box::pin(token_check::scope(self.client.identity.user_token(), writing))
+        let caller = Caller::new(self.client.identity.user_token());
+        Box::pin(async move { Completed::Write(service.write(&caller, &user, intent, None).await.map(drop)) })
     }
 
     fn verify_token(&self, token: String) -> PendingRequest {

@@ -26,7 +26,7 @@ use crate::{
     auth::{
         self,
         token::{Identity, TokenError},
-        token_check,
+        token_check::caller_of,
     },
     context::{
         api::Api,
@@ -34,11 +34,11 @@ use crate::{
     },
     http::{
         connection_limit::ConnectionPermit,
-        extensions::{Caller, Queued, RejectedInFrame},
+        extensions::{Queued, RejectedInFrame, Remote},
         problem::{Code, Problem},
         query::Query,
     },
-    service::{ConnectRequest, NewSession, ServiceError},
+    service::{Caller, ConnectRequest, NewSession, ServiceError},
     telemetry::waits::record_caller,
 };
 use axum::extract::{Request, State};
@@ -81,7 +81,8 @@ struct Admitted {
 /// `GET /v1/connect`
 pub(crate) async fn connect(State(api): State<Api>, request: Request) -> HandlerResult {
     let queued = request.extensions().get::<Queued>().map_or(Duration::ZERO, |queued| queued.0);
-    let admit = move |api, identity, query| admit(api, identity, query, queued);
+    let caller = caller_of(request.extensions())?;
+    let admit = move |api, identity, query| admit(api, caller, identity, query, queued);
     accept(api, request, Permission::Token, admit, serve_socket).await
 }
 
@@ -101,19 +102,20 @@ where
     let handshake_response = handshake::upgrade_response(&request);
     let upgrade = hyper::upgrade::on(&mut request);
     let slot = request.extensions_mut().remove::<ConnectionPermit>();
-    let caller = request.extensions_mut().remove::<Caller>().ok_or(ServiceError::Internal)?;
+    let caller = caller_of(request.extensions())?;
+    let remote = request.extensions_mut().remove::<Remote>().ok_or(ServiceError::Internal)?;
     let can_read_http_errors = auth::offered_token(request.headers()).is_none();
     let reachable = api.cors().allows_socket(request.headers()) && offers_our_subprotocol(request.headers());
-    let admitted = match caller.limited {
+    let admitted = match remote.limited {
         Some(limited) => Err(limited),
-        None => match check_handshake(&api, &request, permission, handshake_response.is_some()).await {
+        None => match check_handshake(&api, &request, &caller, permission, handshake_response.is_some()).await {
             Ok(identity) => admit(api.clone(), identity, request.uri().query().map(str::to_owned)).await,
             Err(problem) => Err(problem),
         },
     };
     // Already here, because a browser must get a denial in a frame.
     let failure = admitted.as_ref().err().map(|problem| problem.code);
-    let admitted = api.token_checker().finish(api.service(), failure).await.and(admitted);
+    let admitted = api.token_checker().finish(api.service(), &caller, failure).await.and(admitted);
     match (admitted, handshake_response) {
         (Ok(admitted), Some(response)) => {
             tokio::spawn(serve(api, upgrade, admitted, slot));
@@ -122,7 +124,7 @@ where
         (Err(mut problem), Some(mut response)) if !can_read_http_errors && reachable => {
             // A guessed token is charged to its address, as it is with any other request.
             if problem.code == Code::Unauthenticated {
-                problem = api.rates().charge_rejection(caller.address).err().unwrap_or(problem);
+                problem = api.rates().charge_rejection(remote.address).err().unwrap_or(problem);
             }
             if problem.code == Code::RateLimited {
                 // Many clients may share the address. They must not retry immediately, or all at the same time.
@@ -153,6 +155,7 @@ pub(crate) fn origin_not_allowed() -> Problem {
 async fn check_handshake(
     api: &Api,
     request: &Request<()>,
+    caller: &Caller,
     permission: Permission,
     handshake_response: bool,
 ) -> Result<Arc<Identity>, Problem> {
@@ -173,7 +176,7 @@ async fn check_handshake(
     };
     api.callers().count_request(&identity);
     record_caller(&identity);
-    api.token_checker().begin(api.service(), identity.user_token()).await?;
+    api.token_checker().begin(api.service(), caller, identity.user_token()).await?;
     require_user_scope(&identity)?;
     if permission == Permission::Service && !identity.service {
         return Err(Problem::new(Code::Forbidden, "insufficient scope: this call requires `service`"));
@@ -191,6 +194,7 @@ async fn check_handshake(
 /// Opens a user's connection.
 async fn admit(
     api: Api,
+    caller: Caller,
     identity: Arc<Identity>,
     query: Option<String>,
     queued: Duration,
@@ -204,12 +208,12 @@ async fn admit(
         .min(presence.max_ping_interval_ms)
         .max(presence.ping_interval_ms);
     api.rates().user(&identity, Cost { contacts: request.watch_contacts, ..Cost::write(0) })?;
-    api.sync_claims(&identity).await?;
+    api.sync_claims(&caller, &identity).await?;
     let connecting = api.admission().connecting();
     let opened = api.service().connect_after(request.clone(), queued).await;
     connecting.finish();
     let opened = Unclaimed::new(opened?);
-    token_check::settle();
+    caller.mark_checked();
     Ok(Admitted { identity, request, ping_ms, opened })
 }
 

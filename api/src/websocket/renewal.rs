@@ -4,6 +4,7 @@ use crate::{
     auth::token::Identity,
     context::{api::Api, request::require_user_scope},
     http::problem::{Code, Problem},
+    service::Caller,
 };
 use rollcall_presence::UserId;
 use std::sync::Arc;
@@ -21,6 +22,6 @@ pub(super) async fn verify(api: Api, token: String, user: UserId, sees_all: bool
     if let Some(token) = identity.user_token() {
         api.service().check_token(token).await?;
     }
-    api.sync_claims(&identity).await?;
+    api.sync_claims(&Caller::new(identity.user_token()), &identity).await?;
     Ok(identity)
 }

@@ -24,11 +24,9 @@ use crate::{
     },
 };
 use parking_lot::Mutex;
-use rollcall_api::{FailedRequest, NotifyHome, admission::bulk, record_failed_home, record_home_wait, token_check};
+use rollcall_api::{FailedRequest, NotifyHome, admission::bulk, record_failed_home, record_home_wait, service::Caller};
 use rollcall_cluster::Role;
-use rollcall_presence::{
-    NodeName, PartitionId, Rejection, RoomId, UserId, partition_of, partition_of_room, restrictions::UserToken,
-};
+use rollcall_presence::{NodeName, PartitionId, Rejection, RoomId, UserId, partition_of, partition_of_room};
 use std::{
     sync::{
         Arc,
@@ -164,29 +162,29 @@ impl Homes {
     }
 
     /// Sends a request to the home of `user`. If there is no home, waits a little for one.
-    /// If the current task serves a token of that user, the home checks it first.
+    /// It checks no token: a call of the API uses `request_as`.
     ///
     /// # Errors
     /// [`HomeError`]. A write may still take effect only after `OutcomeUnknown`.
     pub fn request<R>(&self, user: &UserId, call: Call<R>) -> impl Future<Output = Result<R, HomeError>> {
-        self.request_with_token(user, token_check::token_of(user), call)
+        self.request_as(&Caller::EXEMPT, user, call)
     }
 
-    /// The same with a given token of `user`.
-    pub(crate) async fn request_with_token<R>(
+    /// The same on behalf of `caller`. If that has a token of `user`, the home checks it first.
+    pub(crate) async fn request_as<R>(
         &self,
+        caller: &Caller,
         user: &UserId,
-        token: Option<UserToken>,
         mut call: Call<R>,
     ) -> Result<R, HomeError> {
         tracing::trace!(target: "rollcall::path", hop = "Homes::request");
-        let has_token = token.is_some();
-        if let Some(token) = token {
+        let token = caller.token_of(user);
+        if let Some(token) = token.cloned() {
             call.request = HomeRequest::WithToken(Box::new(WithToken { token, request: call.request }));
         }
         let reply = self.request_home(self.of(user), call.request).await?;
-        if has_token {
-            token_check::settle();
+        if token.is_some() {
+            caller.mark_checked();
         }
         call.reply.extract(reply)
     }

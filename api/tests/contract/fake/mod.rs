@@ -13,9 +13,9 @@ use rollcall_api::{
     change_feed::{FeedStart, FeedUpdate},
     rooms::{MemberPage, RoomPage, RoomSummary, RoomTotal},
     service::{
-        ConnectRequest, ConnectedGateway, Connection, Disconnect, DndState, Explanation, GatewayRequest, GoodbyeReason,
-        GroupPage, GroupScope, HistoryQuery, LiveSession, Page, PresenceService, PrivateData, RestoreCounts,
-        ServiceError, StatusQuery, UserActivity, UserPosition, VisiblePresence, Welcome, prelude::*,
+        Caller, ConnectRequest, ConnectedGateway, Connection, Disconnect, DndState, Explanation, GatewayRequest,
+        GoodbyeReason, GroupPage, GroupScope, HistoryQuery, LiveSession, Page, PresenceService, PrivateData,
+        RestoreCounts, ServiceError, StatusQuery, UserActivity, UserPosition, VisiblePresence, Welcome, prelude::*,
     },
     stats::NodeStats,
     wire::{ClusterFigures, ClusterStatus, GroupSize, Located},
@@ -182,6 +182,7 @@ impl PresenceService for Fake {}
 impl UserService for Fake {
     async fn write(
         &self,
+        _: &Caller,
         user: &UserId,
         intent: Intent,
         key: Option<RequestKey>,
@@ -192,6 +193,7 @@ impl UserService for Fake {
 
     async fn heartbeat(
         &self,
+        _: &Caller,
         user: &UserId,
         session: &SessionId,
         update: SessionUpdate,
@@ -203,19 +205,25 @@ impl UserService for Fake {
         }
     }
 
-    async fn sessions(&self, _: &UserId) -> Result<Vec<LiveSession>, ServiceError> {
+    async fn sessions(&self, _: &Caller, _: &UserId) -> Result<Vec<LiveSession>, ServiceError> {
         unreachable!("{NOT_REQUESTED}")
     }
 
-    async fn private_data(&self, _: &UserId) -> Result<PrivateData, ServiceError> {
+    async fn private_data(&self, _: &Caller, _: &UserId) -> Result<PrivateData, ServiceError> {
         unreachable!("{NOT_REQUESTED}")
     }
 
-    async fn dnd(&self, _: &UserId) -> Result<DndState, ServiceError> {
+    async fn dnd(&self, _: &Caller, _: &UserId) -> Result<DndState, ServiceError> {
         unreachable!("{NOT_REQUESTED}")
     }
 
-    async fn change_dnd(&self, _: &UserId, _: DndChange, _: Option<RequestKey>) -> Result<DndState, ServiceError> {
+    async fn change_dnd(
+        &self,
+        _: &Caller,
+        _: &UserId,
+        _: DndChange,
+        _: Option<RequestKey>,
+    ) -> Result<DndState, ServiceError> {
         unreachable!("{NOT_REQUESTED}")
     }
 
@@ -223,7 +231,7 @@ impl UserService for Fake {
         unreachable!("{NOT_REQUESTED}")
     }
 
-    async fn status(&self, user: &UserId) -> Result<(StatusSetting, VisiblePresence), ServiceError> {
+    async fn status(&self, _: &Caller, user: &UserId) -> Result<(StatusSetting, VisiblePresence), ServiceError> {
         self.allowed()?;
         let setting = self.users.lock().record(user).setting;
         Ok((setting, self.seen(user)))
@@ -231,6 +239,7 @@ impl UserService for Fake {
 
     async fn list(
         &self,
+        _: &Caller,
         _: &UserId,
         _: ListKind,
         _: Option<UserId>,
@@ -239,11 +248,11 @@ impl UserService for Fake {
         self.allowed().map(|()| Page { items: Vec::new(), next: None })
     }
 
-    async fn privacy(&self, _: &UserId) -> Result<Privacy, ServiceError> {
+    async fn privacy(&self, _: &Caller, _: &UserId) -> Result<Privacy, ServiceError> {
         unreachable!("{NOT_REQUESTED}")
     }
 
-    async fn history(&self, _: &UserId, _: HistoryQuery) -> Result<Page<HistoryEntry, u64>, ServiceError> {
+    async fn history(&self, _: &Caller, _: &UserId, _: HistoryQuery) -> Result<Page<HistoryEntry, u64>, ServiceError> {
         unreachable!("{NOT_REQUESTED}")
     }
 }
@@ -258,12 +267,19 @@ impl ViewService for Fake {
         unreachable!("{NOT_REQUESTED}")
     }
 
-    async fn profiles(&self, _: &Viewer, _: &GroupScope, _: &[UserId]) -> Result<Vec<Profile>, ServiceError> {
+    async fn profiles(
+        &self,
+        _: &Caller,
+        _: &Viewer,
+        _: &GroupScope,
+        _: &[UserId],
+    ) -> Result<Vec<Profile>, ServiceError> {
         unreachable!("{NOT_REQUESTED}")
     }
 
     async fn presences(
         &self,
+        _: &Caller,
         _: &Viewer,
         _: &GroupScope,
         requested: &[UserId],
@@ -312,6 +328,7 @@ impl GroupService for Fake {
 
     async fn group_members(
         &self,
+        _: &Caller,
         _: &Viewer,
         _: &GroupScope,
         _: &GroupId,
@@ -322,6 +339,7 @@ impl GroupService for Fake {
 
     async fn user_groups(
         &self,
+        _: &Caller,
         _: &UserId,
         _: &GroupScope,
         _: Option<GroupId>,
@@ -330,11 +348,11 @@ impl GroupService for Fake {
         self.allowed().map(|()| Page { items: Vec::new(), next: None })
     }
 
-    async fn sync_groups(&self, _: &UserId, _: Vec<GroupId>, _: u64) -> Result<(), ServiceError> {
+    async fn sync_groups(&self, _: &Caller, _: &UserId, _: Vec<GroupId>, _: u64) -> Result<(), ServiceError> {
         self.allowed()
     }
 
-    async fn use_groups(&self, _: &UserId, _: ActiveGroups) -> Result<(), ServiceError> {
+    async fn use_groups(&self, _: &Caller, _: &UserId, _: ActiveGroups) -> Result<(), ServiceError> {
         self.allowed()
     }
 }

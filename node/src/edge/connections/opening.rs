@@ -20,7 +20,7 @@ use rollcall_api::{
         gate::{Opening, Priority, Turn},
         unclaimed::Unclaimed,
     },
-    service::{ConnectRequest, Connection, ServiceError, Welcome},
+    service::{Caller, ConnectRequest, Connection, ServiceError, Welcome},
     spawn_detached,
 };
 use rollcall_cluster::Pressure;
@@ -184,7 +184,7 @@ async fn request_session(
         node.registry.check_watch_limit(outbox, contacts.iter().map(|contact| &contact.user))?;
     }
     let last_contact = node.clock.unix_ms();
-    let response = node.homes.request_with_token(&user, token, call::open(request)).await;
+    let response = node.homes.request_as(&Caller::new(token), &user, call::open(request)).await;
     response.map_err(|error| match error {
         HomeError::OutcomeUnknown if has_session => {
             node.lost.record(LostConnection { user, at, last_contact });

@@ -6,13 +6,13 @@ use crate::{
     wire::{activity::ActivityReport, call},
 };
 use futures::future::try_join_all;
-use rollcall_api::service::{ServiceError, UserActivity};
+use rollcall_api::service::{Caller, ServiceError, UserActivity};
 use rollcall_presence::{PartitionId, UserId};
 use std::collections::BTreeMap;
 
 /// The activity of `users`, in the given order.
 pub(crate) async fn read(node: &Node, users: &[UserId]) -> Result<Vec<UserActivity>, ServiceError> {
-    let (reads, mut by_partition) = (Reads::of(node), BTreeMap::<PartitionId, Vec<UserId>>::new());
+    let (reads, mut by_partition) = (Reads::of(node, &Caller::EXEMPT), BTreeMap::<PartitionId, Vec<UserId>>::new());
     for user in users {
         by_partition.entry(node.homes.partition_of(user)).or_default().push(user.clone());
     }

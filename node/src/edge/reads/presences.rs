@@ -14,7 +14,7 @@ use crate::{
     },
 };
 use futures::future::{try_join, try_join_all};
-use rollcall_api::service::{GroupScope, ServiceError, VisiblePresence};
+use rollcall_api::service::{Caller, GroupScope, ServiceError, VisiblePresence};
 use rollcall_presence::{PartitionId, Profile, PublicPresence, UserId, Viewer, visibility::viewer_allows};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -34,6 +34,7 @@ fn mask(viewer: &Viewer, blocked: bool, seen: &mut VisiblePresence) {
 
 /// Reads users for a viewer.
 pub(crate) struct Reads<'a> {
+    caller: &'a Caller,
     clock: &'a dyn Clock,
     homes: &'a Homes,
     admission: &'a Admission,
@@ -41,14 +42,14 @@ pub(crate) struct Reads<'a> {
 }
 
 impl<'a> Reads<'a> {
-    pub(crate) fn of(node: &'a Node) -> Self {
-        Self { clock: &*node.clock, homes: &node.homes, admission: &node.admission, watches: &node.watches }
+    pub(crate) fn of(node: &'a Node, caller: &'a Caller) -> Self {
+        Self { caller, clock: &*node.clock, homes: &node.homes, admission: &node.admission, watches: &node.watches }
     }
 
     /// Sends a request to the home of `user`, unless this node is still starting.
     pub(crate) async fn request<R>(&self, user: &UserId, call: Call<R>) -> Result<R, ServiceError> {
         self.admission.admit_request()?;
-        Ok(self.homes.request(user, call).await?)
+        Ok(self.homes.request_as(self.caller, user, call).await?)
     }
 
     /// Like [`request`](Self::request), but waits for the home where a replica would respond.
@@ -88,7 +89,7 @@ impl<'a> Reads<'a> {
         let began = Times::now(self.clock);
         // Each user is read only once. Otherwise a query that repeats a user would multiply any difference in time.
         let distinct: BTreeSet<UserId> = users.iter().cloned().collect();
-        let mut checked = self.watches.check_blocks(viewer, distinct.into_iter().collect()).await?;
+        let mut checked = self.watches.check_blocks(self.caller, viewer, distinct.into_iter().collect()).await?;
         checked.groups.retain(|group| scope.includes(group));
         if checked.stale {
             return Err(HomeError::NoHome.into());
@@ -134,7 +135,8 @@ impl<'a> Reads<'a> {
             return reading.await;
         }
         let began = Times::now(self.clock);
-        let (mut checked, mut all) = try_join(self.watches.check_blocks(viewer, users.to_vec()), reading).await?;
+        let (mut checked, mut all) =
+            try_join(self.watches.check_blocks(self.caller, viewer, users.to_vec()), reading).await?;
         checked.groups.retain(|group| scope.includes(group));
         for (seen, subject) in all.iter_mut().zip(&checked.subjects) {
             seen.stale |= checked.stale;
@@ -208,7 +210,7 @@ impl<'a> Reads<'a> {
         viewer: &Viewer,
         users: &[UserId],
     ) -> Result<Option<Vec<VisiblePresence>>, ServiceError> {
-        let checked = self.watches.check_blocks(viewer, users.to_vec()).await?;
+        let checked = self.watches.check_blocks(self.caller, viewer, users.to_vec()).await?;
         let all = checked.subjects.iter().all(|subject| subject.blocked);
         let unseen = |user: &UserId| VisiblePresence {
             presence: PublicPresence::never_seen(user.clone()),

@@ -6,7 +6,7 @@ use crate::{
     wire::{call, request::HomeError},
 };
 use futures::future::try_join4;
-use rollcall_api::service::{Explanation, GroupScope, ServiceError, VisibilityReason};
+use rollcall_api::service::{Caller, Explanation, GroupScope, ServiceError, VisibilityReason};
 use rollcall_presence::{ListKind, ManualStatus, UserId, Visibility, limits::PAGE_MAX};
 
 /// Needs the homes of both users, since an explanation cannot be marked as stale.
@@ -16,7 +16,7 @@ pub(crate) async fn explain(
     viewer: &UserId,
     scope: &GroupScope,
 ) -> Result<Explanation, ServiceError> {
-    let reads = Reads::of(node);
+    let reads = Reads::of(node, &Caller::EXEMPT);
     let ((by_user, mut groups), (by_viewer, of_viewer), (setting, ..), is_contact) = try_join4(
         reads.request_fresh(user, || call::check_viewer(user.clone(), vec![viewer.clone()]), |(read, _)| read.stale),
         reads.request_fresh(viewer, || call::check_viewer(viewer.clone(), vec![user.clone()]), |(read, _)| read.stale),

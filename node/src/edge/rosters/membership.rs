@@ -9,7 +9,7 @@ use crate::{
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use rollcall_api::{
-    service::{GroupPage, GroupScope, ServiceError, StatusQuery, UserPosition, VisiblePresence},
+    service::{Caller, GroupPage, GroupScope, ServiceError, StatusQuery, UserPosition, VisiblePresence},
     wire::GroupSize,
 };
 use rollcall_presence::{GroupId, Intent, PartitionId, Rejection, Status, UserId, Viewer, groups::ActiveGroups};
@@ -23,8 +23,8 @@ pub(crate) struct Membership<'a> {
 }
 
 impl<'a> Membership<'a> {
-    pub(crate) fn of(node: &'a Node) -> Self {
-        Self { homes: &node.homes, reads: Reads::of(node), max: node.limits.groups }
+    pub(crate) fn of(node: &'a Node, caller: &'a Caller) -> Self {
+        Self { homes: &node.homes, reads: Reads::of(node, caller), max: node.limits.groups }
     }
 
     /// Writes a token's claim if it changes the user's groups.

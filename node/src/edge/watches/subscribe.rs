@@ -20,7 +20,10 @@ use crate::{
     },
 };
 use parking_lot::Mutex;
-use rollcall_api::{packed_presence::PackedPresence, service::ServiceError};
+use rollcall_api::{
+    packed_presence::PackedPresence,
+    service::{Caller, ServiceError},
+};
 use rollcall_presence::{GroupId, PartitionId, UserId, Viewer, visibility::viewer_allows};
 use std::sync::Arc;
 
@@ -89,6 +92,7 @@ impl Watches {
     /// `Unavailable` when the viewer's home does not respond.
     pub(crate) async fn check_blocks(
         &self,
+        caller: &Caller,
         viewer: &Viewer,
         subjects: Vec<UserId>,
     ) -> Result<CheckedSubjects, ServiceError> {
@@ -97,7 +101,8 @@ impl Watches {
             return Ok(CheckedSubjects { subjects, groups: Vec::new(), revision: 0, stale: false });
         }
         let call = call::check_viewer(viewer.user.clone(), subjects.clone());
-        let (AtRevision { value: blocked, revision, stale }, groups) = self.homes.request(&viewer.user, call).await?;
+        let (AtRevision { value: blocked, revision, stale }, groups) =
+            self.homes.request_as(caller, &viewer.user, call).await?;
         if blocked.len() != subjects.len() {
             return Err(ServiceError::Internal);
         }

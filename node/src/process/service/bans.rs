@@ -3,14 +3,14 @@
 use super::NodeService;
 use crate::{edge::reads::presences::Reads, wire::call};
 use async_trait::async_trait;
-use rollcall_api::service::{BanService, Page, ServiceError};
+use rollcall_api::service::{BanService, Caller, Page, ServiceError};
 use rollcall_presence::{UnixMs, UserId, restrictions::UserToken};
 
 #[async_trait]
 impl BanService for NodeService {
     async fn banned_until(&self, user: &UserId) -> Result<Option<UnixMs>, ServiceError> {
         let call = || call::restrictions(vec![user.clone()]);
-        let (all, _) = Reads::of(&self.node).request_fresh(user, call, |(_, stale)| *stale).await?;
+        let (all, _) = Reads::of(&self.node, &Caller::EXEMPT).request_fresh(user, call, |(_, stale)| *stale).await?;
         Ok(all.first().and_then(|restrictions| restrictions.at(self.node.clock.unix_ms()).banned_until))
     }
 
@@ -21,7 +21,8 @@ impl BanService for NodeService {
 
     async fn check_token(&self, token: UserToken) -> Result<(), ServiceError> {
         // The request reads nothing: it only carries the token.
-        self.node.homes.request_with_token(&token.user.clone(), Some(token), call::restrictions(Vec::new())).await?;
+        let user = token.user.clone();
+        self.node.homes.request_as(&Caller::new(Some(token)), &user, call::restrictions(Vec::new())).await?;
         Ok(())
     }
 }

@@ -4,7 +4,7 @@ use super::NodeService;
 use crate::{edge::rosters::membership::Membership, wire::call};
 use async_trait::async_trait;
 use rollcall_api::{
-    service::{GroupPage, GroupScope, GroupService, Page, ServiceError, StatusQuery},
+    service::{Caller, GroupPage, GroupScope, GroupService, Page, ServiceError, StatusQuery},
     wire::GroupSize,
 };
 use rollcall_presence::{GroupId, UnixMs, UserId, Viewer, groups::ActiveGroups};
@@ -13,32 +13,34 @@ use rollcall_presence::{GroupId, UnixMs, UserId, Viewer, groups::ActiveGroups};
 impl GroupService for NodeService {
     async fn change_members(&self, group: &GroupId, add: Vec<UserId>, remove: Vec<UserId>) -> Result<(), ServiceError> {
         self.node.admission.admit_request()?;
-        Membership::of(&self.node).change_members(group, add, remove).await
+        Membership::of(&self.node, &Caller::EXEMPT).change_members(group, add, remove).await
     }
 
     async fn delete_group(&self, group: &GroupId) -> Result<(), ServiceError> {
         self.node.admission.admit_request()?;
-        Membership::of(&self.node).delete_group(group).await
+        Membership::of(&self.node, &Caller::EXEMPT).delete_group(group).await
     }
 
     async fn group_size(&self, group: &GroupId) -> Result<GroupSize, ServiceError> {
         self.node.admission.admit_request()?;
-        Ok(Membership::of(&self.node).group_size(group).await?)
+        Ok(Membership::of(&self.node, &Caller::EXEMPT).group_size(group).await?)
     }
 
     async fn group_members(
         &self,
+        caller: &Caller,
         viewer: &Viewer,
         scope: &GroupScope,
         group: &GroupId,
         wanted: StatusQuery,
     ) -> Result<GroupPage, ServiceError> {
         self.node.admission.admit_request()?;
-        Membership::of(&self.node).member_page(viewer, scope, group, wanted).await
+        Membership::of(&self.node, caller).member_page(viewer, scope, group, wanted).await
     }
 
     async fn user_groups(
         &self,
+        caller: &Caller,
         user: &UserId,
         scope: &GroupScope,
         after: Option<GroupId>,
@@ -47,7 +49,7 @@ impl GroupService for NodeService {
         self.node.admission.admit_request()?;
         let one_more = u32::try_from(limit + 1).unwrap_or(u32::MAX);
         let wanted = if *scope == GroupScope::All { one_more } else { u32::MAX };
-        let mut items = self.request(user, call::user_groups(user.clone(), after, wanted)).await?;
+        let mut items = self.request(caller, user, call::user_groups(user.clone(), after, wanted)).await?;
         items.retain(|(group, _)| scope.includes(group));
         let more = items.len() > limit;
         items.truncate(limit);
@@ -55,12 +57,18 @@ impl GroupService for NodeService {
         Ok(Page { items, next })
     }
 
-    async fn sync_groups(&self, user: &UserId, groups: Vec<GroupId>, issued_at_s: u64) -> Result<(), ServiceError> {
+    async fn sync_groups(
+        &self,
+        caller: &Caller,
+        user: &UserId,
+        groups: Vec<GroupId>,
+        issued_at_s: u64,
+    ) -> Result<(), ServiceError> {
         self.node.admission.admit_request()?;
-        Membership::of(&self.node).apply_claim(user, groups, issued_at_s).await
+        Membership::of(&self.node, caller).apply_claim(user, groups, issued_at_s).await
     }
 
-    async fn use_groups(&self, user: &UserId, claim: ActiveGroups) -> Result<(), ServiceError> {
-        Membership::of(&self.node).apply_active_claim(user, claim).await
+    async fn use_groups(&self, caller: &Caller, user: &UserId, claim: ActiveGroups) -> Result<(), ServiceError> {
+        Membership::of(&self.node, caller).apply_active_claim(user, claim).await
     }
 }

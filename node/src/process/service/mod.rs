@@ -17,7 +17,7 @@ use crate::{
     webhooks::Webhooks,
     wire::call::Call,
 };
-use rollcall_api::service::{PresenceService, ServiceError};
+use rollcall_api::service::{Caller, PresenceService, ServiceError};
 use rollcall_presence::UserId;
 use std::sync::Arc;
 
@@ -56,8 +56,8 @@ impl NodeService {
         Self { certificates, ..self }
     }
 
-    async fn request<R>(&self, user: &UserId, call: Call<R>) -> Result<R, ServiceError> {
-        Reads::of(&self.node).request(user, call).await
+    async fn request<R>(&self, caller: &Caller, user: &UserId, call: Call<R>) -> Result<R, ServiceError> {
+        Reads::of(&self.node, caller).request(user, call).await
     }
 }
 

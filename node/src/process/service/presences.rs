@@ -7,7 +7,7 @@ use futures::stream::BoxStream;
 use rollcall_api::{
     change_feed::{FeedStart, FeedUpdate},
     service::{
-        Explanation, GroupScope, Page, ServiceError, StatusQuery, UserActivity, UserPosition, ViewService,
+        Caller, Explanation, GroupScope, Page, ServiceError, StatusQuery, UserActivity, UserPosition, ViewService,
         VisiblePresence,
     },
 };
@@ -25,20 +25,22 @@ impl ViewService for NodeService {
 
     async fn profiles(
         &self,
+        caller: &Caller,
         viewer: &Viewer,
         scope: &GroupScope,
         users: &[UserId],
     ) -> Result<Vec<Profile>, ServiceError> {
-        Reads::of(&self.node).read_profiles(viewer, scope, users).await
+        Reads::of(&self.node, caller).read_profiles(viewer, scope, users).await
     }
 
     async fn presences(
         &self,
+        caller: &Caller,
         viewer: &Viewer,
         scope: &GroupScope,
         users: &[UserId],
     ) -> Result<Vec<VisiblePresence>, ServiceError> {
-        Reads::of(&self.node).read_presences(viewer, scope, users).await
+        Reads::of(&self.node, caller).read_presences(viewer, scope, users).await
     }
 
     async fn users_by_status(&self, wanted: StatusQuery) -> Result<Page<PublicPresence, UserPosition>, ServiceError> {
