@@ -20,16 +20,10 @@ pub(crate) struct NodeLosses {
 }
 
 impl NodeLosses {
-    /// Applies the current live nodes. If one is missing or has restarted, a grace period begins. So it does at the start if the cluster
-    /// `has_lost_nodes`: that may have been a moment ago. `remaining` returns what is left of a grace period that began at a given time.
-    pub(crate) fn observe(
-        &mut self,
-        live: &[NodeInstance],
-        has_lost_nodes: bool,
-        now: u64,
-        remaining: impl Fn(u64) -> u64,
-    ) {
-        if (has_lost_nodes && !self.knows_past) || self.live.iter().any(|node| !live.contains(node)) {
+    /// Applies the current live nodes. If one is missing or has restarted, a grace period begins. So it does at the start if this node
+    /// `has_peers`: one may just have been lost. `remaining` returns what is left of a grace period that began at a given time.
+    pub(crate) fn observe(&mut self, live: &[NodeInstance], has_peers: bool, now: u64, remaining: impl Fn(u64) -> u64) {
+        if (has_peers && !self.knows_past) || self.live.iter().any(|node| !live.contains(node)) {
             (self.lost_at, self.knows_past, self.is_settled) = (Some(now), true, false);
         }
         match self.lost_at.map_or(0, &remaining) {

@@ -32,12 +32,12 @@ impl Rooms {
         let mut losses = self.registry.rooms().node_losses.lock();
         let live = self.homes.peers().live();
         let (placement, now) = (self.homes.peers().placement(), self.clock.monotonic_ms());
-        // The sessions of a single node cannot resume before their homes have seen the loss.
-        let has_lost_nodes = placement.members.len() > 1
-            && (live.len() < placement.members.len() || live.iter().any(|node| node.generation > 1));
+        // Another node may have been lost just before this one started. The sessions of a single node cannot resume before their homes
+        // have seen the loss.
+        let has_peers = placement.members.len() > 1;
         let remaining =
             |since| (self.grace_ms + ROOM_REJOIN_MS).saturating_sub(self.grace.elapsed(since, Holder::Current, now));
-        losses.observe(&live, has_lost_nodes, now, remaining);
+        losses.observe(&live, has_peers, now, remaining);
         live
     }
 
