@@ -4,7 +4,7 @@
 
 use crate::alone::{NoLinks, OnlyNode};
 use rollcall_api::service::{
-    ConnectRequest, Connection, GroupScope, HistoryQuery, NewSession, ServiceError, Welcome, prelude::*,
+    Caller, ConnectRequest, Connection, GroupScope, HistoryQuery, NewSession, ServiceError, Welcome, prelude::*,
 };
 use rollcall_cluster::{Cluster, Environment, NoPresence, Observer, Options, Role};
 use rollcall_config::Settings;
@@ -126,7 +126,7 @@ impl Stage {
     }
 
     async fn sessions(&self) -> Vec<SessionId> {
-        self.service.sessions(&self.alice).await.unwrap().into_iter().map(|s| s.session).collect()
+        self.service.sessions(&Caller::EXEMPT, &self.alice).await.unwrap().into_iter().map(|s| s.session).collect()
     }
 
     /// Checks `condition` whenever an entry was applied, until it holds.
@@ -150,7 +150,7 @@ impl Stage {
     /// Why the user's presence changed, newest first. Empty while the disk is blocked.
     async fn reasons(&self) -> Vec<Reason> {
         let all = HistoryQuery { from: 0, to: u64::MAX, limit: 10, before: None };
-        let history = self.service.history(&self.alice, all).await;
+        let history = self.service.history(&Caller::EXEMPT, &self.alice, all).await;
         history.map(|page| page.items.into_iter().map(|entry| entry.reason).collect()).unwrap_or_default()
     }
 
@@ -206,7 +206,7 @@ async fn a_session_over_http_that_opened_after_its_client_had_given_up_ends_afte
         resume_hash: None,
     };
     stage.slow.set(true);
-    let rejected = stage.service.write(&stage.alice, intent, None).await;
+    let rejected = stage.service.write(&Caller::EXEMPT, &stage.alice, intent, None).await;
     assert!(matches!(rejected, Err(ServiceError::Unavailable { .. })), "{rejected:?}");
     stage.slow.set(false);
     stage.until_applied(async || stage.reasons().await == [Reason::Expired, Reason::Connected]).await;

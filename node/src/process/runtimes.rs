@@ -4,6 +4,7 @@
 //! separately, so Raft never queues behind connection tasks. See docs/decisions/0047-client-threads.md.
 
 use crate::base::limits::{BLOCKING_THREADS_WITH_DATA_LIMIT, IDLE_THREAD_MS};
+use rollcall_api::service::Caller;
 use rustix::process::{Resource, getrlimit};
 use std::{io, time::Duration};
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -88,7 +89,7 @@ mod tests {
             let heartbeat = tokio::spawn(heartbeat.timeout(DEADLINE).send());
             let (status, meta) = (ManualStatus::Dnd, Meta::empty());
             let intent = Intent::PutStatus { status, text: None, meta, expires_in_s: None };
-            timeout(DEADLINE, node.service().write(&alice, intent, None)).await.unwrap().unwrap();
+            timeout(DEADLINE, node.service().write(&Caller::EXEMPT, &alice, intent, None)).await.unwrap().unwrap();
             sleep(Duration::from_millis(TTL_MS + 2_000)).await;
             assert!(!heartbeat.is_finished());
             assert!(grace.elapsed(since, Holder::Current, clock.monotonic_ms()) < TTL_MS);

@@ -5,7 +5,7 @@ use super::{
     stage::{PARTITIONS, Stage},
 };
 use crate::single_home::until;
-use rollcall_api::service::prelude::*;
+use rollcall_api::service::{Caller, prelude::*};
 use rollcall_presence::partition_of;
 use std::sync::atomic::Ordering;
 
@@ -44,7 +44,8 @@ async fn an_abandoned_handshake_ends_a_new_session_and_keeps_a_resumed_one() {
     let stage = Stage::with(|settings| settings.presence.grace_ms = 600_000).await;
     let alice = Stage::user_at(0, 0);
     abandon(&stage, None).await;
-    until("no session is left", async || stage.service(0).sessions(&alice).await.unwrap().is_empty()).await;
+    until("no session is left", async || stage.service(0).sessions(&Caller::EXEMPT, &alice).await.unwrap().is_empty())
+        .await;
     let first = Client::connect(&stage, 1, &alice).await;
     abandon(&stage, first.welcome.resume.clone()).await;
     assert!(first.resume(&stage, 1, &alice).await.welcome.resumed);

@@ -8,7 +8,7 @@ use crate::single_home::open;
 use futures::{StreamExt as _, future::join_all};
 use rollcall_api::{
     change_feed::{FeedPosition, FeedStart},
-    service::prelude::*,
+    service::{Caller, prelude::*},
 };
 use rollcall_node::base::limits::{CHANGES_KEPT, SUBJECTS_PER_REQUEST};
 use rollcall_presence::{Intent, PartitionId, UserId, partition_of};
@@ -36,7 +36,8 @@ async fn a_reader_that_falls_behind_gets_the_changed_users_without_a_scan() {
     let users = (0..).map(|n| UserId::new(&format!("user{n}")).unwrap());
     let users: Vec<_> = users.filter(|user| partition_of(user, PARTITIONS) == PARTITION).take(BUSY_USERS + 2).collect();
     let (quiet, deleted, busy) = (&users[0], &users[1], &users[2..]);
-    let write = async |user: &UserId, intent| stage.service(0).write(user, intent, None).await.unwrap();
+    let write =
+        async |user: &UserId, intent| stage.service(0).write(&Caller::EXEMPT, user, intent, None).await.unwrap();
     let scans = |at| stage.group_home(at, PARTITION).change_feed.full_scans();
     join_all(users.iter().map(|user| write(user, open()))).await;
     let (position, listed) = catch_up(&stage, FeedStart::Start).await;
@@ -63,7 +64,8 @@ async fn deletions_come_in_pages() {
     let (position, _) = catch_up(&stage, FeedStart::Now).await;
     let users = (0..).map(|n| UserId::new(&format!("user{n}")).unwrap());
     let users: Vec<_> = users.filter(|user| partition_of(user, PARTITIONS) == PARTITION).take(PAGE + 3).collect();
-    let write = async |user: &UserId, intent| stage.service(0).write(user, intent, None).await.unwrap();
+    let write =
+        async |user: &UserId, intent| stage.service(0).write(&Caller::EXEMPT, user, intent, None).await.unwrap();
     for (users, intent) in [(&users[..], open()), (&users[1..], Intent::DeleteUser)] {
         for chunk in users.chunks(BUSY_USERS) {
             join_all(chunk.iter().map(|user| write(user, intent.clone()))).await;

@@ -2,8 +2,8 @@
 
 use super::stage::{DEADLINE, Stage};
 use rollcall_api::service::{
-    ConnectRequest, Connection, Delivery, GoodbyeReason, GroupScope, HistoryQuery, NewSession, ServiceError, Welcome,
-    prelude::*,
+    Caller, ConnectRequest, Connection, Delivery, GoodbyeReason, GroupScope, HistoryQuery, NewSession, ServiceError,
+    Welcome, prelude::*,
 };
 use rollcall_node::process::service::NodeService;
 use rollcall_presence::{Activity, Device, Intent, ListChanges, ListKind, ManualStatus, Meta, Reason, UserId, Viewer};
@@ -136,7 +136,7 @@ pub trait Services {
     fn service(&self, at: usize) -> &NodeService;
 
     async fn write(&self, at: usize, user: &UserId, intent: Intent) -> Result<(), ServiceError> {
-        self.service(at).write(user, intent, None).await.map(|_| ())
+        self.service(at).write(&Caller::EXEMPT, user, intent, None).await.map(|_| ())
     }
 
     async fn put(&self, at: usize, user: &UserId, text: &str) {
@@ -152,7 +152,7 @@ pub trait Services {
 
     async fn reasons(&self, at: usize, user: &UserId) -> Vec<Reason> {
         let query = HistoryQuery { from: 0, to: u64::MAX, limit: 100, before: None };
-        let history = self.service(at).history(user, query).await.unwrap();
+        let history = self.service(at).history(&Caller::EXEMPT, user, query).await.unwrap();
         history.items.into_iter().rev().map(|entry| entry.reason).collect()
     }
 }

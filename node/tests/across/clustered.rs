@@ -5,7 +5,7 @@ use super::{
     real::WholeNodes,
     stage::{DEADLINE, node_name},
 };
-use rollcall_api::service::{GoodbyeReason, GroupScope, prelude::*};
+use rollcall_api::service::{Caller, GoodbyeReason, GroupScope, prelude::*};
 use rollcall_presence::{ListKind, Reason};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -64,7 +64,11 @@ async fn a_node_that_is_cut_off_acknowledges_nothing_says_stale_and_holds_what_t
     inside.until("stale", |c| c.sees(&alice, "stale", true)).await;
     assert!(real.write(2, &alice, super::client::status("never")).await.is_err(), "no majority, no acknowledgement");
     let viewer = rollcall_presence::Viewer { user: bob.clone(), service: false };
-    let seen = real.service(2).presences(&viewer, &GroupScope::All, std::slice::from_ref(&alice)).await.unwrap();
+    let seen = real
+        .service(2)
+        .presences(&Caller::EXEMPT, &viewer, &GroupScope::All, std::slice::from_ref(&alice))
+        .await
+        .unwrap();
     assert!(seen[0].stale, "{seen:?}");
     put_again(&real, 1, &alice, "meanwhile").await;
     outside.until("the text", |c| c.sees(&alice, "text", "meanwhile")).await;

@@ -6,7 +6,7 @@ use super::{
     stage::{PARTITIONS, Stage},
 };
 use crate::single_home::until;
-use rollcall_api::service::{Disconnect, GoodbyeReason, prelude::*};
+use rollcall_api::service::{Caller, Disconnect, GoodbyeReason, prelude::*};
 use rollcall_node::{
     base::limits::PAUSE_THRESHOLD_MS,
     home::partition::{HomePartition, Nodes},
@@ -235,7 +235,11 @@ async fn a_handed_over_session_gets_no_fresh_time_to_live_and_its_last_sign_of_l
     let partition = partition_of(&alice, PARTITIONS);
     stage.lane(0).transfer_state(partition, &stage.nodes[1].instance.node).await;
     stage.make_home(partition, 1);
-    assert_eq!(stage.nodes[1].service.sessions(&alice).await.unwrap().len(), 1, "her time is not over");
+    assert_eq!(
+        stage.nodes[1].service.sessions(&Caller::EXEMPT, &alice).await.unwrap().len(),
+        1,
+        "her time is not over"
+    );
     friend.until("offline", |c| c.sees(&alice, "status", "offline")).await;
     assert!(friend.sees(&dave, "status", "online"), "with a fresh time to live she would outlast him");
     assert_eq!(stage.reasons(0, &alice).await, [Reason::Connected, Reason::Expired]);
@@ -250,11 +254,11 @@ async fn replicas_know_when_sessions_were_last_heard() {
     let open = http(&SessionId::new("http").unwrap());
     stage.write(0, &alice, open).await.unwrap();
     let session = SessionId::new("http").unwrap();
-    let opened = stage.nodes[0].service.sessions(&alice).await.unwrap()[0].opened;
-    let heard = async || stage.nodes[2].service.sessions(&alice).await.unwrap()[0].last_heartbeat;
+    let opened = stage.nodes[0].service.sessions(&Caller::EXEMPT, &alice).await.unwrap()[0].opened;
+    let heard = async || stage.nodes[2].service.sessions(&Caller::EXEMPT, &alice).await.unwrap()[0].last_heartbeat;
     while heard().await <= opened {
         tokio::time::sleep(std::time::Duration::from_millis(1)).await;
-        stage.nodes[2].service.heartbeat(&alice, &session, Default::default(), None).await.unwrap();
+        stage.nodes[2].service.heartbeat(&Caller::EXEMPT, &alice, &session, Default::default(), None).await.unwrap();
     }
     let last = heard().await;
     stage.nodes[0].assembled.node.homes.replicate_last_seen().await;
@@ -317,12 +321,12 @@ async fn a_sign_of_life_counts_at_a_new_home_also_while_nothing_else_happens_to_
     until_seen(stage.group_home(1, partition), &alice).await;
     assert_eq!(stage.group_home(1, partition).user_actors(), 0);
     let session = online.welcome.session.clone().unwrap();
-    let opened = stage.nodes[2].service.sessions(&alice).await.unwrap()[0].last_heartbeat;
+    let opened = stage.nodes[2].service.sessions(&Caller::EXEMPT, &alice).await.unwrap()[0].last_heartbeat;
     stage.until("time has passed", || stage.nodes[2].clock.unix_ms() > opened).await;
     let at = stage.nodes[2].clock.unix_ms();
     stage.nodes[2].assembled.node.homes.send(&alice, HomeRequest::Touch { user: alice.clone(), session, at });
     // Messages arrive in order, so the liveness signal arrives before this request.
-    assert_eq!(stage.nodes[2].service.sessions(&alice).await.unwrap()[0].last_heartbeat, at);
+    assert_eq!(stage.nodes[2].service.sessions(&Caller::EXEMPT, &alice).await.unwrap()[0].last_heartbeat, at);
     drop(online);
     stage.end().await;
 }
@@ -344,7 +348,7 @@ async fn a_replica_forgets_when_a_session_was_heard_once_it_has_ended() {
     stage.until("taken up", || stage.group_home(1, partition).leader_term().is_some()).await;
     stage.put(2, &alice, "here").await;
     until_seen(stage.group_home(1, partition), &alice).await;
-    assert!(stage.nodes[2].service.sessions(&alice).await.unwrap()[0].last_heartbeat < at);
+    assert!(stage.nodes[2].service.sessions(&Caller::EXEMPT, &alice).await.unwrap()[0].last_heartbeat < at);
     stage.end().await;
 }
 
@@ -373,7 +377,7 @@ async fn the_actor_of_a_quiet_user_rests_and_the_session_goes_on() {
     let online = Client::connect(&stage, 2, &alice).await;
     stage.until("the actor rests", || home.user_actors() == 0).await;
     stage.put(1, &alice, "back at work").await;
-    let sessions = stage.nodes[2].service.sessions(&alice).await.unwrap();
+    let sessions = stage.nodes[2].service.sessions(&Caller::EXEMPT, &alice).await.unwrap();
     assert_eq!(sessions.first().map(|live| &live.session), online.welcome.session.as_ref());
     drop(online);
     stage.end().await;

@@ -5,7 +5,7 @@ use super::{
     client::{Client, Services, status},
     stage::{PARTITIONS, Stage},
 };
-use rollcall_api::service::{ServiceError, prelude::*};
+use rollcall_api::service::{Caller, ServiceError, prelude::*};
 use rollcall_node::{home::partition::HomePartition, wire::request::HomeRequest};
 use rollcall_presence::{
     Activity, Device, Intent, ListKind, PartitionId, SessionId, SessionKind, UserId, partition_of,
@@ -54,7 +54,7 @@ async fn a_partition_whose_actor_panicked_is_taken_up_anew_and_nobody_misses_any
     fail(&stage, &alice, || break_its_actor(&stage, &alice, 1)).await;
     stage.put(2, &alice, "after it").await;
     friend.until("what came after", |c| c.sees(&alice, "text", "after it")).await;
-    assert_eq!(stage.service(1).sessions(&alice).await.unwrap().len(), 1);
+    assert_eq!(stage.service(1).sessions(&Caller::EXEMPT, &alice).await.unwrap().len(), 1);
     drop(online);
     friend.until("its session ends", |c| c.sees(&alice, "status", "offline")).await;
     assert_eq!(friend.offlines(), 1, "{:?}", friend.reported);

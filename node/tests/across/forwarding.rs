@@ -6,7 +6,7 @@ use super::{
     links::Sent,
     stage::{PARTITIONS, Stage, node_name},
 };
-use rollcall_api::service::{GroupScope, ServiceError, prelude::*};
+use rollcall_api::service::{Caller, GroupScope, ServiceError, prelude::*};
 use rollcall_cluster::Role;
 use rollcall_node::{
     home::raft_group::RaftGroup,
@@ -40,7 +40,7 @@ async fn any_node_takes_any_request() {
         for at in 0..3 {
             stage.put(at, &user, &format!("from {at}")).await;
             for read_at in 0..3 {
-                let (setting, seen) = stage.nodes[read_at].service.status(&user).await.unwrap();
+                let (setting, seen) = stage.nodes[read_at].service.status(&Caller::EXEMPT, &user).await.unwrap();
                 assert_eq!(setting.text.as_deref(), Some(format!("from {at}").as_str()));
                 assert!(!seen.stale);
             }
@@ -56,7 +56,7 @@ async fn a_stale_hint_costs_a_hop_and_never_a_wrong_answer() {
     let partition = partition_of(&user, PARTITIONS);
     stage.set_known_leader(partition, 2, Some(1)); // node 1 is not the home
     stage.put(2, &user, "found").await;
-    let (setting, seen) = stage.nodes[2].service.status(&user).await.unwrap();
+    let (setting, seen) = stage.nodes[2].service.status(&Caller::EXEMPT, &user).await.unwrap();
     assert_eq!((setting.text.as_deref(), seen.stale), (Some("found"), false));
     stage.end().await;
 }
@@ -70,7 +70,7 @@ async fn a_node_finds_a_home_that_whom_it_asked_did_not_know() {
     stage.set_known_leader(partition, 0, None);
     stage.set_known_leader(partition, 2, Some(0));
     stage.put(2, &user, "found").await;
-    let (setting, seen) = stage.nodes[2].service.status(&user).await.unwrap();
+    let (setting, seen) = stage.nodes[2].service.status(&Caller::EXEMPT, &user).await.unwrap();
     assert_eq!((setting.text.as_deref(), seen.stale), (Some("found"), false));
     stage.end().await;
 }
@@ -116,13 +116,16 @@ async fn without_a_home_presences_are_stale_and_everything_else_is_refused() {
     for held in [true, false] {
         // With `held` set to `false`, node 2 has no replica, and another node's replica responds.
         stage.group(2, &user).held.store(held, Ordering::Relaxed);
-        let seen =
-            stage.nodes[2].service.presences(&viewer, &GroupScope::All, std::slice::from_ref(&user)).await.unwrap();
+        let seen = stage.nodes[2]
+            .service
+            .presences(&Caller::EXEMPT, &viewer, &GroupScope::All, std::slice::from_ref(&user))
+            .await
+            .unwrap();
         assert!(seen[0].stale, "{seen:?}");
-        assert!(stage.nodes[2].service.status(&user).await.unwrap().1.stale);
+        assert!(stage.nodes[2].service.status(&Caller::EXEMPT, &user).await.unwrap().1.stale);
         let rejected = stage.write(2, &user, status("now")).await;
         assert!(matches!(rejected, Err(ServiceError::Unavailable { .. })), "{rejected:?}");
-        let rejected = stage.nodes[2].service.privacy(&user).await.map(|_| ());
+        let rejected = stage.nodes[2].service.privacy(&Caller::EXEMPT, &user).await.map(|_| ());
         assert!(matches!(rejected, Err(ServiceError::Unavailable { .. })), "{rejected:?}");
     }
     stage.end().await;
@@ -134,7 +137,7 @@ async fn a_read_waits_for_a_home_that_briefly_cannot_confirm_its_lease() {
     let user = Stage::user_at(0, 0);
     stage.put(0, &user, "here").await;
     stage.group(0, &user).confirms.store(false, Ordering::Relaxed);
-    let mut reading = Box::pin(stage.nodes[0].service.status(&user));
+    let mut reading = Box::pin(stage.nodes[0].service.status(&Caller::EXEMPT, &user));
     assert!(futures::poll!(&mut reading).is_pending());
     stage.group(0, &user).confirms.store(true, Ordering::Relaxed);
     assert!(!reading.await.unwrap().1.stale);
@@ -162,7 +165,8 @@ async fn write_with_key(stage: &Stage, user: &UserId, meanwhile: impl FnOnce()) 
         tokio::time::sleep(Duration::from_millis(500)).await; // the clock is paused
         meanwhile();
     };
-    let (written, ()) = tokio::join!(stage.nodes[2].service.write(user, status("once"), Some(key)), interrupting);
+    let (written, ()) =
+        tokio::join!(stage.nodes[2].service.write(&Caller::EXEMPT, user, status("once"), Some(key)), interrupting);
     assert!(matches!(written, Ok(_) | Err(ServiceError::Unavailable { .. })), "{written:?}");
     let is_relayed_write = |(_, sent): &&(_, Sent)| match sent {
         Sent::Request(request) => matches!(**request, PeerRequest::Relay { request: HomeRequest::Write { .. }, .. }),
@@ -220,9 +224,10 @@ async fn a_relayed_write_that_may_be_in_transit_is_repeated_only_at_a_new_home()
 async fn a_home_that_cannot_confirm_itself_acknowledges_no_heartbeat() {
     let stage = Stage::new().await;
     let (user, session) = http_session(&stage).await;
-    stage.nodes[2].service.heartbeat(&user, &session, Default::default(), None).await.unwrap();
+    stage.nodes[2].service.heartbeat(&Caller::EXEMPT, &user, &session, Default::default(), None).await.unwrap();
     stage.group(0, &user).confirms.store(false, Ordering::Relaxed);
-    let rejected = stage.nodes[2].service.heartbeat(&user, &session, Default::default(), None).await.map(|_| ());
+    let rejected =
+        stage.nodes[2].service.heartbeat(&Caller::EXEMPT, &user, &session, Default::default(), None).await.map(|_| ());
     assert!(matches!(rejected, Err(ServiceError::Unavailable { .. })), "{rejected:?}");
     stage.end().await;
 }
@@ -236,6 +241,7 @@ async fn a_heartbeat_undoes_a_change_in_flight_and_writes_nothing_without_one() 
     let proposed = |count| move || group.proposed.load(Ordering::Relaxed) == before + count;
     let heartbeat = |activity| {
         stage.nodes[0].service.heartbeat(
+            &Caller::EXEMPT,
             &user,
             &session,
             SessionUpdate { activity: Some(activity), ..Default::default() },
@@ -255,6 +261,6 @@ async fn a_heartbeat_undoes_a_change_in_flight_and_writes_nothing_without_one() 
     assert!(changed.is_ok() && undone.is_ok(), "{changed:?} {undone:?}");
     heartbeat(Activity::Active).await.unwrap();
     assert!(proposed(2)(), "what is so already is not written");
-    assert_eq!(stage.nodes[0].service.sessions(&user).await.unwrap()[0].activity, Activity::Active);
+    assert_eq!(stage.nodes[0].service.sessions(&Caller::EXEMPT, &user).await.unwrap()[0].activity, Activity::Active);
     stage.end().await;
 }

@@ -4,7 +4,7 @@ use super::{
     client::{Client, Services},
     stage::{PARTITIONS, Stage},
 };
-use rollcall_api::service::{GroupScope, ServiceError, StatusQuery, prelude::*};
+use rollcall_api::service::{Caller, GroupScope, ServiceError, StatusQuery, prelude::*};
 use rollcall_node::base::limits::{MEMBER_PAGE_SCAN_MAX, MEMBER_SCAN_STEP};
 use rollcall_presence::{GroupId, Status, UserId, Viewer, groups::ActiveGroups, partition_of};
 use std::sync::atomic::Ordering;
@@ -30,19 +30,25 @@ async fn no_call_about_groups_is_served_without_a_home() {
         let results = tokio::join!(
             service.change_members(&acme, vec![alice.clone()], Vec::new()),
             service.delete_group(&acme),
-            service.sync_groups(&alice, vec![acme.clone()], 1),
+            service.sync_groups(&Caller::EXEMPT, &alice, vec![acme.clone()], 1),
             async { service.group_size(&acme).await.map(drop) },
-            async { service.group_members(&viewer, &GroupScope::All, &acme, wanted(Status::Offline)).await.map(drop) },
-            async { service.user_groups(&alice, &GroupScope::All, None, 1).await.map(drop) },
+            async {
+                service
+                    .group_members(&Caller::EXEMPT, &viewer, &GroupScope::All, &acme, wanted(Status::Offline))
+                    .await
+                    .map(drop)
+            },
+            async { service.user_groups(&Caller::EXEMPT, &alice, &GroupScope::All, None, 1).await.map(drop) },
         );
         <[_; 6]>::from(results).map(|result| is_unavailable(&result))
     };
     assert_eq!(rejected().await, [false; 6]);
     let bob = Stage::user_at(0, 1);
-    service.sync_groups(&bob, vec![acme.clone()], 1).await.unwrap();
+    service.sync_groups(&Caller::EXEMPT, &bob, vec![acme.clone()], 1).await.unwrap();
     stage.no_home(partition_of(&bob, PARTITIONS));
-    service.sync_groups(&bob, vec![acme.clone()], 2).await.unwrap(); // a replica shows that nothing changes
-    let (change, size) = tokio::join!(service.sync_groups(&bob, Vec::new(), 2), service.group_size(&acme));
+    service.sync_groups(&Caller::EXEMPT, &bob, vec![acme.clone()], 2).await.unwrap(); // a replica shows that nothing changes
+    let (change, size) =
+        tokio::join!(service.sync_groups(&Caller::EXEMPT, &bob, Vec::new(), 2), service.group_size(&acme));
     assert!(is_unavailable(&change) && is_unavailable(&size), "{change:?} {size:?}");
     stage.end().await;
 }
@@ -65,10 +71,13 @@ async fn a_claim_is_written_only_if_it_changes_the_list() {
     let claims: [(&[&str], u64, u32); 5] =
         [(&[], 9, 0), (&["b", "a", "b"], 10, 1), (&["a", "b"], 11, 1), (&["c"], 9, 1), (&["a", "c"], 10, 2)];
     for (names, issued_at_s, writes) in claims {
-        service.sync_groups(&alice, names.iter().map(|name| group(name)).collect(), issued_at_s).await.unwrap();
+        service
+            .sync_groups(&Caller::EXEMPT, &alice, names.iter().map(|name| group(name)).collect(), issued_at_s)
+            .await
+            .unwrap();
         assert_eq!(stage.group(0, &alice).proposed.load(Ordering::Relaxed), writes, "{names:?}");
     }
-    let groups = service.user_groups(&alice, &GroupScope::All, None, 9).await.unwrap().items;
+    let groups = service.user_groups(&Caller::EXEMPT, &alice, &GroupScope::All, None, 9).await.unwrap().items;
     assert_eq!(Vec::from_iter(groups.into_iter().map(|(group, _)| group)), [group("a")]);
     stage.end().await;
 }
@@ -87,9 +96,11 @@ async fn a_group_that_takes_many_steps_is_counted_listed_and_deleted_completely(
     let counted = service.group_size(&acme).await.unwrap();
     assert_eq!((counted.members, counted.online), (size as u64, 20));
     let viewer = Viewer { user: users[0].clone(), service: true };
-    let first = service.group_members(&viewer, &GroupScope::All, &acme, wanted(Status::Online)).await.unwrap();
+    let first =
+        service.group_members(&Caller::EXEMPT, &viewer, &GroupScope::All, &acme, wanted(Status::Online)).await.unwrap();
     assert!(first.next.is_some(), "the work for one page is limited");
     let second = service.group_members(
+        &Caller::EXEMPT,
         &viewer,
         &GroupScope::All,
         &acme,
@@ -115,9 +126,13 @@ async fn an_active_claim_needs_a_write_only_to_join_a_group() {
     let stage = Stage::new().await;
     let (service, alice) = (stage.service(1), Stage::user_at(0, 0));
     let claim = |name, issued_at_s| {
-        service.use_groups(&alice, ActiveGroups { groups: vec![group(name)], issued_at_s, keep_s: 86_400 })
+        service.use_groups(
+            &Caller::EXEMPT,
+            &alice,
+            ActiveGroups { groups: vec![group(name)], issued_at_s, keep_s: 86_400 },
+        )
     };
-    service.sync_groups(&alice, vec![group("a"), group("b")], 10).await.unwrap();
+    service.sync_groups(&Caller::EXEMPT, &alice, vec![group("a"), group("b")], 10).await.unwrap();
     claim("a", 11).await.unwrap();
     claim("c", 10).await.unwrap();
     for (name, issued_at_s) in [("c", 11), ("a", 12), ("c", 13)] {

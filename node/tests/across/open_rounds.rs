@@ -9,7 +9,8 @@ use super::{
 };
 use futures::{future::join_all, poll};
 use rollcall_api::service::{
-    ConnectRequest, ConnectedGateway, Connection, GroupScope, NewSession, ServiceError, StreamRequest, prelude::*,
+    Caller, ConnectRequest, ConnectedGateway, Connection, GroupScope, NewSession, ServiceError, StreamRequest,
+    prelude::*,
 };
 use rollcall_node::{
     base::limits::OPENS_PER_REQUEST,
@@ -59,7 +60,7 @@ async fn ready_gateway(stage: &Stage) -> ConnectedGateway {
 }
 
 async fn sessions(stage: &Stage, user: &UserId) -> Vec<String> {
-    let listed = stage.service(0).sessions(user).await.unwrap();
+    let listed = stage.service(0).sessions(&Caller::EXEMPT, user).await.unwrap();
     Vec::from_iter(listed.iter().map(|session| session.session.to_string()))
 }
 

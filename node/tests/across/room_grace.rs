@@ -6,7 +6,7 @@ use super::{
 };
 use rollcall_api::{
     rooms::{MemberPage, RoomEntry},
-    service::prelude::*,
+    service::{Caller, prelude::*},
 };
 use rollcall_presence::{
     Audience, EndCause, Intent, ManualStatus, MemberPhase, MemberState, Meta, PartitionId, Privacy, RoomId, UserId,
@@ -153,7 +153,10 @@ async fn a_room_is_stale_while_a_member_that_died_with_its_home_can_resume() {
     until(&stage, &room, "fresh", |page| !page.stale && page.total == 1).await;
     lose_node_2(&stage);
     until(&stage, &room, "fresh again", |page| !page.stale && page.total == 0).await;
-    assert!(stage.service(0).sessions(&alice).await.unwrap().is_empty(), "the session outlived `stale`");
+    assert!(
+        stage.service(0).sessions(&Caller::EXEMPT, &alice).await.unwrap().is_empty(),
+        "the session outlived `stale`"
+    );
     stage.end().await;
 }
 

@@ -6,7 +6,7 @@ use super::{
     stage::{PARTITIONS, node_name},
 };
 use futures::{FutureExt as _, future::ready};
-use rollcall_api::service::prelude::*;
+use rollcall_api::service::{Caller, prelude::*};
 use rollcall_cluster::View;
 use rollcall_config::{Webhook, WebhookEvents};
 use rollcall_node::webhooks::Webhooks;
@@ -32,7 +32,7 @@ fn user_of_first() -> UserId {
 
 async fn update(nodes: &WholeNodes, update: WebhookUpdate) {
     let intent = Intent::UpdateWebhook { webhook: NAME.into(), update };
-    nodes.service(0).write(&user_of_first(), intent, None).await.unwrap();
+    nodes.service(0).write(&Caller::EXEMPT, &user_of_first(), intent, None).await.unwrap();
 }
 
 fn read<T>(nodes: &WholeNodes, read: impl FnOnce(&View<'_>) -> T) -> T {
@@ -75,7 +75,7 @@ async fn a_removed_webhook_forgets_a_deleted_user_and_returns_with_a_reset() {
     let _client = Client::connect(&nodes, 0, &user).await;
     let rejected = Some(vec![RejectedUser { user: user.clone(), since: 0 }]);
     update(&nodes, WebhookUpdate::SaveProgress { revision: 1, rejected }).await;
-    nodes.service(0).write(&user, Intent::DeleteUser, None).await.unwrap();
+    nodes.service(0).write(&Caller::EXEMPT, &user, Intent::DeleteUser, None).await.unwrap();
     until("the id is gone", || read(&nodes, |view| view.rejected_users(NAME).unwrap()).is_empty()).await;
     assert!(read(&nodes, |view| view.webhook_state(NAME).unwrap()).reports.pending().is_some());
     nodes.end().await;

@@ -36,7 +36,7 @@ use rollcall_api::{
     admission::gate::{Opening, Priority},
     rooms::{RoomEntry, RoomList},
     roster::RosterList,
-    service::{Connection, Delivery, Disconnect, GroupScope, ServiceError, StreamRequest, WatchedContacts},
+    service::{Caller, Connection, Delivery, Disconnect, GroupScope, ServiceError, StreamRequest, WatchedContacts},
     wire::EncodedPresence,
 };
 use rollcall_presence::{
@@ -242,7 +242,7 @@ async fn watch_explicitly(
     restores: bool,
 ) -> Result<(), ServiceError> {
     let subjects = users.iter().map(|(user, _)| user.clone()).collect();
-    let checked = node.watches.check_blocks(outbox.viewer(), subjects).await?;
+    let checked = node.watches.check_blocks(&Caller::EXEMPT, outbox.viewer(), subjects).await?;
     if !users.iter().all(|(user, _)| outbox.is_watched(user)) {
         node.admit_growth(restores)?;
     }

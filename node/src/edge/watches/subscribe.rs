@@ -178,7 +178,7 @@ impl Watches {
         let rechecked;
         let (checked, revision) = if outbox.decided_since(revision) {
             let subjects = checked.iter().map(|subject| subject.user.clone()).collect();
-            rechecked = self.check_blocks(outbox.viewer(), subjects).await?;
+            rechecked = self.check_blocks(&Caller::EXEMPT, outbox.viewer(), subjects).await?;
             if rechecked.stale {
                 self.doubt_blocks(outbox, &rechecked.subjects);
             }

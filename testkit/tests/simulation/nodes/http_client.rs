@@ -2,7 +2,7 @@
 
 use super::workload::{ClientState, Workload};
 use crate::lock;
-use rollcall_api::service::ServiceError;
+use rollcall_api::service::{Caller, ServiceError};
 use rollcall_presence::{Activity, Device, EndCause, Intent, SessionId, SessionKind, UserId};
 use std::{ops::Range, sync::Arc};
 
@@ -57,7 +57,9 @@ async fn keep_alive(workload: &Arc<Workload>, user: &UserId, session: &SessionId
         }
         let sent = world.now();
         let response = match workload.any_server() {
-            Some(server) => server.call(server.service().heartbeat(user, session, Default::default(), None)).await,
+            Some(server) => {
+                server.call(server.service().heartbeat(&Caller::EXEMPT, user, session, Default::default(), None)).await
+            }
             None => None,
         };
         world.note(format_args!("{user} sent a heartbeat of {session} at {sent} µs: {response:?}"));

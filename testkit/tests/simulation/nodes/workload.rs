@@ -14,7 +14,7 @@ use crate::{
     world::{World, name},
 };
 use rollcall_api::{
-    service::{GroupScope, PresenceService},
+    service::{Caller, GroupScope, PresenceService},
     wire::EncodedPresence,
 };
 use rollcall_cluster::Role;
@@ -185,7 +185,9 @@ impl Workload {
     pub(super) async fn write(&self, user: &UserId, intent: Intent) -> bool {
         let Some(server) = self.any_server() else { return false };
         self.world.note(format_args!("{user} writes at n{}: {intent:?}", server.incarnation.number));
-        let Some(Ok(reply)) = server.call(server.service().write(user, intent, None)).await else { return false };
+        let Some(Ok(reply)) = server.call(server.service().write(&Caller::EXEMPT, user, intent, None)).await else {
+            return false;
+        };
         if let CommandReply::Status { presence, .. } = reply {
             let mut acknowledged = lock(&self.acknowledged);
             let highest = acknowledged.entry(user.clone()).or_default();
@@ -233,7 +235,8 @@ impl Workload {
     pub(super) async fn read(&self, server: &Server, viewer: &UserId, subject: &UserId) -> bool {
         let (began, at_least) = (self.world.now(), lock(&self.acknowledged).get(subject).copied().unwrap_or(0));
         let (reader, subjects) = (Viewer { user: viewer.clone(), service: false }, [subject.clone()]);
-        let response = server.call(server.service().presences(&reader, &GroupScope::All, &subjects)).await;
+        let response =
+            server.call(server.service().presences(&Caller::EXEMPT, &reader, &GroupScope::All, &subjects)).await;
         let Some(seen) = response.and_then(Result::ok).and_then(|mut all| all.pop()) else { return false };
         let presence = EncodedPresence::new(&seen.presence, seen.stale);
         self.world.note(format_args!("{viewer} reads at n{}: {}", server.incarnation.number, presence.json));
