@@ -33,11 +33,11 @@ test:
 
 # Run the simulation's extended tests, or the seeds that the arguments select: docs/fault-testing.md
 simulate *args:
-    EXTENDED_TESTS=1 cargo test --workspace --test simulation -- {{args}}
+    EXTENDED_TESTS=1 cargo test --workspace --bin simulation -- {{args}}
 
 # Check that the simulation catches its injected bugs
-planted:
-    EXTENDED_TESTS=1 cargo test --workspace --test simulation planted
+injected-bugs:
+    EXTENDED_TESTS=1 cargo test --workspace --bin simulation injected_bug
 
 # Unpack the saved fuzz inputs into fuzz/corpus/, where `cargo fuzz` reads them
 fuzz-unpack:
@@ -98,8 +98,12 @@ manifests:
 deploy:
     deploy/check
 
-# What Rollcall costs beside Redis and etcd, in the scenarios named, or in all but the large ones: docs/performance.md
-compare *scenarios:
+# Run benchmarks beside Redis, Centrifugo and etcd: docs/performance.md
+compare *args:
     cargo build --release --bin rollcall
-    cargo build --release -p rollcall-tests -F tools --example compare
-    target/release/examples/compare {{scenarios}}
+    cargo run --release -p rollcall-benchmarks -F tools -- {{args}}
+
+# Inject faults into a cluster of real processes: docs/fault-testing.md
+chaos *args:
+    cargo build --release --bin rollcall
+    cargo run --release -p rollcall-chaos -F tools -- {{args}}

@@ -1,6 +1,6 @@
 //! A replica that is behind catches up from the log, as long as that fits into the budget and holds no data that must be erased.
 
-use crate::bench::{add_contacts, put_status, test_cluster::TestCluster, until, user};
+use crate::support::{add_contacts, put_status, test_cluster::TestCluster, until, user};
 use rollcall_cluster::{Cluster, PartitionReport, ReplicationStats};
 use rollcall_presence::{Intent, PartitionId};
 use std::sync::Arc;

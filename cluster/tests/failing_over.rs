@@ -1,7 +1,7 @@
 //! Nodes fail, are cut off and come back, while the others continue.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{
+use crate::support::{
     self,
     test_cluster::{TestCluster, node},
 };
@@ -32,7 +32,7 @@ async fn a_killed_node_is_declared_dead_its_partitions_are_led_on_and_it_takes_i
         several.write(user).await;
     }
     let down = || several.placement().members[&leader].is_down();
-    bench::until("it is declared dead", down).await;
+    support::until("it is declared dead", down).await;
     println!("declared dead after {:?}", begun.elapsed());
     several.start(victim).await;
     several.settled(3, 3, 0).await;
@@ -60,17 +60,17 @@ async fn a_whole_cluster_restarts_with_all_it_had() {
 async fn a_node_that_is_cut_off_says_that_it_is_and_is_back_after_the_cut() {
     let several = three(4).await;
     let quorum_contact = several.get(3).quorum_contact();
-    bench::until("it is confirmed", || quorum_contact.borrow().confirmed).await;
+    support::until("it is confirmed", || quorum_contact.borrow().confirmed).await;
     several.network.isolate(&node(3));
-    bench::until("it is not confirmed any more", || !quorum_contact.borrow().confirmed).await;
+    support::until("it is not confirmed any more", || !quorum_contact.borrow().confirmed).await;
     let others = [several.get(1), several.get(2)];
-    bench::until("the others hold it for dead", || {
+    support::until("the others hold it for dead", || {
         others.iter().all(|other| other.placement().borrow().members[&node(3)].is_down())
     })
     .await;
     assert!(others.iter().any(|other| other.quorum_contact().borrow().confirmed));
     several.network.heal_all();
-    bench::until("it is confirmed again", || quorum_contact.borrow().confirmed).await;
+    support::until("it is confirmed again", || quorum_contact.borrow().confirmed).await;
     several.settled(3, 3, 0).await;
     several.stop_all().await;
 }
@@ -86,15 +86,17 @@ async fn a_placement_leader_that_reaches_one_other_gives_way_to_those_who_reach_
         panic!("four others")
     };
     let contacts = [friend, far, farther].map(|n| several.get(n).quorum_contact());
-    bench::until("all are in touch", || contacts.iter().all(|quorum_contact| quorum_contact.borrow().reaches_majority))
-        .await;
+    support::until("all are in touch", || {
+        contacts.iter().all(|quorum_contact| quorum_contact.borrow().reaches_majority)
+    })
+    .await;
     several.kill(dead).await;
     for other in [far, farther] {
         several.network.cut(&leader, &node(other));
         several.network.cut(&node(other), &leader);
     }
     // `friend`, which both sides reach, must not wait for a leader that has lost its quorum.
-    bench::until("another one leads", || {
+    support::until("another one leads", || {
         assert!(
             contacts.iter().all(|quorum_contact| quorum_contact.borrow().reaches_majority),
             "nobody here is cut off"
@@ -151,7 +153,7 @@ async fn a_rolling_restart_loses_nothing_and_moves_no_replica() {
         several.write(user).await;
     }
     for n in 1..=3 {
-        assert!(several.get(n).leave(bench::DEADLINE).await, "n{n} could not leave");
+        assert!(several.get(n).leave(support::DEADLINE).await, "n{n} could not leave");
         assert_eq!(several.led()[&node(n)], 0);
         several.stop(n).await;
         several.start(n).await;
@@ -174,7 +176,7 @@ async fn a_node_that_is_gone_for_too_long_is_replaced_by_a_fourth() {
     several.start(4).await;
     several.settled(4, 3, 0).await;
     several.kill(2).await;
-    bench::until("nothing waits for it any more", || {
+    support::until("nothing waits for it any more", || {
         several.placement().assignments().all(|(_, at)| !at.is_hosted_by(&node(2)))
     })
     .await;

@@ -3,30 +3,16 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
 #[allow(unreachable_pub, reason = "its items are public for brevity")]
-mod bench;
+mod support;
 
 mod catching_up;
-mod compaction;
-mod damage;
-mod disk_failure;
-mod duplicates;
-mod erasing;
 mod failing_over;
-mod forming;
-mod joining;
-mod leaving;
-mod migration;
-mod move_reports;
+mod membership;
 mod over_sockets;
-mod power_cut;
 mod proposing;
-mod putting_time_right;
-mod recovering;
-mod restart;
-mod scrub;
 mod slow_nodes;
 mod snapshots;
+mod storage;
 mod thin_links;
-mod torn_rounds;
+mod time_correction;
 mod volume;
-mod zones;

@@ -1,7 +1,7 @@
 //! A cluster over real sockets: it forms, loses a node, restarts, and rejects a node with a wrong key.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{
+use crate::support::{
     self,
     test_cluster::{TestCluster, node},
 };
@@ -20,7 +20,7 @@ async fn three_nodes_form_lose_one_and_take_it_back() {
     for user in 20..40 {
         several.write(user).await;
     }
-    bench::until("it is declared dead", || several.placement().members[&node(2)].is_down()).await;
+    support::until("it is declared dead", || several.placement().members[&node(2)].is_down()).await;
     several.start(2).await;
     several.settled(3, 3, 0).await;
     assert_eq!(several.missing(40), [0_u64; 0]);
@@ -73,7 +73,7 @@ async fn a_founder_at_a_new_address_comes_back_although_the_others_elect_a_leade
     several.stop(1).await;
     let (epoch, mut placement) = (several.placement().epoch, several.get(2).placement());
     let changed = placement.wait_for(|placement| placement.epoch > epoch);
-    assert!(tokio::time::timeout(crate::bench::DEADLINE, changed).await.unwrap().is_ok());
+    assert!(tokio::time::timeout(crate::support::DEADLINE, changed).await.unwrap().is_ok());
     several.stop_all().await;
     let start = async |n, join: &[u64]| several.try_start(n, several.moved(n, join), b"key").await.unwrap();
     start(1, &[]).await;

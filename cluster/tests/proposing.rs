@@ -1,7 +1,7 @@
 //! What callers that propose commands can rely on.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{TestNode, add_contacts, open_session, put_status, user};
+use crate::support::{TestNode, add_contacts, open_session, put_status, user};
 use futures::future::join_all;
 use rollcall_cluster::{ProposeError, Role};
 use rollcall_presence::{Intent, ListKind, PartitionId, RequestKey, limits::ENTRY_MAX_COMMANDS};

@@ -1,6 +1,6 @@
 //! Leadership leaves a slow node and returns to it, and distance alone moves none. These tests run on a paused clock.
 
-use crate::bench::{
+use crate::support::{
     put_status,
     test_cluster::{TestCluster, node},
     user,

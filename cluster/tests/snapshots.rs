@@ -1,7 +1,7 @@
 //! Logs are purged behind durable snapshots, and nothing is lost.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{TestNode, add_contacts, put_status, until, user};
+use crate::support::{TestNode, add_contacts, put_status, until, user};
 use futures::future::join_all;
 use rollcall_presence::PartitionId;
 

@@ -1,6 +1,6 @@
 //! A replica catches up over real sockets with little bandwidth, and is sent its backlog only once.
 
-use crate::bench::{
+use crate::support::{
     put_status,
     test_cluster::{TestCluster, node},
     until, user,

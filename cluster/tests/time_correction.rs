@@ -1,7 +1,7 @@
 //! A partition's time is corrected after a clock was ahead, even without writes. The record of that is deleted once no
 //! stored time is ahead.
 
-use crate::bench::{TestNode, put_status, until, user};
+use crate::support::{TestNode, put_status, until, user};
 use rollcall_cluster::{Cluster, Environment, WallClock};
 use rollcall_presence::{PartitionId, UnixMs, limits::AHEAD_MAX_MS};
 use std::{

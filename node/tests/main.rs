@@ -1,4 +1,4 @@
-//! Tests of a node's parts, and of several nodes in one process. They share one binary, with a module for each subject, since each binary
+//! Tests of a node's components, and of several nodes in one process. They share one binary, with a module for each subject, since each binary
 //! links the whole server.
 //!
 //! `update_path.rs` is a binary of its own, because it reads the log of its process.

@@ -4,7 +4,10 @@
 //! a steady rate, whether or not earlier ones were answered. Every socket has its own task that reads all the time and records how the
 //! connection ended. Stars write on sockets that stay open, so no session expires and no measurement includes the opening of a connection.
 
-use crate::{client::Client, roll::server_at, server::Server};
+use crate::{
+    clients::client::Client,
+    servers::{roll::server_at, server::Server},
+};
 use futures::{StreamExt, stream};
 use rollcall_client::{Frame, Presence, Socket, SocketEvent, SocketOptions, command};
 use serde_json::{Value, json};

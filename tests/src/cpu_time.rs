@@ -1,4 +1,4 @@
-//! The processor time that other processes have used, from the operating system.
+//! The CPU time that other processes have used, from the operating system.
 
 use std::{fs, process::Command, sync::OnceLock, time::Duration};
 
@@ -11,13 +11,13 @@ fn ticks_per_second() -> f64 {
     })
 }
 
-/// The processor time of a process so far, in user mode and in the kernel. These are the fields 14 and 15 of `/proc/PID/stat`, which are
+/// The CPU time of a process so far, in user mode and in the kernel. These are the fields 14 and 15 of `/proc/PID/stat`, which are
 /// counted here from the end of the name in parentheses. They are exact to a clock tick, 10 ms.
 ///
 /// # Panics
 /// If the process is not running, or this is not Linux.
 #[must_use]
-pub fn processor_time(process: u32) -> Duration {
+pub fn cpu_time(process: u32) -> Duration {
     let stat = fs::read_to_string(format!("/proc/{process}/stat")).expect("a running process");
     let behind = stat.rsplit_once(')').expect("a name").1;
     let fields: Vec<&str> = behind.split_ascii_whitespace().collect();

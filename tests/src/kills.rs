@@ -2,9 +2,11 @@
 //! write. A user is affected if the killed node was the user's home.
 
 use crate::{
-    cluster::{FORMING_MAX, ProcessCluster},
     load::{Load, LoadPlan, LoadResult},
-    roll::Roll,
+    servers::{
+        cluster::{FORMING_MAX, ProcessCluster},
+        roll::Roll,
+    },
 };
 use std::{collections::BTreeSet, time::Duration};
 

@@ -5,25 +5,20 @@
 
 use crate::{
     history::{
-        History, Observed, ObservedPlan, Op, OpKind, Presence, Promises, RecordedPerson, Recorder, RequestOutcome,
+        Guarantees, History, Observed, ObservedPlan, Op, OpKind, Presence, RecordedPerson, Recorder, RequestOutcome,
     },
     invariants::{
-        Verdict, acknowledged_is_never_lost, all_is_equal_after_quiescence, each_change_is_in_history_once,
-        nothing_is_seen_that_nobody_wrote, validity, versions_rise_per_watcher, what_is_seen_is_not_undone,
+        Verdict, validity,
+        watchers::{convergence, monotonic_versions},
+        writes::{durability, exactly_once_history, no_phantom_values, no_rollback},
     },
-    roll::Roll,
+    servers::roll::Roll,
 };
 use std::{collections::BTreeMap, time::Duration};
 
 /// The invariants that hold without a record of the faults.
-const CHECKERS: [fn(&History) -> Verdict; 6] = [
-    acknowledged_is_never_lost,
-    each_change_is_in_history_once,
-    nothing_is_seen_that_nobody_wrote,
-    what_is_seen_is_not_undone,
-    versions_rise_per_watcher,
-    all_is_equal_after_quiescence,
-];
+const CHECKERS: [fn(&History) -> Verdict; 6] =
+    [durability, exactly_once_history, no_phantom_values, no_rollback, monotonic_versions, convergence];
 /// How many cases of each kind a failed test prints.
 const SHOWN_MAX: usize = 5;
 
@@ -73,7 +68,7 @@ impl Load {
             attempts_max: u32::MAX,
             ..ObservedPlan::default()
         };
-        let recorder = Recorder::new(Promises { load_min: 1, ..Promises::default() }, &[]);
+        let recorder = Recorder::new(Guarantees { load_min: 1, ..Guarantees::default() }, &[]);
         let observed = Observed::begin(&recorder, &roll, &plan).await;
         Self { recorder, roll, observed }
     }
@@ -158,12 +153,12 @@ impl LoadResult {
         first
     }
 
-    /// The promises that were broken, each with its cases.
+    /// The guarantees that were broken, each with its cases.
     fn faults(&self) -> BTreeMap<&'static str, Vec<String>> {
         let mut faults = BTreeMap::from([("responses conform to the API", self.foreign.clone())]);
         faults.insert("the load proves something", validity(&self.history));
         for verdict in CHECKERS.map(|check| check(&self.history)) {
-            faults.insert(verdict.promise, verdict.violations.into_iter().map(|violation| violation.0).collect());
+            faults.insert(verdict.guarantee, verdict.violations.into_iter().map(|violation| violation.0).collect());
         }
         let shown = self.history.sightings.iter().filter(|s| s.presence.as_ref().is_none_or(Presence::is_offline));
         faults.insert("nobody is shown offline", shown.map(|sighting| format!("{sighting:?}")).collect());
@@ -215,12 +210,12 @@ impl LoadResult {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::planted::{holding, presence, write};
+    use crate::invariants::sample::{holding, presence, write};
 
-    /// What is left of a history that keeps every promise if nobody is ever offline, with `plant` applied.
+    /// What is left of a history that keeps every guarantee if nobody is ever offline, with `plant` applied.
     fn faults(plant: impl FnOnce(&mut LoadResult)) -> Vec<&'static str> {
         let mut history = holding();
-        history.promises.required_faults.clear();
+        history.guarantees.required_faults.clear();
         history.faults.clear();
         history.ops.retain(|op| op.kind == OpKind::SetStatus && op.outcome == RequestOutcome::Ok);
         history.links.retain(|link| link.watcher == "w1");

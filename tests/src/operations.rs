@@ -1,6 +1,6 @@
 //! The routes of a running node, from its OpenAPI document. The node generates that document from its route table.
 
-use crate::client::Client;
+use crate::clients::client::Client;
 
 /// A route under `/v1`.
 #[derive(Debug, Clone)]

@@ -1,6 +1,6 @@
 //! Schedules of quiet hours that start and end at given times.
 
-use crate::token::now_ms;
+use crate::clients::token::now_ms;
 use serde_json::{Value, json};
 
 /// A minute in milliseconds, the resolution of a schedule.

@@ -28,7 +28,7 @@ pub async fn eventually_within<T>(deadline: Duration, what: &str, attempt: impl 
 }
 
 /// Like [`eventually_within`], but returns `None` after the deadline.
-pub(crate) async fn looked_for<T>(deadline: Duration, mut attempt: impl AsyncFnMut() -> Option<T>) -> Option<T> {
+pub async fn looked_for<T>(deadline: Duration, mut attempt: impl AsyncFnMut() -> Option<T>) -> Option<T> {
     let looking = async {
         loop {
             if let Some(found) = attempt().await {
@@ -41,7 +41,7 @@ pub(crate) async fn looked_for<T>(deadline: Duration, mut attempt: impl AsyncFnM
 }
 
 /// Like [`eventually`], for code that may block. Returns `None` after the deadline.
-pub(crate) fn poll<T>(mut attempt: impl FnMut() -> Option<T>) -> Option<T> {
+pub fn poll<T>(mut attempt: impl FnMut() -> Option<T>) -> Option<T> {
     let until = Instant::now() + DEADLINE;
     while Instant::now() < until {
         if let Some(found) = attempt() {

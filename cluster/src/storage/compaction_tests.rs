@@ -1,4 +1,4 @@
-//! Reasons for which a compaction is abandoned. A successful one is tested with whole nodes, in `cluster/tests/compaction.rs`.
+//! Reasons for which a compaction is abandoned. A successful one is tested with whole nodes, in `cluster/tests/storage/compaction.rs`.
 
 use super::*;
 use crate::{

@@ -1,6 +1,6 @@
 //! A copy of a data directory runs beside its original. One of them exits, and the cluster goes on.
 
-use crate::bench::{
+use crate::support::{
     self,
     test_cluster::{TestCluster, node},
 };
@@ -27,7 +27,7 @@ async fn with_copy() -> (TestCluster, Options) {
 }
 
 async fn is_admitted(several: &TestCluster, cluster: &Cluster) {
-    bench::until("the cluster has admitted this process", || {
+    support::until("the cluster has admitted this process", || {
         let member = cluster.placement().borrow().members[&node(3)].clone();
         (member.generation, member.peer) == (cluster.identity().generation, cluster.peer_addr().to_string())
     })
@@ -99,7 +99,7 @@ impl Process {
     }
 
     async fn exits_in_favor_of(self, other: &Self) {
-        bench::until("the duplicate exits", || self.exit_reason.get().is_some()).await;
+        support::until("the duplicate exits", || self.exit_reason.get().is_some()).await;
         let reason = self.exit_reason.get().unwrap();
         assert!(reason.contains(&format!("node n3 is already running at {}", other.cluster.peer_addr())), "{reason}");
         assert!(self.marker.exists());

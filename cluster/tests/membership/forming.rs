@@ -1,7 +1,7 @@
 //! Nodes form a cluster, and the partitions spread over them.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{self, test_cluster::TestCluster};
+use crate::support::{self, test_cluster::TestCluster};
 use rollcall_presence::PartitionId;
 use tokio::time::Instant;
 
@@ -16,11 +16,11 @@ async fn a_second_node_follows_and_with_a_third_everything_has_three_voters_and_
     several.start(2).await;
     several.settled(2, 1, 1).await;
     // The new node first becomes a learner of all partitions, and then the only voter of every other one.
-    bench::until("8 votes over two nodes", || several.led().into_values().eq([4; 2])).await;
+    support::until("8 votes over two nodes", || several.led().into_values().eq([4; 2])).await;
     several.start(3).await;
     several.settled(3, 3, 0).await;
     // Leaders move once the new node's clock is known.
-    bench::until("8 leaders over three nodes", || several.led().values().all(|count| (2..=3).contains(count))).await;
+    support::until("8 leaders over three nodes", || several.led().values().all(|count| (2..=3).contains(count))).await;
     assert_eq!(several.missing(20), [0_u64; 0]);
     several.stop_all().await;
 }
@@ -60,8 +60,8 @@ async fn a_fourth_node_takes_its_share_while_others_write_and_nothing_is_lost() 
     writer.await.unwrap();
     // Between two moves, the cluster can look settled for a moment.
     let held = || several.running().iter().map(|cluster| cluster.hosted_partitions().len()).collect::<Vec<_>>();
-    bench::until("24 replicas evenly over four nodes", || held() == [6; 4]).await;
-    bench::until("8 leaders evenly over four nodes", || several.led().into_values().eq([2; 4])).await;
+    support::until("24 replicas evenly over four nodes", || held() == [6; 4]).await;
+    support::until("8 leaders evenly over four nodes", || several.led().into_values().eq([2; 4])).await;
     several.settled(4, 3, 0).await;
     assert_eq!(several.missing(100), [0_u64; 0]);
     several.stop_all().await;

@@ -1,7 +1,7 @@
 //! Which nodes may join a cluster, and the errors that rejected nodes get.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{
+use crate::support::{
     self,
     test_cluster::{TestCluster, address, node},
 };
@@ -151,7 +151,7 @@ async fn a_restarted_node_keeps_its_identity_and_is_a_new_generation() {
     let before = several.placement().members[&node(2)].clone();
     several.stop(2).await;
     several.start(2).await;
-    bench::until("the new generation is known", || {
+    support::until("the new generation is known", || {
         let after = several.placement().members[&node(2)].clone();
         after.generation > before.generation && after.state == MemberState::Up && after.raft_id == before.raft_id
     })

@@ -1,6 +1,6 @@
 //! A partition's leader reports that a move of replicas is complete. These tests run on a paused clock.
 
-use crate::bench::{
+use crate::support::{
     test_cluster::{TestCluster, node},
     until,
 };

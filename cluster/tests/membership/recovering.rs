@@ -1,7 +1,7 @@
 //! A cluster that has lost its quorum permanently continues with the data of one node.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{
+use crate::support::{
     self,
     test_cluster::{TestCluster, node},
 };
@@ -24,7 +24,7 @@ async fn what_one_of_three_has_left_becomes_a_cluster_that_others_join() {
             |n: u64, id| several.get(n).partition(PartitionId(id)).status().map(|partition| partition.applied);
         (0..several.partitions).all(|id| applied(1, id) == applied(3, id) && applied(2, id) == applied(3, id))
     };
-    bench::until("all have all", all_have_all).await;
+    support::until("all have all", all_have_all).await;
     let before = several.get(3).identity().cluster_id.clone();
     let shown = versions(&several, 3);
     several.stop_all().await;
@@ -65,7 +65,7 @@ async fn what_one_of_three_has_left_becomes_a_cluster_that_others_join() {
         let held = versions(&several, 3);
         versions(&several, 1) == held && versions(&several, 2) == held
     };
-    bench::until("all hold the same", all_hold_the_same).await;
+    support::until("all hold the same", all_hold_the_same).await;
     several.stop_all().await;
 }
 

@@ -1,7 +1,7 @@
 //! Nodes in three zones: the loss of any one of them stops no partition.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{self, test_cluster::TestCluster};
+use crate::support::{self, test_cluster::TestCluster};
 use rollcall_presence::ZoneName;
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ async fn start(several: &TestCluster, n: u64) {
 
 async fn until_spread(several: &TestCluster) {
     several.settled(6, 3, 0).await;
-    bench::until("each partition has a vote in each zone", || {
+    support::until("each partition has a vote in each zone", || {
         let placement = several.placement();
         placement.assignments().all(|(_, at)| {
             let zones: BTreeSet<_> = at.voters.iter().filter_map(|voter| placement.zones.get(voter)).collect();

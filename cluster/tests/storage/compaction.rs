@@ -1,7 +1,7 @@
 //! A start copies a database of which little is in use into a smaller file. However the start ends, one whole database is left.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{TestNode, add_contacts, copy, open_session, put_status, until, user};
+use crate::support::{TestNode, add_contacts, copy, open_session, put_status, until, user};
 use rollcall_cluster::{Cluster, CompactionStep, Environment, Options};
 use rollcall_presence::{Intent, PartitionId};
 use std::{

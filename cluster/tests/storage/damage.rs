@@ -2,7 +2,7 @@
 //! give the reason, and say what to do. They never lose data silently.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{TestNode, add_contacts, copy, files, open_session, put_status, user};
+use crate::support::{TestNode, add_contacts, copy, files, open_session, put_status, user};
 use rollcall_cluster::{Cluster, StartError};
 use std::{
     fs::File,

@@ -1,7 +1,7 @@
 //! What a node does when its disk fails or stalls.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{self, DEADLINE, TestNode, put_status, user};
+use crate::support::{self, DEADLINE, TestNode, put_status, user};
 use rollcall_cluster::{Environment, Options, ProposeError, Role, StartError, disk::Disk};
 use rollcall_presence::PartitionId;
 use rollcall_testkit::disk::{self, DiskFaults, Stall};
@@ -72,7 +72,7 @@ async fn an_entry_that_cannot_be_applied_ends_the_process() {
     bench.propose(&cluster, &user(1), put_status(0)).await.unwrap();
     let reads = || cluster.replication_stats().resident.disk_reads;
     let (before, partition) = (reads(), cluster.partition(bench.partition_of(&user(1))));
-    bench::until("the row is only on disk", || {
+    support::until("the row is only on disk", || {
         partition.read(|view| view.record(&user(1))).is_ok() && reads() > before
     })
     .await;
@@ -92,7 +92,7 @@ async fn a_read_that_fails_ends_the_process() {
     let partition = Arc::clone(cluster.partition(bench.partition_of(&user(1))));
     partition.read(|view| view.record(&user(1))).unwrap().unwrap();
     trouble.unreadable.store(true, Ordering::Relaxed);
-    bench::until("the row is no longer in memory", || partition.read(|view| view.record(&user(1))).unwrap().is_err())
+    support::until("the row is no longer in memory", || partition.read(|view| view.record(&user(1))).unwrap().is_err())
         .await;
     let reason = tokio::time::timeout(DEADLINE, reasons.recv()).await.expect("its readers get nothing").unwrap();
     assert!(reason.contains("no such sector"), "{reason}");

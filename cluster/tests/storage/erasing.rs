@@ -1,7 +1,7 @@
 //! Once the time to erase has passed, no row and no log contains any text of a deleted user.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{TestNode, files, open_session, put_status, test_cluster::TestCluster, until, user};
+use crate::support::{TestNode, files, open_session, put_status, test_cluster::TestCluster, until, user};
 use rollcall_cluster::{
     Cluster, compact,
     disk::{Disk as _, FjallDisk, open_log_store},

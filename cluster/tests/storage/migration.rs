@@ -1,8 +1,8 @@
 //! A directory of release 0.1.0 is migrated at the start, whatever interrupts that.
 
+use super::compaction::{USERS, eager};
 use crate::{
-    bench::{TestNode, copy},
-    compaction::{USERS, eager},
+    support::{TestNode, copy},
     volume::volume_or_skip,
 };
 use rollcall_cluster::{
@@ -19,7 +19,7 @@ use std::{
 pub(crate) async fn unmigrated() -> (TestNode, Vec<String>) {
     let (bench, reference) = (TestNode::new(8), TestNode::new(8));
     for node in [&bench, &reference] {
-        copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/compat/a34e145a/data"), &node.options().data_dir);
+        copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/compat/v5/data"), &node.options().data_dir);
     }
     let cluster = reference.start().await;
     let everything = reference.dump(&cluster, USERS);

@@ -5,9 +5,9 @@
 //! proves nothing. In another test the disk fails before the power cut, while the kernel's cache still has the data.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
+use super::compaction::{USERS, eager, mostly_deleted, size};
 use crate::{
-    bench::{self, DEADLINE, TestNode, add_contacts, open_session, user},
-    compaction::{USERS, eager, mostly_deleted, size},
+    support::{self, DEADLINE, TestNode, add_contacts, open_session, user},
     volume::{Volume, power_cuts, volume_or_skip},
 };
 use futures::future::join_all;
@@ -153,7 +153,7 @@ fn command(test: &str, directory: &Path) -> Command {
 }
 
 fn child(directory: &Path, synced: bool) -> Child {
-    let mut command = command("power_cut::the_child_writes_until_the_power_goes", directory);
+    let mut command = command("storage::power_cut::the_child_writes_until_the_power_goes", directory);
     if synced {
         command.env(SYNCED, "1");
     }
@@ -255,7 +255,7 @@ async fn a_power_cut_at_any_step_of_a_compaction_leaves_one_whole_store() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_power_cut_at_any_step_of_a_migration_leaves_one_whole_store() {
     let Some(volume) = volume_or_skip() else { return };
-    let (bench, everything) = crate::migration::unmigrated().await;
+    let (bench, everything) = super::migration::unmigrated().await;
     let options = Options { data_dir: volume.point.join("data"), ..bench.options() };
     cut_power_at_each_step(&volume, &bench, &bench.options().data_dir, &options, &everything).await;
 }
@@ -273,7 +273,7 @@ async fn cut_power_at_each_step(
         let _ = std::fs::remove_dir_all(&options.data_dir);
         assert!(Command::new("cp").arg("-a").args([original, &options.data_dir]).status().unwrap().success());
         volume.remount().unwrap();
-        let mut command = command("power_cut::the_child_compacts_until_the_power_goes", &options.data_dir);
+        let mut command = command("storage::power_cut::the_child_compacts_until_the_power_goes", &options.data_dir);
         let mut child =
             command.env(PARTITIONS, bench.partitions.to_string()).env(LAST_STEP, format!("{step:?}")).spawn().unwrap();
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
@@ -343,7 +343,7 @@ async fn starts_after_a_failed_write(volume: &Volume) -> bool {
     });
     (0..400).for_each(|_| seen.recv_timeout(DEADLINE).expect("the child writes"));
     volume.fail_writes(Some(first_of_files));
-    bench::until("a failed sync ends the node", || writer.has_ended()).await;
+    support::until("a failed sync ends the node", || writer.has_ended()).await;
     drop(writer);
     let acknowledged = noting.join().unwrap();
 

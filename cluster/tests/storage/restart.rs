@@ -1,7 +1,7 @@
 //! What a node keeps when it restarts.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{self, TestNode, open_session, put_status, user};
+use crate::support::{self, TestNode, open_session, put_status, user};
 use rollcall_cluster::{ProposeError, Role, StartError};
 use rollcall_presence::{CommandReply, ListKind, NodeName, PartitionId};
 
@@ -15,7 +15,7 @@ async fn everything_acknowledged_is_there_after_a_restart() {
         let name = user(n);
         bench.propose(&cluster, &name, open_session(n)).await.unwrap();
         let outcome = bench.propose(&cluster, &name, put_status(n)).await.unwrap();
-        bench.propose(&cluster, &name, bench::add_contacts(50)).await.unwrap();
+        bench.propose(&cluster, &name, support::add_contacts(50)).await.unwrap();
         wanted.push((name, outcome.presence.clone().unwrap()));
     }
     let before = bench.dump(&cluster, 200);

@@ -1,7 +1,7 @@
 //! A start checks the states only up to a budget. The scrub finds damage in the rest, and measures how much of the file is live.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{DEADLINE, TestNode, add_contacts, open_session, put_status, until, user};
+use crate::support::{DEADLINE, TestNode, add_contacts, open_session, put_status, until, user};
 use rollcall_cluster::{
     Environment, StartError, compact,
     disk::{Batch, Bytes, Disk, FjallDisk},

@@ -1,7 +1,7 @@
 //! Group membership: an old token cannot undo a removal, and a mark neither makes a user exist nor stays forever.
 
 use crate::{
-    golden_bytes::golden,
+    encoding::golden_bytes::golden,
     restoring::parts,
     step::{any_history, group},
     world::{Stored, World},

@@ -1,7 +1,7 @@
 //! A user expires exactly if their last session has ended by the cutoff, and then as if they were deleted.
 
 use crate::{
-    golden_bytes::golden,
+    encoding::golden_bytes::golden,
     restoring::parts,
     step::{any_history, device, session},
     world::World,

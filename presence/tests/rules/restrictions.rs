@@ -1,6 +1,6 @@
 //! Bans and revoked tokens over time, and their encoding.
 
-use crate::{golden_bytes::golden, step::user, world::World};
+use crate::{encoding::golden_bytes::golden, step::user, world::World};
 use rollcall_presence::{
     CommandReply, Intent, Meta, Rejection,
     profile_claim::{MissingClaims, ProfileClaim},

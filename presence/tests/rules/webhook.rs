@@ -1,6 +1,6 @@
 //! How a partition registers a webhook and steps through a reset, and the bytes of both.
 
-use crate::golden_bytes::golden;
+use crate::encoding::golden_bytes::golden;
 use rollcall_presence::{
     Intent, UserId,
     limits::RESTORED_VERSION_GAP,

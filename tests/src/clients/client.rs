@@ -1,6 +1,7 @@
 //! An HTTP client with one user's token: requests of every kind, and short methods for the steps that most tests share.
 
-use crate::{socket::Socket, wait::DEADLINE};
+use super::socket::Socket;
+use crate::wait::DEADLINE;
 use reqwest::Method;
 use serde_json::{Value, json};
 use std::sync::{

@@ -1,6 +1,7 @@
 //! A client of `GET /v1/events` that reads one event after the other, each with a deadline.
 
-use crate::{client::Client, wait::DEADLINE};
+use super::client::Client;
+use crate::wait::DEADLINE;
 use reqwest::StatusCode;
 use serde_json::Value;
 use tokio::time::timeout;

@@ -1,6 +1,7 @@
 //! HTTP without a client library, for requests that no library would send: odd paths, bare handshakes, oversized bodies.
 
-use crate::{client::Reply, wait::DEADLINE};
+use super::client::Reply;
+use crate::wait::DEADLINE;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,

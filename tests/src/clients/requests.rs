@@ -1,6 +1,6 @@
 //! WebSocket requests on a connection that may be lost at any time.
 
-use rollcall_tests::{Delivered, Socket};
+use super::socket::{Delivered, Socket};
 use serde_json::{Value, json};
 use std::{
     sync::atomic::{AtomicU64, Ordering},
@@ -12,7 +12,7 @@ use tokio::time::timeout;
 const RESPONSE_MAX: Duration = Duration::from_secs(20);
 
 /// Sends a frame and returns its response. `None` if the connection is lost first.
-pub(crate) async fn request(socket: &mut Socket, mut frame: Value) -> Option<Value> {
+pub async fn request(socket: &mut Socket, mut frame: Value) -> Option<Value> {
     static NEXT_ID: AtomicU64 = AtomicU64::new(1);
     frame["id"] = json!(NEXT_ID.fetch_add(1, Ordering::Relaxed));
     socket.try_send(&frame).await.ok()?;
@@ -28,7 +28,7 @@ pub(crate) async fn request(socket: &mut Socket, mut frame: Value) -> Option<Val
 }
 
 /// Reads and discards frames for this long. Returns whether the connection is still open.
-pub(crate) async fn idle(socket: &mut Socket, duration: Duration) -> bool {
+pub async fn idle(socket: &mut Socket, duration: Duration) -> bool {
     let until_closed = async { while let Delivered::Frame(_) = socket.next_patiently().await {} };
     timeout(duration, until_closed).await.is_err()
 }

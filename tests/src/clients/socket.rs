@@ -1,15 +1,13 @@
 //! A WebSocket client that checks every frame it reads.
 //!
-//! Each frame passes through the [`Judge`], so no test can overlook a protocol violation. Waiting has deadlines. To show that
+//! Each frame passes through the [`FrameChecker`], so no test can overlook a protocol violation. Waiting has deadlines. To show that
 //! nothing was sent, a test sends a ping and checks that nothing arrives before the answer; see [`fence`](Socket::fence).
 
 mod tunnel;
 
+use super::upgrade::{Upgrade, upgrade};
 use crate::{
-    judge::Judge,
-    room_judge::HeldRoom,
-    roster_checker::HeldRoster,
-    upgrade::{Upgrade, upgrade},
+    frames::{checker::FrameChecker, room_checker::HeldRoom, roster_checker::HeldRoster},
     wait::DEADLINE,
 };
 use futures::{SinkExt, StreamExt};
@@ -68,7 +66,7 @@ pub struct Socket {
     pub welcome: Value,
     /// The subprotocol that the server chose.
     pub subprotocol: Option<String>,
-    judge: Judge,
+    checker: FrameChecker,
     next_id: u64,
     /// Present if this is the only stream of a gateway.
     tunnel: Option<Tunnel>,
@@ -149,7 +147,7 @@ impl Socket {
     }
 
     fn of(stream: WebSocketStream<TcpStream>, subprotocol: Option<String>) -> Self {
-        Self { stream, welcome: Value::Null, subprotocol, judge: Judge::default(), next_id: 1, tunnel: None }
+        Self { stream, welcome: Value::Null, subprotocol, checker: FrameChecker::default(), next_id: 1, tunnel: None }
     }
 
     /// Connects with these headers and does not read any frame yet.
@@ -215,7 +213,7 @@ impl Socket {
     /// The latest presence of `user` on this connection, updated as `docs/reference/websocket.md` specifies.
     #[must_use]
     pub fn held(&self, user: &str) -> Option<&Value> {
-        self.judge.held(user)
+        self.checker.held(user)
     }
 
     /// The latest version of `user`, or 0 if there is none.
@@ -230,7 +228,7 @@ impl Socket {
     /// If it is not in the room.
     #[must_use]
     pub fn room(&self, room: &str) -> &HeldRoom {
-        self.judge.rooms.held(room).unwrap_or_else(|| panic!("not in {room}"))
+        self.checker.rooms.held(room).unwrap_or_else(|| panic!("not in {room}"))
     }
 
     /// Joins a room with these further fields, and returns the own member's id, if it is listed.
@@ -247,7 +245,7 @@ impl Socket {
     /// Leaves a room. Nothing of it may follow.
     pub async fn leave(&mut self, room: &str) {
         self.must(json!({"type": "leave", "room": room})).await;
-        self.judge.rooms.left(room);
+        self.checker.rooms.left(room);
     }
 
     /// Reads frames until the room fulfils `wanted`, and returns it. Returns at once if it already does.
@@ -264,7 +262,7 @@ impl Socket {
     /// If it does not follow the group.
     #[must_use]
     pub fn roster(&self, group: &str) -> &HeldRoster {
-        self.judge.rosters.held(group).unwrap_or_else(|| panic!("{group} is not followed"))
+        self.checker.rosters.held(group).unwrap_or_else(|| panic!("{group} is not followed"))
     }
 
     /// Follows a group, and returns the last part of the response.
@@ -280,7 +278,7 @@ impl Socket {
     /// Unfollows a group. Nothing about it may follow.
     pub async fn unfollow(&mut self, group: &str) {
         self.must(json!({"type": "unfollow", "group": group})).await;
-        self.judge.rosters.unfollow(group);
+        self.checker.rosters.unfollow(group);
     }
 
     /// Reads frames until the roster fulfills `wanted`, and returns those frames.
@@ -342,7 +340,7 @@ impl Socket {
     /// Waits for the next event and checks it.
     ///
     /// # Panics
-    /// If nothing arrives within the deadline, or a frame breaks a promise.
+    /// If nothing arrives within the deadline, or a frame breaks a guarantee.
     pub async fn next(&mut self) -> Delivered {
         // There is one deadline for the whole loop. Otherwise pings from the server could extend it forever.
         let until = Instant::now() + DEADLINE;
@@ -350,7 +348,7 @@ impl Socket {
             match timeout_at(until, self.next_message()).await.expect("a frame within the deadline") {
                 Some(Ok(Message::Text(text))) => {
                     let frame = serde_json::from_str(&text).unwrap_or_else(|e| panic!("{e} in {text}"));
-                    if let Err(broken) = self.judge.take(&frame) {
+                    if let Err(broken) = self.checker.take(&frame) {
                         panic!("{broken}");
                     }
                     return Delivered::Frame(frame);
@@ -418,7 +416,7 @@ impl Socket {
                 continue;
             }
             if frame["type"] == "unwatch" && answer["type"] == "ok" {
-                self.judge.unwatch(&frame);
+                self.checker.unwatch(&frame);
             }
             if answer["type"] != "snapshot" {
                 return answer;

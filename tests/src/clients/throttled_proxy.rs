@@ -26,7 +26,7 @@ pub enum Speed {
 ///
 /// # Panics
 /// If no port is free.
-pub async fn slow_way(server: String, speed: watch::Receiver<Speed>) -> String {
+pub async fn throttled_proxy(server: String, speed: watch::Receiver<Speed>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address").to_string();
     tokio::spawn(async move {

@@ -2,7 +2,7 @@
 //!
 //! If a server refuses the handshake, tungstenite's own client may return only a part of the body. This one reads all of it.
 
-use crate::{
+use super::{
     client::Reply,
     raw::{head_of, parse},
 };

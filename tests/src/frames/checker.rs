@@ -2,10 +2,10 @@
 //!
 //! Every presence has all fields, and a frame has at most one for each user. Versions never fall, except to 0, and nothing is sent twice
 //! during one watch.
-//! The judge keeps the presences that a client would have. It needs no connection, so that tests can show that it finds each violation.
+//! The check keeps the presences that a client would have. It needs no connection, so that tests can show that it finds each violation.
 
-use crate::{
-    room_judge::RoomJudge,
+use super::{
+    room_checker::RoomChecker,
     roster_checker::{FRAME_MAX, PRESENCE_FIELDS, RosterChecker},
 };
 use serde_json::Value;
@@ -13,17 +13,17 @@ use std::collections::{BTreeSet, HashMap};
 
 /// What one connection has received so far.
 #[derive(Debug, Default)]
-pub(crate) struct Judge {
+pub(crate) struct FrameChecker {
     held: HashMap<String, Value>,
     /// Users that are no longer watched. If one becomes a contact again, its presence is sent even if it has not changed.
     unwatched: BTreeSet<String>,
     /// The rooms that the connection is in.
-    pub(crate) rooms: RoomJudge,
+    pub(crate) rooms: RoomChecker,
     /// The groups that the connection follows.
     pub(crate) rosters: RosterChecker,
 }
 
-impl Judge {
+impl FrameChecker {
     /// The latest presence of `user`.
     pub(crate) fn held(&self, user: &str) -> Option<&Value> {
         self.held.get(user)
@@ -35,7 +35,7 @@ impl Judge {
         self.unwatched.extend(users.filter_map(Value::as_str).map(str::to_owned));
     }
 
-    /// Applies a frame, or returns the promise that it breaks.
+    /// Applies a frame, or returns the guarantee that it breaks.
     pub(crate) fn take(&mut self, frame: &Value) -> Result<(), String> {
         let kind = frame["type"].as_str().ok_or_else(|| format!("no type in {frame}"))?;
         if kind == "unwatched" {
@@ -107,15 +107,15 @@ mod tests {
 
     /// Applies the frames and returns what is wrong with the last one.
     fn verdict(frames: &[Value]) -> String {
-        let mut judge = Judge::default();
+        let mut check = FrameChecker::default();
         let (last, before) = frames.split_last().expect("a frame");
-        assert!(before.iter().all(|f| judge.take(f).is_ok()), "only the last one is wrong");
-        judge.take(last).expect_err("the fault is seen")
+        assert!(before.iter().all(|f| check.take(f).is_ok()), "only the last one is wrong");
+        check.take(last).expect_err("the fault is seen")
     }
 
     #[test]
     fn a_rightful_history_passes() {
-        let mut judge = Judge::default();
+        let mut check = FrameChecker::default();
         for frame in [
             frame("snapshot", &[presence("a", 3, "online"), presence("b", 0, "offline")]),
             frame("presence", &[presence("a", 4, "away")]),
@@ -124,22 +124,22 @@ mod tests {
             frame("presence", &[presence("a", 4, "away"), presence("b", 1, "online")]),
             json!({"type": "ok", "id": 1}),
         ] {
-            assert_eq!(judge.take(&frame), Ok(()));
+            assert_eq!(check.take(&frame), Ok(()));
         }
-        assert_eq!(judge.held("a"), Some(&presence("a", 4, "away")));
+        assert_eq!(check.held("a"), Some(&presence("a", 4, "away")));
     }
 
     #[test]
     fn a_presence_may_be_repeated_once_after_unwatched() {
-        let (same, mut judge) = (frame("presence", &[presence("a", 3, "online")]), Judge::default());
+        let (same, mut check) = (frame("presence", &[presence("a", 3, "online")]), FrameChecker::default());
         for frame in [&same, &json!({"type": "unwatched", "users": ["a"]}), &same] {
-            assert_eq!(judge.take(frame), Ok(()));
+            assert_eq!(check.take(frame), Ok(()));
         }
-        assert!(judge.take(&same).is_err_and(|violation| violation.contains("sent twice")));
+        assert!(check.take(&same).is_err_and(|violation| violation.contains("sent twice")));
     }
 
     #[test]
-    fn each_planted_fault_is_seen() {
+    fn each_injected_bug_is_seen() {
         let first = frame("snapshot", &[presence("a", 3, "online")]);
         let fallen = frame("presence", &[presence("a", 2, "away")]);
         assert!(verdict(&[first.clone(), fallen]).contains("the version fell"));

@@ -34,7 +34,7 @@ impl HeldRoom {
 
 /// The rooms of one connection.
 #[derive(Debug, Default)]
-pub(crate) struct RoomJudge {
+pub(crate) struct RoomChecker {
     rooms: HashMap<String, HeldRoom>,
 }
 
@@ -46,7 +46,7 @@ pub(crate) fn fields(value: &Value) -> Vec<&str> {
     value.as_object().map(Map::keys).into_iter().flatten().map(String::as_str).collect()
 }
 
-impl RoomJudge {
+impl RoomChecker {
     pub(crate) fn held(&self, room: &str) -> Option<&HeldRoom> {
         self.rooms.get(room)
     }
@@ -61,7 +61,7 @@ impl RoomJudge {
         self.rooms.remove(room);
     }
 
-    /// Applies a frame, or returns the promise that it breaks.
+    /// Applies a frame, or returns the guarantee that it breaks.
     pub(crate) fn take(&mut self, frame: &Value) -> Result<(), String> {
         let name = frame["room"].as_str().unwrap_or_default();
         match frame["type"].as_str() {
@@ -97,7 +97,7 @@ impl RoomJudge {
         }
         match &room.me {
             Some(me) if !room.members.contains_key(me) => Err(format!("the own member is missing in {frame}")),
-            _ => room.judged(frame),
+            _ => room.checked(frame),
         }
     }
 
@@ -140,7 +140,7 @@ impl HeldRoom {
         }
     }
 
-    fn judged(&self, frame: &Value) -> Result<(), String> {
+    fn checked(&self, frame: &Value) -> Result<(), String> {
         let listed = self.members.len() as u64;
         if self.total < listed { Err(format!("{listed} are listed, and the total is less: {frame}")) } else { Ok(()) }
     }
@@ -165,20 +165,20 @@ mod tests {
 
     #[test]
     fn a_rightful_history_leads_to_who_is_there() {
-        let mut judge = RoomJudge::default();
+        let mut check = RoomChecker::default();
         for frame in [
             members(&[member("a"), member("b")]),
             change(&[member("c")], &[json!({"member": "a", "state": {"x": 1}})], &["b"]),
         ] {
-            assert_eq!(judge.take(&frame), Ok(()));
+            assert_eq!(check.take(&frame), Ok(()));
         }
-        let held = judge.held("r").unwrap();
+        let held = check.held("r").unwrap();
         assert_eq!(held.members.keys().collect::<Vec<_>>(), ["a", "c"]);
         assert_eq!(held.members["a"]["state"], json!({"x": 1}));
     }
 
     #[test]
-    fn each_planted_fault_is_seen() {
+    fn each_injected_bug_is_seen() {
         let first = members(&[member("a")]);
         for (frame, said) in [
             (change(&[member("a")], &[], &[]), "joined twice"),
@@ -186,11 +186,11 @@ mod tests {
             (change(&[], &[json!({"member": "b", "state": {}})], &[]), "was not there"),
             (change(&[json!({"member": "b"})], &[], &[]), "fields"),
         ] {
-            let mut judge = RoomJudge::default();
-            judge.take(&first).unwrap();
-            let verdict = judge.take(&frame).unwrap_err();
+            let mut check = RoomChecker::default();
+            check.take(&first).unwrap();
+            let verdict = check.take(&frame).unwrap_err();
             assert!(verdict.contains(said), "{verdict}");
-            assert!(RoomJudge::default().take(&frame).unwrap_err().contains("not in"));
+            assert!(RoomChecker::default().take(&frame).unwrap_err().contains("not in"));
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Checks the frames about groups on one connection against `docs/reference/websocket.md`, and keeps the rosters that they lead to.
 
-use crate::room_judge::{fields, list};
+use super::room_checker::{fields, list};
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
 

@@ -1,4 +1,4 @@
-//! Histories as files with one JSON record per line. A failed run is kept this way and can be judged again.
+//! Histories as files with one JSON record per line. A failed run is kept this way and can be checked again.
 
 use super::{History, Record};
 use std::{
@@ -23,7 +23,7 @@ impl History {
             serde_json::to_writer(&mut *out, &record)?;
             out.write_all(b"\n")
         };
-        line(Record::Promises(self.promises.clone()))?;
+        line(Record::Guarantees(self.guarantees.clone()))?;
         self.faults.iter().try_for_each(|r| line(Record::Fault(r.clone())))?;
         self.lost_partitions.iter().try_for_each(|r| line(Record::LostPartitions(r.clone())))?;
         self.ops.iter().try_for_each(|r| line(Record::Op(r.clone())))?;
@@ -59,7 +59,7 @@ impl History {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::planted::holding;
+    use crate::invariants::sample::holding;
 
     #[test]
     fn a_history_that_was_kept_is_read_back_whole() {

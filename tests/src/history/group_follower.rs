@@ -6,8 +6,8 @@ use super::{
     watcher::{AGAIN, PING_EVERY, SILENCE_MAX, WELCOME_MAX},
 };
 use crate::{
-    roll::Roll,
-    socket::{Delivered, Socket},
+    clients::socket::{Delivered, Socket},
+    servers::roll::Roll,
 };
 use serde_json::{Value, json};
 use std::time::Duration;

@@ -7,7 +7,7 @@ use super::{
     settling::{self, SERVICE, SETTLING_MAX},
     writer::ANSWER_MAX,
 };
-use crate::{client::Client, roll::Roll, wait::looked_for};
+use crate::{clients::client::Client, servers::roll::Roll, wait::looked_for};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
@@ -70,7 +70,7 @@ impl RoamingClient {
 
 /// A running load. Dropping it ends all its clients.
 #[derive(Debug)]
-pub(crate) struct GroupLoad {
+pub struct GroupLoad {
     recorder: Recorder,
     roll: Roll,
     held: BTreeMap<String, watch::Receiver<HeldViews>>,
@@ -81,7 +81,7 @@ pub(crate) struct GroupLoad {
 
 impl GroupLoad {
     /// Starts `members` members, at least two, and the service. `seed` determines the service's requests.
-    pub(crate) fn begin(recorder: &Recorder, roll: &Roll, members: usize, seed: u64) -> Self {
+    pub fn begin(recorder: &Recorder, roll: &Roll, members: usize, seed: u64) -> Self {
         let users: Vec<String> = (0..members).map(|n| format!("member-{n:04}")).collect();
         let (mut followers, mut writers, mut held) = (JoinSet::new(), JoinSet::new(), BTreeMap::new());
         let enough = Arc::new(AtomicBool::new(false));
@@ -101,7 +101,7 @@ impl GroupLoad {
     }
 
     /// Stops all changes, waits until every member holds what a service reads or the time is up, and records the final state.
-    pub(crate) async fn settle(mut self) {
+    pub async fn settle(mut self) {
         self.enough.store(true, Ordering::Relaxed);
         std::mem::take(&mut self.writers).join_all().await;
         let (mut service, mut latest) = (RoamingClient::new(&self.roll, 0, SERVICE, "service"), None);

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 /// The settings and time limits of one run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Promises {
+pub struct Guarantees {
     /// The names of the nodes.
     pub nodes: Vec<String>,
     /// The setting `presence.session_ttl_ms` in microseconds.
@@ -41,7 +41,7 @@ pub struct Promises {
     pub actors_slack: u64,
 }
 
-impl Default for Promises {
+impl Default for Guarantees {
     fn default() -> Self {
         Self {
             nodes: Vec::new(),
@@ -63,7 +63,7 @@ impl Default for Promises {
     }
 }
 
-impl Promises {
+impl Guarantees {
     /// How long after the last sign of life a dead user may be shown online: two TTLs or graces, a failover, and the batches that end
     /// sessions.
     #[must_use]

@@ -1,7 +1,7 @@
 //! A record of any kind. Each is one line in the file of a failed run.
 
 use super::{
-    Fault, FinalRead, GroupRecord, Life, Link, LostPartitions, Micros, Op, Pages, Promises, ReportedLeader, Sample,
+    Fault, FinalRead, GroupRecord, Guarantees, Life, Link, LostPartitions, Micros, Op, Pages, ReportedLeader, Sample,
     Sighting,
 };
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 #[serde(tag = "record", rename_all = "snake_case")]
 pub enum Record {
     /// The settings and time limits of the run.
-    Promises(Promises),
+    Guarantees(Guarantees),
     /// A client's request and its outcome.
     Op(Op),
     /// A watcher's connection opened or closed.

@@ -1,17 +1,17 @@
-//! Histories: what clients asked for and saw while a cluster had faults. Checkers judge them afterwards.
+//! Histories: what clients asked for and saw while a cluster had faults. Checkers check them afterwards.
 //!
 //! [`History`] is plain data and needs no running server. It is filled with [`Record`]s; within each kind their times must rise. The
-//! clients of a live run share a [`Recorder`]. The module `invariants` judges the result.
+//! clients of a live run share a [`Recorder`]. The module `invariants` checks the result.
 
 mod fault;
 mod file;
 mod group_follower;
 mod group_load;
 mod groups;
+mod guarantees;
 mod line;
 mod observed;
 mod person;
-mod promises;
 mod record;
 mod recorder;
 mod room_crowd;
@@ -23,14 +23,14 @@ mod watcher;
 mod writer;
 
 pub use fault::{CUT_ALL, CUT_OFF, Fault, KILL, LostPartitions, NO_QUORUM, PAUSE, RESTART};
-pub(crate) use group_load::GroupLoad;
+pub use group_load::GroupLoad;
 pub use groups::{
     FinalMember, GroupEnd, GroupRecord, HeldViews, Presences, Relation, RelationChange, RosterFrame, RosterFrameKind,
 };
+pub use guarantees::Guarantees;
 pub use line::Record;
 pub use observed::{Observed, ObservedPlan};
 pub use person::RecordedPerson;
-pub use promises::Promises;
 pub(crate) use record::LATE_US;
 pub use record::{
     FinalRead, Life, Link, Micros, Op, OpKind, Pages, Phase, Presence, ReadEntry, ReportedLeader, RequestOutcome,
@@ -52,8 +52,8 @@ pub const RECORDS_MAX: usize = 5_000_000;
 /// All records of a run by kind, each kind in the order of time.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct History {
-    /// The settings and time limits that the run is judged by.
-    pub promises: Promises,
+    /// The settings and time limits that the run is checked by.
+    pub guarantees: Guarantees,
     /// Requests of clients, in the order of their answers.
     pub ops: Vec<Op>,
     /// When connections of watchers opened and closed.
@@ -87,10 +87,10 @@ pub struct History {
 }
 
 impl History {
-    /// An empty history that is judged by `promises`.
+    /// An empty history that is checked by `guarantees`.
     #[must_use]
-    pub fn new(promises: Promises) -> Self {
-        Self { promises, ..Self::default() }
+    pub fn new(guarantees: Guarantees) -> Self {
+        Self { guarantees, ..Self::default() }
     }
 
     /// The number of records whose kinds grow with the run.
@@ -121,7 +121,7 @@ impl History {
 
     fn push_within(&mut self, record: Record, most: usize) {
         match record {
-            Record::Promises(promises) => self.promises = promises,
+            Record::Guarantees(guarantees) => self.guarantees = guarantees,
             Record::Quiet { at } => self.quiet_at = Some(at),
             Record::Dropped { count } => self.dropped += count,
             Record::Finding { what } => self.findings.push(what),

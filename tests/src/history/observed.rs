@@ -5,7 +5,7 @@ use super::{
     settling::{self, SERVICE},
 };
 use crate::{
-    roll::Roll,
+    servers::roll::Roll,
     wait::{eventually, eventually_within, looked_for},
 };
 use std::{
@@ -20,7 +20,7 @@ use tokio::{task::JoinHandle, time::sleep};
 /// How long to wait for more acknowledgements. Only failures take this long.
 const MORE_MAX: Duration = Duration::from_secs(60);
 /// After this many writes, a writer adds friends to its contacts or removes them. Half of the writers do it often, so that it happens
-/// during faults. The others do it rarely, so that checkers can judge whether every watcher learned of it in time.
+/// during faults. The others do it rarely, so that checkers can check whether every watcher learned of it in time.
 const BEFRIEND_EVERY: [usize; 2] = [8, 120];
 /// How many reads a reader sends in the time of one writer's pause.
 const READS_A_PAUSE: u32 = 4;
@@ -186,7 +186,7 @@ impl Observed {
     }
 
     /// The users who have a connection.
-    pub(crate) fn people(&self) -> &[RecordedPerson] {
+    pub fn people(&self) -> &[RecordedPerson] {
         &self.people
     }
 

@@ -5,7 +5,7 @@ use super::{
     Recorder, Sign,
     watcher::{AGAIN, PING_EVERY, SILENCE_MAX, WELCOME_MAX},
 };
-use crate::roll::{Roll, server_at};
+use crate::servers::roll::{Roll, server_at};
 use rollcall_client::{Frame, Socket, SocketEvent, SocketOptions, command};
 use std::{
     sync::{

@@ -41,7 +41,7 @@ pub enum OpKind {
 }
 
 impl OpKind {
-    /// Whether a 2xx answer promises that the effect is durable.
+    /// Whether a 2xx answer guarantees that the effect is durable.
     #[must_use]
     pub fn is_durable(self) -> bool {
         !matches!(self, Self::Read | Self::Heartbeat)

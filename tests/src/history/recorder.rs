@@ -1,6 +1,6 @@
 //! The recorder that all clients of a live run share to write its history.
 
-use super::{Fault, History, Life, Micros, OpKind, Promises, Record, RequestOutcome, Sign};
+use super::{Fault, Guarantees, History, Life, Micros, OpKind, Record, RequestOutcome, Sign};
 use std::{
     collections::BTreeMap,
     sync::{
@@ -36,15 +36,15 @@ pub struct FaultId(usize);
 impl Recorder {
     /// Creates a recorder with an empty history. `addresses` has the name of each node and its `host:port` for clients.
     #[must_use]
-    pub fn new(mut promises: Promises, addresses: &[(String, String)]) -> Self {
-        if promises.nodes.is_empty() {
-            promises.nodes = addresses.iter().map(|(name, _)| name.clone()).collect();
+    pub fn new(mut guarantees: Guarantees, addresses: &[(String, String)]) -> Self {
+        if guarantees.nodes.is_empty() {
+            guarantees.nodes = addresses.iter().map(|(name, _)| name.clone()).collect();
         }
         let names = addresses.iter().map(|(name, address)| (address.clone(), name.clone())).collect();
         Self(Arc::new(Inner {
             begun: Instant::now(),
             begun_at: SystemTime::now(),
-            history: Mutex::new(History::new(promises)),
+            history: Mutex::new(History::new(guarantees)),
             names: Mutex::new(names),
             acknowledged: AtomicUsize::new(0),
             foreign: Mutex::default(),
@@ -111,13 +111,13 @@ impl Recorder {
 
     /// Records a sign of life for an HTTP session, or its end.
     pub fn session(&self, user: &str, sign: Sign, node: &str) {
-        let lasts_us = self.lock().promises.ttl_us;
+        let lasts_us = self.lock().guarantees.ttl_us;
         self.life(user, sign, node, lasts_us);
     }
 
     /// Records a sign of life for a connection, or its end.
     pub fn connection(&self, user: &str, sign: Sign, node: &str) {
-        let lasts_us = self.lock().promises.grace_us;
+        let lasts_us = self.lock().guarantees.grace_us;
         self.life(user, sign, node, lasts_us);
     }
 
@@ -133,7 +133,7 @@ impl Recorder {
         let nodes = nodes.iter().map(|&n| n.to_owned()).collect();
         let mut history = self.lock();
         let fault = Fault { kind: kind.into(), nodes, start: self.now(), end: None };
-        // Faults bypass the limit on records. They are few, and a run without one of them could not be judged.
+        // Faults bypass the limit on records. They are few, and a run without one of them could not be checked.
         history.faults.push(fault);
         FaultId(history.faults.len() - 1)
     }

@@ -4,7 +4,7 @@ use super::{
     Micros, RoomHistory, RoomList,
     room_member::{MADE_AT, MemberRecord, MemberTask, SharedRecord, lock, micros_since},
 };
-use crate::{client::Client, roll::Roll, wait::eventually_within};
+use crate::{clients::client::Client, servers::roll::Roll, wait::eventually_within};
 use serde_json::{Value, json};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,7 +20,7 @@ use tokio::{
 /// How often the lists are compared until all are equal.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
-/// How the members of a crowd behave, and what they are promised.
+/// How the members of a crowd behave, and what they are guaranteed.
 #[derive(Debug, Clone)]
 pub struct RoomPlan {
     /// How long a lost member stays, as the nodes are configured.

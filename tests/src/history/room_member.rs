@@ -6,9 +6,9 @@ use super::{
     watcher::{AGAIN, WELCOME_MAX},
 };
 use crate::{
-    roll::Roll,
-    room_judge::RoomJudge,
-    socket::{Delivered, Socket},
+    clients::socket::{Delivered, Socket},
+    frames::room_checker::RoomChecker,
+    servers::roll::Roll,
 };
 use serde_json::{Value, json};
 use std::{
@@ -33,7 +33,7 @@ pub(super) fn micros_since(begun: Instant) -> Micros {
 #[derive(Debug, Default)]
 pub(super) struct MemberRecord {
     view: RoomView,
-    judge: RoomJudge,
+    checker: RoomChecker,
     /// The users of all members that the client holds, by member, also while it is not connected.
     shown: BTreeMap<String, String>,
     away_since: Option<Micros>,
@@ -69,7 +69,7 @@ impl MemberRecord {
 
     /// Whether the client has exactly this list.
     pub(super) fn holds(&self, list: &RoomList) -> bool {
-        let held = self.judge.held(&self.view.room).filter(|_| self.is_in);
+        let held = self.checker.held(&self.view.room).filter(|_| self.is_in);
         held.is_some_and(|held| held.total == list.total && held.members == list.members)
     }
 
@@ -80,7 +80,7 @@ impl MemberRecord {
 
     /// Ends the record.
     pub(super) fn take_view(&mut self) -> RoomView {
-        let held = self.judge.take_out(&self.view.room).filter(|_| self.is_in);
+        let held = self.checker.take_out(&self.view.room).filter(|_| self.is_in);
         self.view.list = held.map(|held| RoomList { members: held.members, total: held.total });
         if let Some(from) = self.away_since.take() {
             self.view.absences.push(Absence { from, to: Micros::MAX });
@@ -98,7 +98,7 @@ impl MemberRecord {
     fn loses_connection(&mut self, at: Micros) {
         if !self.is_dead {
             self.away_since.get_or_insert(at);
-            (self.judge, self.is_in) = (RoomJudge::default(), false);
+            (self.checker, self.is_in) = (RoomChecker::default(), false);
         }
     }
 
@@ -108,7 +108,7 @@ impl MemberRecord {
             return;
         }
         self.view.frames += 1;
-        if let Err(broken) = self.judge.take(frame) {
+        if let Err(broken) = self.checker.take(frame) {
             self.view.broken.push(broken);
         }
         let entries = |name: &str| frame[name].as_array().into_iter().flatten();
@@ -136,7 +136,7 @@ impl MemberRecord {
 
     /// The client has a complete list. What differs from the one before came or went meanwhile.
     fn has_list(&mut self, at: Micros) {
-        let members = self.judge.held(&self.view.room).into_iter().flat_map(|held| &held.members);
+        let members = self.checker.held(&self.view.room).into_iter().flat_map(|held| &held.members);
         let user = |shown: &Value| shown["user"].as_str().unwrap_or_default().to_owned();
         let now: BTreeMap<String, String> = members.map(|(member, shown)| (member.clone(), user(shown))).collect();
         let before = std::mem::take(&mut self.shown);
@@ -229,7 +229,7 @@ impl MemberTask {
         socket.try_send(&json!({"type": kind, "id": 1, "room": self.room, "state": state})).await.is_ok()
     }
 
-    /// Repeats what the server could not do just now. Any other error breaks a promise.
+    /// Repeats what the server could not do just now. Any other error breaks a guarantee.
     async fn tries_again(&mut self, socket: &mut Socket, error: &Value) -> bool {
         if error["code"] != "unavailable" {
             lock(&self.record).view.broken.push(error.to_string());

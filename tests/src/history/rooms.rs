@@ -44,7 +44,7 @@ pub struct RoomView {
     pub room: String,
     /// How many frames about the room there were.
     pub frames: usize,
-    /// The promises that frames broke.
+    /// The guarantees that frames broke.
     pub broken: Vec<String>,
     /// Who came and went, in the order of time.
     pub sightings: Vec<RoomSighting>,

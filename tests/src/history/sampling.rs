@@ -1,7 +1,7 @@
 //! Records which node leads each partition, and the resources that a node uses.
 
 use super::{Phase, Record, Recorder, ReportedLeader, Sample};
-use crate::cluster_status::StatusAnswer;
+use crate::servers::cluster_status::StatusAnswer;
 use std::fs;
 
 /// Records the leader of each partition according to the `status` of `node`.

@@ -1,7 +1,7 @@
 //! The end of a run: waits until all nodes and watchers agree or the time is up, and records the final state.
 
 use super::{FinalRead, Pages, Presence, ReadEntry, Record, RecordedWatcher, Recorder};
-use crate::{client::Client, roll::Roll, wait::looked_for};
+use crate::{clients::client::Client, servers::roll::Roll, wait::looked_for};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, time::Duration};
 

@@ -2,8 +2,8 @@
 
 use super::{Link, Presence, Record, Recorder, Sighting, Source};
 use crate::{
-    judge::Judge,
-    roll::{Roll, server_at},
+    frames::checker::FrameChecker,
+    servers::roll::{Roll, server_at},
 };
 use rollcall_client::{Socket, SocketEvent, SocketOptions, command};
 use serde_json::{Value, json};
@@ -140,7 +140,7 @@ impl RecordedWatcher {
 
     /// Records frames until the connection or the run ends.
     async fn listen(&mut self, socket: &mut Socket, connection: u32, over: &AtomicBool) {
-        let mut judge = Judge::default();
+        let mut check = FrameChecker::default();
         let mut heard = Instant::now();
         let mut ping_at = heard + PING_EVERY;
         while !over.load(Ordering::Relaxed) && heard.elapsed() < SILENCE_MAX {
@@ -152,7 +152,7 @@ impl RecordedWatcher {
                     if frame["type"] == "error" {
                         return; // the watch was refused, but another node may accept it
                     }
-                    if let Err(broken) = judge.take(&frame) {
+                    if let Err(broken) = check.take(&frame) {
                         self.recorder.record_foreign(broken);
                     }
                     self.take(&frame, connection);

@@ -5,8 +5,8 @@
 
 use super::{Micros, Op, OpKind, Presence, Record, Recorder, RequestOutcome, Sign};
 use crate::{
-    client::{Client, Reply},
-    roll::Roll,
+    clients::client::{Client, Reply},
+    servers::roll::Roll,
 };
 use serde_json::{Value, json};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A small history of a room that keeps every promise. The tests of each checker of rooms break one thing in it.
+//! A small history of a room that keeps every guarantee. The tests of each checker of rooms break one thing in it.
 //!
 //! Alice, Bob and Carol are in the lobby. Carol is lost for good after 10 s, and leaves with the grace of 2 s.
 
@@ -25,7 +25,7 @@ pub(crate) fn shows(view: &mut RoomView, at_ms: Micros, user: &str, is_there: bo
     view.sightings.push(RoomSighting { at: at_ms * MS, member, user: user.into(), is_there });
 }
 
-/// The history that keeps every promise.
+/// The history that keeps every guarantee.
 pub(crate) fn holding() -> RoomHistory {
     let member = |user: &str| (format!("m-{user}"), json!({"user": user, "state": {"typing": true}}));
     let list = RoomList { members: ["alice", "bob"].map(member).into(), total: 2 };

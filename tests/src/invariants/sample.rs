@@ -1,10 +1,10 @@
-//! A small history that keeps every promise. The tests of each checker break one thing in it.
+//! A small history that keeps every guarantee. The tests of each checker break one thing in it.
 //!
 //! Alice writes, Carol falls silent, and Bob may not see Alice for a while. The node n3 is killed, and later cut off.
 
 use super::Verdict;
 use crate::history::{
-    CUT_OFF, Fault, FinalRead, History, KILL, Life, Link, Micros, Op, OpKind, Pages, Phase, Presence, Promises,
+    CUT_OFF, Fault, FinalRead, Guarantees, History, KILL, Life, Link, Micros, Op, OpKind, Pages, Phase, Presence,
     ReadEntry, Record, ReportedLeader, RequestOutcome, Sample, Sighting, Sign, Source,
 };
 
@@ -188,10 +188,10 @@ fn ends() -> Vec<Record> {
     records
 }
 
-/// The history that keeps every promise.
+/// The history that keeps every guarantee.
 pub(crate) fn holding() -> History {
     let second = 1_000 * MS;
-    let mut history = History::new(Promises {
+    let mut history = History::new(Guarantees {
         nodes: ["n1", "n2", "n3"].map(String::from).into(),
         ttl_us: 3 * second,
         grace_us: second,
@@ -204,7 +204,7 @@ pub(crate) fn holding() -> History {
         relink_us: second,
         load_min: 2,
         required_faults: vec![KILL.into(), CUT_OFF.into()],
-        ..Promises::default()
+        ..Guarantees::default()
     });
     for (kind, start_ms, end_ms) in [(KILL, 4_000, 8_000), (CUT_OFF, 20_000, 25_000)] {
         let (kind, nodes) = (kind.into(), vec!["n3".into()]);

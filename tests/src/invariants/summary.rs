@@ -4,24 +4,24 @@ use super::{CHECKERS, Verdict, groups, validity};
 use crate::history::History;
 use std::{fmt, process::ExitCode};
 
-/// The most violations of each promise that the table shows.
+/// The most violations of each guarantee that the table shows.
 const SHOWN_MAX: usize = 5;
 
 /// The overall result for a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Finding {
-    /// Every promise was kept.
+    /// Every guarantee was kept.
     Holds,
-    /// A promise was broken.
+    /// A guarantee was broken.
     Violated,
-    /// No promise was broken, but the run proves nothing.
+    /// No guarantee was broken, but the run proves nothing.
     Invalid,
 }
 
 /// All verdicts on a history.
 #[derive(Debug, Clone)]
-pub struct Judgement {
-    /// One verdict for each promise.
+pub struct Summary {
+    /// One verdict for each guarantee.
     pub verdicts: Vec<Verdict>,
     /// Wrong behaviour of nodes that clients do not see. Each entry is a violation.
     pub findings: Vec<String>,
@@ -29,15 +29,15 @@ pub struct Judgement {
     pub invalid: Vec<String>,
 }
 
-/// Judges a history with every checker.
+/// Checks a history with every checker.
 #[must_use]
-pub fn judge(history: &History) -> Judgement {
+pub fn check(history: &History) -> Summary {
     let verdicts = CHECKERS.iter().map(|check| check(history)).chain(groups::check(&history.groups)).collect();
-    Judgement { verdicts, findings: history.findings.clone(), invalid: validity(history) }
+    Summary { verdicts, findings: history.findings.clone(), invalid: validity(history) }
 }
 
-impl Judgement {
-    /// The overall result. A broken promise counts even in an invalid run.
+impl Summary {
+    /// The overall result. A broken guarantee counts even in an invalid run.
     #[must_use]
     pub fn finding(&self) -> Finding {
         if !self.findings.is_empty() || self.verdicts.iter().any(|v| !v.holds()) {
@@ -49,7 +49,7 @@ impl Judgement {
         }
     }
 
-    /// 0 if every promise holds, 1 if one is broken, 3 if the run proves nothing.
+    /// 0 if every guarantee holds, 1 if one is broken, 3 if the run proves nothing.
     #[must_use]
     pub fn exit_code(&self) -> ExitCode {
         match self.finding() {
@@ -59,23 +59,23 @@ impl Judgement {
         }
     }
 
-    /// The verdict on the promise with this sentence.
+    /// The verdict on the guarantee with this sentence.
     #[must_use]
-    pub fn verdict(&self, promise: &str) -> Option<&Verdict> {
-        self.verdicts.iter().find(|v| v.promise == promise)
+    pub fn verdict(&self, guarantee: &str) -> Option<&Verdict> {
+        self.verdicts.iter().find(|v| v.guarantee == guarantee)
     }
 }
 
-impl fmt::Display for Judgement {
+impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{:<58} {:>9} {:>9} {:>9}", "invariant", "checked", "unchecked", "violated")?;
         for verdict in &self.verdicts {
-            let Verdict { promise, judged, unjudged, broken, .. } = verdict;
-            let untried = if *judged == 0 { "  never tried" } else { "" };
-            writeln!(f, "{promise:<58} {judged:>9} {unjudged:>9} {broken:>9}{untried}")?;
+            let Verdict { guarantee, checked, unchecked, broken, .. } = verdict;
+            let untried = if *checked == 0 { "  never tried" } else { "" };
+            writeln!(f, "{guarantee:<58} {checked:>9} {unchecked:>9} {broken:>9}{untried}")?;
         }
         for verdict in self.verdicts.iter().filter(|v| !v.holds()) {
-            writeln!(f, "\n{}:", verdict.promise)?;
+            writeln!(f, "\n{}:", verdict.guarantee)?;
             for violation in verdict.violations.iter().take(SHOWN_MAX) {
                 writeln!(f, "  {}", violation.0)?;
             }
@@ -89,41 +89,41 @@ impl fmt::Display for Judgement {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{history::Promises, invariants::planted::holding};
+    use crate::{history::Guarantees, invariants::sample::holding};
 
     #[test]
-    fn the_holding_history_holds_and_every_promise_is_tried() {
-        let judgement = judge(&holding());
-        assert_eq!(judgement.finding(), Finding::Holds, "{judgement}");
-        let untried: Vec<&str> = judgement.verdicts.iter().filter(|v| v.judged == 0).map(|v| v.promise).collect();
+    fn the_holding_history_holds_and_every_guarantee_is_tried() {
+        let summary = check(&holding());
+        assert_eq!(summary.finding(), Finding::Holds, "{summary}");
+        let untried: Vec<&str> = summary.verdicts.iter().filter(|v| v.checked == 0).map(|v| v.guarantee).collect();
         assert_eq!(untried, [] as [&str; 0]);
     }
 
     #[test]
-    fn a_broken_promise_is_violated_and_shown() {
+    fn a_broken_guarantee_is_violated_and_shown() {
         let mut history = holding();
         history.pages[0].entries.remove(1);
         history.quiet_at = None;
-        let judgement = judge(&history);
-        assert_eq!(judgement.finding(), Finding::Violated, "also where the run is invalid");
-        assert!(judgement.to_string().contains("s-a-1 of alice"), "{judgement}");
+        let summary = check(&history);
+        assert_eq!(summary.finding(), Finding::Violated, "also where the run is invalid");
+        assert!(summary.to_string().contains("s-a-1 of alice"), "{summary}");
     }
 
     #[test]
     fn what_a_run_found_and_what_it_did_not_get_done_counts_whatever_clients_saw() {
         let mut history = holding();
         history.failures.push("a cut hit no packet".into());
-        assert_eq!(judge(&history).finding(), Finding::Invalid);
+        assert_eq!(check(&history).finding(), Finding::Invalid);
         history.findings.push("n2 exited unexpectedly".into());
-        let judgement = judge(&history);
-        assert_eq!(judgement.finding(), Finding::Violated);
-        assert!(judgement.to_string().contains("violated: n2 exited unexpectedly"), "{judgement}");
+        let summary = check(&history);
+        assert_eq!(summary.finding(), Finding::Violated);
+        assert!(summary.to_string().contains("violated: n2 exited unexpectedly"), "{summary}");
     }
 
     #[test]
     fn an_empty_run_is_invalid_and_says_that_nothing_was_tried() {
-        let judgement = judge(&History::new(Promises::default()));
-        assert_eq!(judgement.finding(), Finding::Invalid);
-        assert!(judgement.to_string().contains("never tried"), "{judgement}");
+        let summary = check(&History::new(Guarantees::default()));
+        assert_eq!(summary.finding(), Finding::Invalid);
+        assert!(summary.to_string().contains("never tried"), "{summary}");
     }
 }

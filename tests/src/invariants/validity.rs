@@ -10,16 +10,16 @@ use std::collections::BTreeSet;
 #[must_use]
 pub fn validity(history: &History) -> Vec<String> {
     let mut reasons = history.failures.clone();
-    let promises = &history.promises;
+    let guarantees = &history.guarantees;
     let first = history.faults.iter().map(|f| f.start).min().unwrap_or(Micros::MAX);
     let load = history.acknowledged(OpKind::SetStatus).filter(|op| op.end < first).count();
-    if load < promises.load_min {
+    if load < guarantees.load_min {
         reasons.push(format!(
             "{load} writes were acknowledged before the first fault, {} are required",
-            promises.load_min
+            guarantees.load_min
         ));
     }
-    for kind in &promises.required_faults {
+    for kind in &guarantees.required_faults {
         if !history.faults.iter().any(|fault| fault.kind == *kind && fault.end.is_some()) {
             reasons.push(format!("no fault {kind:?} was injected and healed"));
         }
@@ -44,7 +44,7 @@ pub fn validity(history: &History) -> Vec<String> {
         if !history.pages.iter().any(|pages| pages.user == user) {
             reasons.push(format!("the history of {user} was not read"));
         }
-        for node in &promises.nodes {
+        for node in &guarantees.nodes {
             if !history.reads.iter().any(|read| read.user == user && read.node == *node) {
                 reasons.push(format!("{node} was not queried for {user} at the end"));
             }
@@ -56,7 +56,7 @@ pub fn validity(history: &History) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::planted::holding;
+    use crate::invariants::sample::holding;
 
     fn reason(plant: impl FnOnce(&mut History)) -> String {
         let mut history = holding();

@@ -1,4 +1,4 @@
-//! The result of one checker: how many cases it judged, how many it could not judge, and the violations.
+//! The result of one checker: how many cases it checked, how many it could not check, and the violations.
 
 /// The most violations that are kept. Further ones are only counted.
 const TOLD_MAX: usize = 50;
@@ -7,16 +7,16 @@ const TOLD_MAX: usize = 50;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation(pub String);
 
-/// The result of one checker. If no case was judged, the promise was not tested.
+/// The result of one checker. If no case was checked, the guarantee was not tested.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Verdict {
-    /// The promise, as a sentence.
-    pub promise: &'static str,
-    /// How many cases were judged.
-    pub judged: usize,
-    /// How many cases could not be judged from the records.
-    pub unjudged: usize,
-    /// How many cases broke the promise.
+    /// The guarantee, as a sentence.
+    pub guarantee: &'static str,
+    /// How many cases were checked.
+    pub checked: usize,
+    /// How many cases could not be checked from the records.
+    pub unchecked: usize,
+    /// How many cases broke the guarantee.
     pub broken: usize,
     /// The first violations.
     pub violations: Vec<Violation>,
@@ -25,13 +25,13 @@ pub struct Verdict {
 impl Verdict {
     /// A verdict without any cases.
     #[must_use]
-    pub fn of(promise: &'static str) -> Self {
-        Self { promise, judged: 0, unjudged: 0, broken: 0, violations: Vec::new() }
+    pub fn of(guarantee: &'static str) -> Self {
+        Self { guarantee, checked: 0, unchecked: 0, broken: 0, violations: Vec::new() }
     }
 
     /// Counts one case. `broken` describes the violation, if there is one.
-    pub fn judge(&mut self, broken: Option<String>) {
-        self.judged += 1;
+    pub fn check(&mut self, broken: Option<String>) {
+        self.checked += 1;
         if let Some(how) = broken {
             self.broken += 1;
             if self.violations.len() < TOLD_MAX {
@@ -40,7 +40,7 @@ impl Verdict {
         }
     }
 
-    /// Whether the promise was never broken.
+    /// Whether the guarantee was never broken.
     #[must_use]
     pub fn holds(&self) -> bool {
         self.broken == 0

@@ -8,7 +8,7 @@ mod model;
 pub use checker::{CheckReport, Delivery, RoomEventHistory, Stay, Violation, ViolationKind, check};
 pub use model::{RoomChange, RoomModel, Seat};
 
-use crate::receiver::Receiver;
+use crate::clients::receiver::Receiver;
 use std::path::Path;
 
 /// The value of the setting `webhooks` for one webhook to `receiver`, with these further TOML fields. Writes the secret to `folder`.

@@ -1,6 +1,6 @@
 //! The reference receiver of room events. It keeps the highest version for each room and user, and handles resets.
 
-use crate::receiver::Receiver;
+use crate::clients::receiver::Receiver;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};

@@ -3,13 +3,17 @@
 //! The first node founds the cluster; the others get the addresses of all nodes and join. Each node keeps its ports and its directory over
 //! kills and restarts. All processes end with the test, even if it panics.
 
-use crate::{
-    client::{Client, Reply},
+use super::{
     cluster_status::StatusAnswer,
     place::{Place, secret},
     reaper::Reaper,
     server::{FailedStart, Launch, Server},
-    token::Claims,
+};
+use crate::{
+    clients::{
+        client::{Client, Reply},
+        token::Claims,
+    },
     wait::{OnPanic, eventually_within},
 };
 use std::{
@@ -22,7 +26,7 @@ use std::{
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// The default number of partitions: more than there are nodes, but few enough for a quick start.
-pub(crate) const PARTITIONS: u16 = 8;
+pub const PARTITIONS: u16 = 8;
 /// How long a small cluster may take to form or to become whole again. Only failures take this long.
 pub const FORMING_MAX: Duration = Duration::from_secs(60);
 
@@ -51,7 +55,7 @@ impl ClusterPlan {
     }
 
     /// Does not wait for other clusters of this process. For clusters in tests that do not time elections.
-    pub(crate) fn beside_others(mut self) -> Self {
+    pub fn beside_others(mut self) -> Self {
         self.beside_others = true;
         self
     }
@@ -209,7 +213,7 @@ impl ProcessCluster {
     }
 
     /// The node at `at`, so that the caller can start and stop it.
-    pub(crate) fn server(&mut self, at: usize) -> &mut Server {
+    pub fn server(&mut self, at: usize) -> &mut Server {
         &mut self.nodes[at].server
     }
 

@@ -3,7 +3,7 @@
 //! This file defines when a cluster counts as formed. It can say what is missing, and wait until nothing is.
 
 use crate::{
-    client::Client,
+    clients::client::Client,
     wait::{OnPanic, eventually_within, looked_for},
 };
 use rollcall_presence::{RoomId, partition_of_room};

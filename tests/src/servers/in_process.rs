@@ -3,14 +3,13 @@
 //! Clients reach the nodes as usual, on loopback addresses. Only the traffic between nodes goes through [`Links`]. The nodes end with
 //! [`HttpCluster::stop`] or with the test's runtime, and dropping the cluster removes its directories.
 
-use crate::{
-    client::Client,
+use super::{
     cluster::{FORMING_MAX, take_turn},
     cluster_status::StatusAnswer,
     ports::free_address,
     roll::Roll,
-    token::Claims,
 };
+use crate::clients::{client::Client, token::Claims};
 use rollcall_config::Settings;
 use rollcall_node::process::serve::{self, RunningNode};
 use rollcall_testkit::{

@@ -1,6 +1,6 @@
 //! The place where a node of a cluster runs: its addresses, its data directory, and the environment of its process.
 
-use crate::ports::free_address;
+use super::ports::free_address;
 use std::path::PathBuf;
 
 /// A part of every key.

@@ -3,7 +3,7 @@
 //! Cargo sets `CARGO_BIN_EXE_rollcall` only for the tests of the program's own package, and these tests are in another one. So the program
 //! is expected beside the test executable. It is built once if it is missing or older than its sources.
 
-use crate::output::Output;
+use super::output::Output;
 use std::{
     env, fs,
     io::Write,
@@ -28,6 +28,12 @@ static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
 pub fn use_program(path: &Path) {
     let path = fs::canonicalize(path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
     assert!(PROGRAM.set(path).is_ok(), "the program is chosen once, before anything is started");
+}
+
+/// Where Cargo puts `rollcall` when it builds it with the same profile as the running tool.
+#[must_use]
+pub fn program_beside_tool() -> PathBuf {
+    env::current_exe().expect("the tool's own path").with_file_name("rollcall")
 }
 
 /// The path of the program `rollcall`.

@@ -3,7 +3,8 @@
 //! All clients of a load share one list, and a test may change it while they run. A client that is refused at one address goes on to the
 //! next.
 
-use crate::{client::Client, cluster::ProcessCluster, socket::Socket, token::Claims};
+use super::cluster::ProcessCluster;
+use crate::clients::{client::Client, socket::Socket, token::Claims};
 use rollcall_client::Server;
 use std::sync::{Arc, Mutex, PoisonError};
 

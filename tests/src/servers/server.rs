@@ -3,13 +3,9 @@
 //! Settings are passed through the environment and as options; addresses are read from the first lines of output. `Drop` stops the node,
 //! and if the test process dies, the [`Reaper`] does.
 
+use super::{output::Output, place::Place, program::command, reaper::Reaper};
 use crate::{
-    client::Client,
-    output::Output,
-    place::Place,
-    program::command,
-    reaper::Reaper,
-    token::Claims,
+    clients::{client::Client, token::Claims},
     wait::{DEADLINE, poll},
 };
 use std::{

@@ -1,6 +1,6 @@
 //! Signals to a running node.
 
-use crate::{program::signal, server::Server};
+use super::{program::signal, server::Server};
 
 impl Server {
     /// Asks the node to stop, with SIGTERM, without waiting for its end.

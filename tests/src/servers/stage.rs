@@ -1,11 +1,11 @@
 //! The cluster that contract tests run against. It has one node or several, and the tests are the same for both.
 //!
 //! All tests of a process share one stage. Its clients send each request to the next node, so a test usually reads from another node than
-//! it wrote to. The [`Reaper`](crate::reaper::Reaper)s of the nodes end it.
+//! it wrote to. The [`Reaper`](super::reaper::Reaper)s of the nodes end it.
 
-use crate::{
+use super::cluster::{ClusterPlan, ProcessCluster};
+use crate::clients::{
     client::Client,
-    cluster::{ClusterPlan, ProcessCluster},
     token::{Claims, claims_of},
 };
 use std::{

@@ -3,51 +3,16 @@
 //! The parent module sets the number of nodes in `NODES`. Each client sends its requests to the nodes in turn, so every test also checks
 //! that reads see writes on any node. Tests that need the same settings share a stage.
 
-mod authentication;
-mod backends;
-mod cluster_endpoints;
-mod connection_endings;
-mod contacts;
-mod deletion;
-mod dnd;
-mod errors;
-mod events;
-mod everybody;
-mod export;
-mod frames;
+mod connections;
 mod gateways;
-mod group_visibility;
-mod groups;
-mod history;
-mod idempotency;
-mod idempotent_writes;
-mod known_contacts;
-mod own_setting;
-mod pages;
-mod presence_rules;
+mod http;
+mod privacy;
 mod providers;
-mod reading;
-mod rejoining;
-mod requests;
-mod resuming;
-mod rich_presence;
-mod room_lists;
-mod room_members;
+mod rooms;
 mod rosters;
-mod session_status;
-mod sessions;
 mod short_token;
-mod show_offline;
-mod sizes;
-mod sockets;
-mod status;
-mod streams;
 mod through_gateways;
-mod users_by_status;
-mod visibility;
-mod visibility_matrix;
-mod watching;
-mod websocket;
+mod users;
 
 use super::NODES;
 use rollcall_tests::Stage;

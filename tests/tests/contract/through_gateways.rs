@@ -2,17 +2,17 @@
 
 #![allow(clippy::duplicate_mod, reason = "the same tests run on other stages")]
 
-#[path = "known_contacts.rs"]
+#[path = "connections/known_contacts.rs"]
 mod known_contacts;
-#[path = "own_setting.rs"]
+#[path = "connections/own_setting.rs"]
 mod own_setting;
-#[path = "room_lists.rs"]
+#[path = "rooms/lists.rs"]
 mod room_lists;
-#[path = "room_members.rs"]
+#[path = "rooms/members.rs"]
 mod room_members;
 #[path = "rosters/mod.rs"]
 mod rosters;
-#[path = "watching.rs"]
+#[path = "connections/watching.rs"]
 mod watching;
 
 use super::{FOLLOWED_MAX, NODES, RARE_PINGS, ROSTER_MAX};

@@ -1,4 +1,4 @@
-//! The tests of this directory that `cargo test --workspace` runs besides the contract tests. All others are in `main.rs`.
+//! The tests that `cargo test --workspace` runs besides the contract tests. All others are in `end_to_end/`.
 
 mod failover;
 mod reference;

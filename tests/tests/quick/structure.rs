@@ -245,35 +245,40 @@ fn every_version_stands_in_the_root_manifest_only() {
     }
 }
 
-/// If a crate combines its tests in a few binaries, their files are listed by hand. A file that is missing there would never run.
+/// Test files are listed by hand in the root file of their folder. A file that is missing there would never run.
 #[test]
-fn every_file_of_tests_belongs_to_a_binary() {
+fn every_test_file_belongs_to_a_binary() {
     for Rule { folder, .. } in &RULES {
         let manifest = read(root().join(folder).join("Cargo.toml"));
         if !manifest.contains("\nautotests = false\n") {
             continue;
         }
-        let tests = root().join(folder).join("tests");
-        let gathered = read(tests.join("main.rs")) + &fs::read_to_string(tests.join("quick.rs")).unwrap_or_default();
-        for entry in fs::read_dir(&tests).unwrap() {
-            let path = entry.unwrap().path();
-            let name = path.file_stem().unwrap().to_str().unwrap();
-            let is_module = path.join("mod.rs").exists() || path.extension().is_some_and(|e| e == "rs");
-            let is_shared = name == "contract";
-            if is_module && !is_shared && name != "main" {
-                let is_in = gathered.contains(&format!("\nmod {name};\n"));
-                let is_alone = manifest.contains(&format!("\n[[test]]\nname = \"{name}\"\n"));
-                assert!(is_in != is_alone, "{} must be in tests/main.rs or a binary of its own", path.display());
-            }
+        for file in sources(&root().join(folder).join("tests")).into_iter().filter(|file| !file.ends_with("main.rs")) {
+            let module = if file.ends_with("mod.rs") { file.parent().unwrap() } else { &file };
+            let (name, parent) = (module.file_stem().unwrap().to_str().unwrap(), module.parent().unwrap());
+            let roots = [parent.join("main.rs"), parent.join("mod.rs"), parent.with_extension("rs")];
+            let is_listed =
+                roots.iter().flat_map(fs::read_to_string).any(|text| text.contains(&format!("mod {name};")));
+            let is_binary = manifest.contains(&format!("\n[[test]]\nname = \"{name}\"\n"));
+            assert!(is_listed || is_binary || name == "contract", "no test binary includes {}", file.display());
         }
+    }
+}
+
+#[test]
+fn no_test_folder_has_over_twenty_entries() {
+    let others = ["tests/src", "testkit", "tools", "clients/typescript/test"].map(|folder| root().join(folder));
+    let roots = RULES.iter().map(|rule| root().join(rule.folder).join("tests")).chain(others);
+    let folders: BTreeSet<_> = roots.flat_map(|root| files(&root)).map(|file| file.with_file_name("")).collect();
+    for folder in folders {
+        assert!(fs::read_dir(&folder).unwrap().count() <= 20, "group the files of {} by feature", folder.display());
     }
 }
 
 /// A binary with `test = false` that the alias lacks would never run, and any other binary in the alias would run twice.
 #[test]
 fn the_extended_tests_are_those_that_cargo_test_leaves_out() {
-    // The simulation runs different tests for each command.
-    let mut left_out = BTreeSet::from(["simulation".to_owned()]);
+    let mut left_out = BTreeSet::new();
     for manifest in manifests() {
         let manifest: toml::Table = toml::from_str(&read(manifest)).unwrap();
         for target in manifest.get("test").and_then(toml::Value::as_array).into_iter().flatten() {
@@ -290,7 +295,7 @@ fn the_extended_tests_are_those_that_cargo_test_leaves_out() {
 
 #[test]
 fn every_file_says_what_it_owns() {
-    for Rule { folder, .. } in &RULES {
+    for folder in RULES.iter().map(|rule| rule.folder).chain(["tools"]) {
         for file in sources(&root().join(folder)) {
             let text = read(&file);
             assert!(text.starts_with("//! "), "{} must begin with what it owns", file.display());
@@ -460,7 +465,7 @@ fn every_dependency_is_named_in_a_decision() {
 }
 
 #[test]
-fn planted_faults_are_in_no_program_unless_asked_for() {
+fn injected_bugs_are_in_no_program_unless_asked_for() {
     for manifest in manifests() {
         let parsed: toml::Table = toml::from_str(&read(&manifest)).unwrap();
         let features = parsed.get("features").and_then(toml::Value::as_table);

@@ -4,25 +4,29 @@
 //!
 //! `--help` describes the method of each scenario. This needs Linux, since it reads `/proc`. A reference that is not on the `PATH` is
 //! left out.
-#![allow(clippy::expect_used, clippy::print_stdout, reason = "a measuring program prints, and fails by panicking")]
+#![allow(clippy::expect_used, clippy::print_stdout, reason = "a benchmark prints its results, and panics on failure")]
 
 mod comparison;
+mod rooms;
+#[cfg(test)]
+mod smoke_tests;
+mod timing;
 
-use clap::Parser;
+use clap::{Parser, Subcommand};
 use comparison::{Crowd, Plan, ScalePlan, Scenario, compare};
 use rollcall_node::admin::open_files;
-use rollcall_tests::use_program;
-use std::{fs, path::PathBuf, time::Duration};
+use rollcall_tests::{program_beside_tool, use_program};
+use std::{fs, path::PathBuf, process::ExitCode, time::Duration};
 
 /// Measure Rollcall beside Redis, Centrifugo and etcd, and print a table of what each costs
 #[derive(Parser)]
-#[command(after_long_help = include_str!("methods.txt"))]
+#[command(after_long_help = include_str!("methods.txt"), args_conflicts_with_subcommands = true)]
 struct Options {
     /// What to measure; by default, all that do not have to be named
     #[arg(value_enum)]
     scenarios: Vec<Scenario>,
     /// The `rollcall` binary to measure
-    #[arg(long, value_name = "FILE", default_value = "target/release/rollcall")]
+    #[arg(long, global = true, value_name = "FILE", default_value_os_t = program_beside_tool())]
     program: PathBuf,
     /// The binary whose `bench` generates the load, if not the measured one. Use it to compare two builds under the same load
     #[arg(long, value_name = "FILE")]
@@ -68,10 +72,26 @@ struct Options {
     alone: bool,
     #[command(flatten)]
     scale: ScalePlan,
+    #[command(subcommand)]
+    command: Option<Command>,
+}
+
+/// The benchmarks that print a report of their own.
+#[derive(Subcommand)]
+enum Command {
+    #[command(subcommand)]
+    Rooms(rooms::Scenario),
+    /// Checks that response times do not reveal why a user is hidden
+    Timing {
+        #[arg(default_value_t = timing::SAMPLES)]
+        samples: usize,
+        #[arg(default_value = "1GiB")]
+        resident_bytes: String,
+    },
 }
 
 #[tokio::main]
-async fn main() {
+async fn main() -> ExitCode {
     let Options {
         scenarios,
         program,
@@ -90,9 +110,15 @@ async fn main() {
         kills,
         alone,
         scale,
+        command,
     } = Options::parse();
     use_program(&program);
-    // Everybody has a connection, and with Redis two.
+    match command {
+        Some(Command::Rooms(scenario)) => return rooms::run(scenario).await,
+        Some(Command::Timing { samples, resident_bytes }) => return timing::run(samples, resident_bytes).await,
+        None => {}
+    }
+    // Each user has a connection, and with Redis two.
     open_files::raise();
     let crowd = graph.map_or_else(|| Crowd::ring(ring_users, ring_friends), |file| Crowd::read(&file));
     let mut plan =
@@ -105,4 +131,5 @@ async fn main() {
     plan.load = load.map_or(plan.load, |file| fs::canonicalize(file).expect("the program that makes the load"));
     let table = compare(&plan, &scenarios).await;
     println!("{table}");
+    ExitCode::SUCCESS
 }

@@ -1,13 +1,8 @@
 //! A few seconds of `just compare`, on Rollcall alone: the quick scenarios give all their figures. Redis and etcd are left out, since
 //! they are installed where the table is made, and not where tests run.
 
-#![allow(clippy::expect_used, reason = "a test fails by panicking")]
-
-#[path = "../examples/compare/comparison/mod.rs"]
-mod measured;
-
+use crate::comparison::{Crowd, Plan, ScalePlan, Scenario, Sizes, compare};
 use clap::{Parser as _, ValueEnum as _};
-use measured::{Crowd, Plan, ScalePlan, Scenario, Sizes, compare};
 use std::time::Duration;
 
 #[tokio::test]

@@ -1,33 +1,30 @@
 //! Measures whether response times reveal what the responses hide: whether a user is unknown, has blocked the viewer, is blocked by the
 //! viewer, or has not added the viewer as a contact.
 //!
-//! `cargo run --release -p rollcall-tests -F tools --example timing -- target/release/rollcall [SAMPLES [RESIDENT_BYTES]]`
+//! `just compare timing [SAMPLES [RESIDENT_BYTES]]`
 //!
 //! One connection asks for users of each kind in turn, first on a single node, and then through a node that is not the users' home. The
 //! median time of each kind is compared with that of unknown users. The interval of each difference is computed from the order statistics
 //! of both medians (95 % each, so it is rather too wide).
 //!
 //! Exits with 1 if an interval reaches 20 µs. Fails if an answer differs in any byte.
-#![allow(clippy::expect_used, clippy::print_stdout, reason = "a benchmark prints its results and panics on failure")]
 
-use rollcall_tests::{Client, FORMING_MAX, ProcessCluster, Server, use_program};
+use rollcall_tests::{Client, FORMING_MAX, ProcessCluster, Server};
 use serde_json::json;
 use std::{
-    env,
     io::{BufRead, BufReader, Read, Write},
     net::TcpStream,
-    path::Path,
     process::ExitCode,
     time::Instant,
 };
 
 /// How many samples are taken of each kind and question.
-const SAMPLES: usize = 10_000;
+pub(crate) const SAMPLES: usize = 10_000;
 /// How many users of each kind there are. With several, none is read so often that only its data is in a cache.
 const USERS_PER_KIND: usize = 50;
 /// How many changes the history of each existing user has.
 const CHANGES: usize = 20;
-/// The limit for differences between medians, in microseconds. The promise is 50 µs. On the loopback interface a planted early return saves
+/// The limit for differences between medians, in microseconds. The guarantee is 50 µs. On the loopback interface a planted early return saves
 /// about that much, and it must be found.
 const LIMIT_US: f64 = 20.0;
 const KINDS: [&str; 4] = ["unknown", "blocks the viewer", "blocked by the viewer", "not a contact"];
@@ -148,13 +145,7 @@ fn measured(title: &str, viewer: &Client, subjects: &[Vec<Client>], samples: usi
     held
 }
 
-#[tokio::main]
-async fn main() -> ExitCode {
-    let mut args = env::args().skip(1);
-    use_program(Path::new(&args.next().expect("the path of the rollcall binary")));
-    let samples = args.next().map_or(SAMPLES, |n| n.parse().expect("a number of samples"));
-
-    let budget = args.next().unwrap_or_else(|| "1GiB".into());
+pub(crate) async fn run(samples: usize, budget: String) -> ExitCode {
     // The rate limits are off, since the viewer asks as fast as one connection can.
     let server = Server::launch()
         .set("limits.user_requests_per_s", 0)

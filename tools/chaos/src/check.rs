@@ -1,24 +1,19 @@
-//! Judges a saved history again: `cargo run -p rollcall-tests -F tools --example judge -- FILE`.
+//! Checks a saved history again: `just chaos check FILE`.
 //!
-//! Exits with 0 if every promise holds, 1 if one is broken, 3 if the run proves nothing, and 2 if the file cannot be read.
-#![allow(clippy::print_stdout, reason = "this tool prints a report")]
+//! Exits with 0 if every guarantee holds, 1 if one is broken, 3 if the run proves nothing, and 2 if the file cannot be read.
 
-use rollcall_tests::{history::History, invariants::judge};
-use std::{env, path::Path, process::ExitCode};
+use rollcall_tests::{history::History, invariants::check};
+use std::{path::Path, process::ExitCode};
 
-fn main() -> ExitCode {
-    let Some(file) = env::args().nth(1) else {
-        eprintln!("usage: judge FILE");
-        return ExitCode::from(2);
-    };
-    match History::kept(Path::new(&file)) {
+pub(crate) fn run(file: &Path) -> ExitCode {
+    match History::kept(file) {
         Ok(history) => {
-            let judgement = judge(&history);
-            println!("{} records\n{judgement}", history.len());
-            judgement.exit_code()
+            let summary = check(&history);
+            println!("{} records\n{summary}", history.len());
+            summary.exit_code()
         }
         Err(error) => {
-            eprintln!("{file}: {error}");
+            eprintln!("{}: {error}", file.display());
             ExitCode::from(2)
         }
     }

@@ -1,26 +1,25 @@
 //! Converts a large data directory of an earlier release to packed rows, with `kill -9` and power cuts during the conversion.
 //!
-//! `cargo run --release -p rollcall-tests -F tools --example conversion -- target/release/rollcall PREVIOUS_PROGRAM [USERS]`
+//! `just chaos conversion PREVIOUS_PROGRAM [USERS]`
 //!
 //! The earlier binary stores the users. Afterward, every response about them must be the same as before. It needs root and a loop device.
-#![allow(clippy::expect_used, clippy::print_stdout, reason = "a check prints its progress and panics on failure")]
 
 #[allow(unused, clippy::unwrap_used, reason = "shared with the cluster's tests, which use all of it")]
-#[path = "../../cluster/tests/volume.rs"]
+#[path = "../../../cluster/tests/volume.rs"]
 mod volume;
 
 use futures::{StreamExt, stream};
-use rollcall_tests::{Client, Server, eventually_within, use_program};
+use rollcall_tests::{Client, Server, eventually_within};
 use serde_json::json;
 use std::{
-    env, fs,
+    fs,
     hash::{DefaultHasher, Hash, Hasher},
     path::PathBuf,
     time::{Duration, Instant},
 };
 use volume::Volume;
 
-const USERS: usize = 100_000;
+pub(crate) const USERS: usize = 100_000;
 const PARTITIONS: usize = 8;
 /// Each interruption comes after one more partition is converted.
 const POWER_CUTS: [bool; 4] = [false, true, false, true];
@@ -62,13 +61,8 @@ fn converted(server: &Server) -> usize {
     server.output().to_string().matches("converted the partition").count()
 }
 
-#[tokio::main]
-async fn main() {
-    let mut args = env::args().skip(1);
-    let mut program = || fs::canonicalize(args.next().expect("the paths of both binaries")).expect("a binary");
-    let (current, previous): (PathBuf, PathBuf) = (program(), program());
-    let users = args.next().map_or(USERS, |n| n.parse().expect("a number of users"));
-    use_program(&current);
+pub(crate) async fn run(previous: PathBuf, users: usize) {
+    let current = rollcall_tests::program().to_owned();
     let volume = Volume::with_bytes(VOLUME_BYTES).expect("a volume");
     let mut launch = Server::launch().set("cluster.partitions", PARTITIONS).set("limits.compaction_s", 0);
     launch.program = Some(previous);

@@ -1,16 +1,15 @@
 //! Upgrades a stopped cluster of release 0.1.0, and interrupts each migration: with `kill -9`, a power cut and a full disk.
 //!
-//! `cargo run --release -p rollcall-tests -F tools --example migration -- target/release/rollcall PREVIOUS_BINARY [USERS]`
+//! `just chaos migration PREVIOUS_BINARY [USERS]`
 //!
 //! It needs root. Each user has a session and 44 contacts. Fails unless every user's presence and contacts are the same afterward.
 
-#![allow(clippy::expect_used, clippy::print_stdout, reason = "a test prints its results and panics on failure")]
-
+use crate::harness::Volumes;
 use futures::{StreamExt as _, stream};
-use rollcall_tests::{Place, ProcessCluster, chaos::Volumes, eventually_within, program, use_program};
+use rollcall_tests::{Place, ProcessCluster, eventually_within, program};
 use serde_json::Value;
 use std::{
-    env, fs,
+    fs,
     path::{Path, PathBuf},
     process::Command,
     time::Duration,
@@ -65,13 +64,7 @@ async fn partly_copied(data: &Path) {
     eventually_within(WAIT_MAX, "a part is copied", has_two).await;
 }
 
-#[tokio::main]
-async fn main() {
-    let mut args = env::args().skip(1);
-    use_program(Path::new(&args.next().expect("the path of the rollcall binary")));
-    let previous =
-        fs::canonicalize(args.next().expect("the path of the previous binary")).expect("the previous binary");
-    let count: usize = args.next().map_or(100_000, |n| n.parse().expect("a number of users"));
+pub(crate) async fn run(previous: PathBuf, count: usize) {
     let volumes = Volumes::new(3, count).expect("loop devices");
     let places = (0..3).map(|at| Place { data: Some(volumes.data(at)), ..Place::here() }).collect();
     let plan = ProcessCluster::plan(3).on(places).set("presence.session_ttl_ms", 86_400_000);

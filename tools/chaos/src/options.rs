@@ -1,15 +1,13 @@
 //! The command line options of a chaos run. Their comments are the text of `--help`.
 
+use crate::harness::{ChaosPlan, FaultKind};
 use clap::{CommandFactory as _, Parser, error::ErrorKind};
-use rollcall_tests::chaos::{ChaosPlan, FaultKind};
 use std::{fs, path::PathBuf, time::Duration};
 
 /// Injects faults into a cluster of real processes, and checks the recorded history against the invariants.
 #[derive(Debug, Parser)]
 #[command(after_help = kinds())]
 pub(crate) struct Options {
-    /// The path of the `rollcall` binary.
-    pub(crate) program: PathBuf,
     /// The number of nodes.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(3..=7))]
     nodes: u8,
@@ -26,7 +24,7 @@ pub(crate) struct Options {
     #[arg(long, default_value = "all", value_parser = list)]
     faults: Kinds,
     /// An earlier build: the cluster starts with it, and every `rolling-restart` changes to the other build.
-    #[arg(long, value_name = "PROGRAM", value_parser = there)]
+    #[arg(long, value_name = "PROGRAM", value_parser = existing_file)]
     previous: Option<PathBuf>,
     /// Lets two faults overlap.
     #[arg(long)]
@@ -66,7 +64,7 @@ fn list(words: &str) -> Result<Kinds, String> {
 }
 
 /// The absolute path of an existing file. Nodes run in other directories, so a relative path would not work.
-fn there(word: &str) -> Result<PathBuf, String> {
+pub(crate) fn existing_file(word: &str) -> Result<PathBuf, String> {
     fs::canonicalize(word).map_err(|why| why.to_string())
 }
 
@@ -76,14 +74,12 @@ fn kinds() -> String {
 }
 
 impl Options {
-    /// Reads the options. Exits with a message if they contradict each other.
-    pub(crate) fn read() -> Self {
-        let options = Self::parse();
-        if options.previous.is_some() && !options.faults.0.contains(&FaultKind::RollingRestart) {
+    /// Exits with a message if the options contradict each other.
+    pub(crate) fn validate(&self) {
+        if self.previous.is_some() && !self.faults.0.contains(&FaultKind::RollingRestart) {
             let why = "--previous needs the fault rolling-restart: no node would ever run the binary under test";
             Self::command().error(ErrorKind::ArgumentConflict, why).exit();
         }
-        options
     }
 
     /// The plan for these options. Without a seed, it takes one from the clock.

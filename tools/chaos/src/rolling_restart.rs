@@ -1,11 +1,10 @@
 //! A rolling restart under load: each node in turn is stopped with SIGTERM and started again. Measures how long any user's requests failed.
 //! Nothing may be lost or shown wrongly.
 //!
-//! `cargo run --release -p rollcall-tests -F tools --example rolling -- target/release/rollcall [ROUNDS]`
-#![allow(clippy::expect_used, clippy::print_stdout, reason = "a benchmark prints its results and panics on failure")]
+//! `just chaos rolling-restart [ROUNDS]`
 
-use rollcall_tests::{FORMING_MAX, Load, LoadPlan, ProcessCluster, Roll, use_program};
-use std::{env, path::Path, time::Duration};
+use rollcall_tests::{FORMING_MAX, Load, LoadPlan, ProcessCluster, Roll};
+use std::time::Duration;
 
 /// How many users there are.
 const USERS: usize = 60;
@@ -16,11 +15,7 @@ const HISTORY: usize = 100_000;
 /// How many writes are acknowledged before each restart, and after the last one.
 const BETWEEN: usize = USERS * 20;
 
-#[tokio::main]
-async fn main() {
-    let mut args = env::args().skip(1);
-    use_program(Path::new(&args.next().expect("the path of the rollcall binary")));
-    let rounds: usize = args.next().map_or(2, |n| n.parse().expect("a number of rounds"));
+pub(crate) async fn run(rounds: usize) {
     let mut cluster =
         ProcessCluster::plan(3).set("cluster.partitions", 32).set("limits.history_entries", HISTORY).start().await;
     let load = Load::begin(Roll::of(&cluster), LoadPlan { users: USERS, pace: PACE, ..LoadPlan::default() }).await;

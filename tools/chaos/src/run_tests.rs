@@ -3,22 +3,18 @@
 //!
 //! Faults that the host cannot inject are printed as not run. `docs/fault-testing.md` describes longer runs.
 
-#![allow(clippy::expect_used, clippy::print_stdout, reason = "a test fails by panicking, and prints what it measured")]
-
+use crate::harness::{ChaosPlan, FaultKind, run};
 use rollcall_testkit::skip::not_run;
-use rollcall_tests::{
-    chaos::{ChaosPlan, FaultKind, run},
-    invariants::Finding,
-};
+use rollcall_tests::invariants::Finding;
 use std::{env, process, time::Duration};
 
 /// The last three kinds need root and are not run without it. The others need only processes.
 const KINDS: &str = "kill,kill-all,pause-lease,rolling-restart,wiped,slow-readers,cut-minority,full-disk,power-cut-all";
 
-/// This promise cannot be judged if every process was restarted, since there are no earlier samples to compare with. `judged.rs` tests it.
+/// This guarantee cannot be checked if every process was restarted, since there are no earlier samples to compare with. `checked.rs` tests it.
 const RESOURCES: &str = "memory, file descriptors and actors are released";
 
-/// Performs a run and prints its report. Every promise must hold, and each except those in `untried` must have been tested. Up to `beyond`
+/// Performs a run and prints its report. Every guarantee must hold, and each except those in `untried` must have been tested. Up to `beyond`
 /// kinds of faults may be missing because the host cannot inject them.
 async fn must_hold(plan: ChaosPlan, faults: usize, beyond: usize, untried: &[&str]) {
     let report = run(&plan).await;
@@ -37,13 +33,13 @@ async fn must_hold(plan: ChaosPlan, faults: usize, beyond: usize, untried: &[&st
         report.history.keep(&kept).expect("a file");
         panic!("kept as {}\n{report}", kept.display());
     }
-    let never = report.judgement.verdicts.iter().filter(|verdict| verdict.judged == 0).map(|verdict| verdict.promise);
-    let never: Vec<&str> = never.filter(|promise| cannot == 0 && !untried.contains(promise)).collect();
+    let never = report.summary.verdicts.iter().filter(|verdict| verdict.checked == 0).map(|verdict| verdict.guarantee);
+    let never: Vec<&str> = never.filter(|guarantee| cannot == 0 && !untried.contains(guarantee)).collect();
     assert!(never.is_empty(), "never tried: {never:?}\n{report}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nine_kinds_of_faults_on_three_processes_break_no_promise() {
+async fn nine_kinds_of_faults_on_three_processes_break_no_guarantee() {
     let plan = ChaosPlan {
         kinds: FaultKind::list(KINDS).expect("kinds"),
         passes: Some(1),

@@ -1,6 +1,6 @@
 //! Measures what slow readers cost the fast ones.
 //!
-//! `cargo run --release -p rollcall-tests -F tools --example slow_readers`
+//! `just chaos slow-readers`
 //!
 //! There is one server process. A group of users makes 200 changes a second, each of over 2 KiB, and each user has fast readers. The second
 //! phase adds [`SLOW`] sockets with tiny receive buffers that watch all these users and read one byte a second, and one socket that reads
@@ -11,10 +11,9 @@
 //! - A slow reader costs more than [`SLOW_MAX_KIB`].
 //! - A slow reader that continues to read does not get the latest state of every user.
 //! - The socket that has read nothing for 30 s is not closed with the reason `slow`.
-#![allow(clippy::expect_used, clippy::print_stdout, reason = "a benchmark prints its results and panics on failure")]
 
 use futures::future::join_all;
-use rollcall_tests::{ChangeRound, DEADLINE, ReaderGroup, Server, Socket, Speed, resident_kib, slow_way};
+use rollcall_tests::{ChangeRound, DEADLINE, ReaderGroup, Server, Socket, Speed, resident_kib, throttled_proxy};
 use serde_json::{Value, json};
 use std::{
     process::ExitCode,
@@ -48,7 +47,7 @@ const SILENT_FOR: Duration = Duration::from_secs(36);
 /// A reader that watches `stars` through a proxy with this speed.
 async fn reader(server: &Server, number: usize, stars: &[&str], speed: watch::Receiver<Speed>) -> Socket {
     let client = server.client(&format!("slow-{number}"), "user");
-    let way = slow_way(server.address.clone(), speed).await;
+    let way = throttled_proxy(server.address.clone(), speed).await;
     let mut socket = Socket::connect(&way, &client.token, "session=false&watch=none").await;
     socket.watch(json!(stars)).await;
     socket
@@ -76,8 +75,7 @@ fn tell(name: &str, audience: &ReaderGroup, server: &Server, round: &ChangeRound
     round.refused + round.late + ends.len() == 0 && round.lost * 100 < round.due
 }
 
-#[tokio::main]
-async fn main() -> ExitCode {
+pub(crate) async fn run() -> ExitCode {
     let server = Server::launch().set("presence.visibility", "everyone").start();
     let mut audience = ReaderGroup::gather(&server, STARS, READERS).await;
     println!("{} fast readers of {STARS} users", STARS * READERS);

@@ -1,14 +1,13 @@
 //! Six nodes in three zones. Kills both nodes of a zone at once under load, one zone after the other, and measures how long each user waits
 //! for the first acknowledged write.
 //!
-//! `cargo run --release -p rollcall-tests -F tools --example zones -- target/release/rollcall`
+//! `just chaos zones`
 //!
 //! The program prints a line for each zone. It fails if somebody waited too long, an acknowledged write was lost or a connected user was
 //! shown offline.
-#![allow(clippy::expect_used, clippy::print_stdout, reason = "a benchmark prints its results and panics on failure")]
 
-use rollcall_tests::{FORMING_MAX, Load, LoadPlan, ProcessCluster, Roll, StatusAnswer, use_program};
-use std::{collections::BTreeSet, env, path::Path, time::Duration};
+use rollcall_tests::{FORMING_MAX, Load, LoadPlan, ProcessCluster, Roll, StatusAnswer};
+use std::{collections::BTreeSet, time::Duration};
 
 const ZONES: [&str; 3] = ["north", "south", "west"];
 const NODES: usize = 6;
@@ -37,9 +36,7 @@ async fn until_spread(cluster: &ProcessCluster) {
     StatusAnswer::until(&cluster.admin(0), FORMING_MAX * 2, what, |status| is_spread(status, &names)).await;
 }
 
-#[tokio::main]
-async fn main() {
-    use_program(Path::new(&env::args().nth(1).expect("the path of the rollcall binary")));
+pub(crate) async fn run() {
     let plan = ProcessCluster::plan(NODES).set("cluster.partitions", 32).set("limits.history_entries", HISTORY);
     let mut cluster = plan.prepare().await;
     for at in 0..NODES {

@@ -34,7 +34,7 @@ impl Variant<'_> {
     /// The options that select it.
     fn arguments(&self) -> Vec<&str> {
         let scope = (self.scope == Scope::WholeNodes).then_some("--whole-nodes");
-        scope.into_iter().chain(self.bug.into_iter().flat_map(|bug| ["--plant", bug])).collect()
+        scope.into_iter().chain(self.bug.into_iter().flat_map(|bug| ["--inject-bug", bug])).collect()
     }
 }
 
@@ -57,8 +57,8 @@ pub(crate) struct Batch {
 /// # Errors
 /// If the file cannot be read, or a line does not begin with a number.
 pub(crate) fn regression_seeds(scope: Scope) -> io::Result<Vec<u64>> {
-    let file = if scope == Scope::WholeNodes { "nodes/kept_seeds.txt" } else { "kept_seeds.txt" };
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/simulation").join(file);
+    let file = if scope == Scope::WholeNodes { "whole-nodes.txt" } else { "consensus.txt" };
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("seeds").join(file);
     let text = std::fs::read_to_string(&path)?;
     let lines = text.lines().filter(|line| !line.starts_with('#') && !line.trim().is_empty());
     let number = |line: &str| line.split_whitespace().next().and_then(|word| word.parse().ok());
@@ -77,7 +77,7 @@ pub(crate) fn seed_base() -> u64 {
 /// The command that repeats one seed.
 pub(crate) fn replay_command(seed: u64, variant: Variant<'_>) -> String {
     let options: String = variant.arguments().iter().map(|word| format!(" {word}")).collect();
-    format!("cargo test -p rollcall-testkit --test simulation -- --seed {seed} --verbose{options}")
+    format!("cargo test --workspace --bin simulation -- --seed {seed} --verbose{options}")
 }
 
 /// Runs each of `seeds` with the executable at `executable`, until `enough` of them have failed.

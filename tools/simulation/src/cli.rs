@@ -50,7 +50,7 @@ fn args() -> Result<Args, String> {
             "--seeds" => args.seeds = Some(number(value()?)?),
             "--from" => args.from = Some(number(value()?)?),
             "--seed" => args.seed = Some(number(value()?)?),
-            "--plant" => args.bug = Some(value()?),
+            "--inject-bug" => args.bug = Some(value()?),
             "--here" => args.here = Some(value()?.into()),
             "--whole-nodes" => args.scope = Scope::WholeNodes,
             "--gateways" => (args.scope, args.gateways) = (Scope::WholeNodes, true),
@@ -143,12 +143,12 @@ const QUICK_TESTS: &[Test] = &[
 
 /// The tests of `cargo test-extended`, which sets the environment variable `EXTENDED_TESTS`.
 const TESTS: &[Test] = &[
-    ("kept_and_fresh_seeds_break_no_promise", false, || run_seeds(&Args::default())),
+    ("kept_and_fresh_seeds_break_no_guarantee", false, || run_seeds(&Args::default())),
     ("a_seed_gives_the_same_run_in_another_process", false, || is_deterministic(seed_base(), Scope::Consensus)),
-    ("every_planted_fault_is_caught", true, || bugs::are_caught(Scope::Consensus)),
+    ("every_injected_bug_is_caught", true, || bugs::are_caught(Scope::Consensus)),
     ("whole_nodes_violate_no_invariant", false, || run_seeds(&Args { scope: Scope::WholeNodes, ..Args::default() })),
     ("whole_nodes_give_the_same_run_in_another_process", false, || is_deterministic(seed_base(), Scope::WholeNodes)),
-    ("whole_nodes_expose_every_planted_fault", true, || bugs::are_caught(Scope::WholeNodes)),
+    ("whole_nodes_expose_every_injected_bug", true, || bugs::are_caught(Scope::WholeNodes)),
 ];
 
 /// Runs the seeds that the command line selects, or else the tests. Their output has the form of cargo's own tests.

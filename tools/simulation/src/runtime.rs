@@ -92,13 +92,13 @@ impl BlockingTurn {
 /// Replaces the function of the same name in the C library. The standard library and the crate `getrandom` call it.
 ///
 /// # Safety
-/// `buffer` must be valid for writing `length` bytes, as the caller of the C function promises.
+/// `buffer` must be valid for writing `length` bytes, as the caller of the C function guarantees.
 #[cfg(target_os = "linux")]
 #[allow(unsafe_code, reason = "the standard library offers no other way to seed its hash maps")]
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(buffer: *mut u8, length: usize, _flags: u32) -> isize {
     for at in 0..length {
-        // SAFETY: `at` is below the length that the caller promises.
+        // SAFETY: `at` is below the length that the caller guarantees.
         unsafe { buffer.add(at).write(split_mix(SYSTEM.fetch_add(0x9e37_79b9_7f4a_7c15, Ordering::SeqCst)) as u8) };
     }
     length as isize
@@ -114,7 +114,7 @@ fn split_mix(mut z: u64) -> u64 {
 /// Replaces the function of the same name in the C library. Threads other than that of a run get the real time.
 ///
 /// # Safety
-/// `time` must be valid for writing, as the caller of the C function promises.
+/// `time` must be valid for writing, as the caller of the C function guarantees.
 #[cfg(target_os = "linux")]
 #[allow(unsafe_code, reason = "the standard library offers no other way to control its clocks")]
 #[unsafe(no_mangle)]
@@ -124,7 +124,7 @@ unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, time: *mut libc::time
         return unsafe { libc::syscall(libc::SYS_clock_gettime, clock, time) } as libc::c_int;
     };
     let now = Duration::from_millis(super::world::EPOCH_MS) + elapsed;
-    // SAFETY: the caller promises that `time` is valid.
+    // SAFETY: the caller guarantees that `time` is valid.
     unsafe { time.write(libc::timespec { tv_sec: now.as_secs() as _, tv_nsec: now.subsec_nanos().into() }) };
     0
 }

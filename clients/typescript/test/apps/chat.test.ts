@@ -1,7 +1,7 @@
 // Tests the backend of the chat example against a real server.
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { startChat, type Example } from './support/example.js';
-import { Server, someone } from './support/server.js';
+import { startChat, type Example } from '../support/example.js';
+import { Server, someone } from '../support/server.js';
 
 let server: Server;
 let chat: Example;

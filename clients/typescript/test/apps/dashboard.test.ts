@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { chromium, type Browser, type Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
-import { Cluster } from './support/cluster.js';
+import { Cluster } from '../support/cluster.js';
 
 const executablePath = process.env.CHROMIUM;
 const binary = process.env.ROLLCALL ?? '';

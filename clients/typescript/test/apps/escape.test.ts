@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import * as client from '../src/index.js';
-import * as sdk from '../src/server/index.js';
+import * as client from '../../src/index.js';
+import * as sdk from '../../src/server/index.js';
 
 test.each([client, sdk])('group names are escaped bytewise', ({ escapeGroup }) => {
   const ids = ['/Back End', 'aZ9._@+-|=', '~:%*\n', 'é😀'].map(escapeGroup);

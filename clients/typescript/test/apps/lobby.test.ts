@@ -1,10 +1,10 @@
 // Tests the lobby example in a real browser. CHROMIUM is the browser's path. Without it, the test is skipped.
 import { chromium, type Page } from 'playwright-core';
 import { expect, onTestFinished, test } from 'vitest';
-import { accessibilityViolations } from './support/accessibility.js';
-import { startExample } from './support/example.js';
-import { until } from './support/scripted.js';
-import { Server } from './support/server.js';
+import { accessibilityViolations } from '../support/accessibility.js';
+import { startExample } from '../support/example.js';
+import { until } from '../support/scripted.js';
+import { Server } from '../support/server.js';
 
 const executablePath = process.env.CHROMIUM ?? '';
 const shown = (page: Page, user: string) => until(() => page.locator(`[data-user="${user}"] span`).textContent());

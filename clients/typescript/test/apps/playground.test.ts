@@ -7,9 +7,9 @@ import type { AddressInfo } from 'node:net';
 import { promisify } from 'node:util';
 import { chromium, type Browser, type Locator, type Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { accessibilityViolations } from './support/accessibility.js';
-import { Cluster } from './support/cluster.js';
-import { Server } from './support/server.js';
+import { accessibilityViolations } from '../support/accessibility.js';
+import { Cluster } from '../support/cluster.js';
+import { Server } from '../support/server.js';
 
 const executablePath = process.env.CHROMIUM;
 const WAIT_MS = 60_000;

@@ -6,7 +6,7 @@ import { compile } from 'svelte/compiler';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { compileScript, parse } from 'vue/compiler-sfc';
 import WebSocket from 'ws';
-import { Server, someone } from './support/server.js';
+import { Server, someone } from '../support/server.js';
 
 const guide = await readFile('../../docs/guides/web-app.md', 'utf8');
 const server = await Server.start({ ROLLCALL_CLUSTER__PARTITIONS: '4' });

@@ -3,9 +3,9 @@
 import { chromium, type Browser, type BrowserContext, type Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import WebSocket from 'ws';
-import { connect } from '../src/index.js';
-import { accessibilityViolations } from './support/accessibility.js';
-import { startWorkspace, type Workspace } from './support/workspace.js';
+import { connect } from '../../src/index.js';
+import { accessibilityViolations } from '../support/accessibility.js';
+import { startWorkspace, type Workspace } from '../support/workspace.js';
 
 const executablePath = process.env.CHROMIUM;
 const until = (condition: () => unknown) => expect.poll(condition, { timeout: 40_000, interval: 50 });

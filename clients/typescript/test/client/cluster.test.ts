@@ -2,10 +2,10 @@
 import { readFile } from 'node:fs/promises';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import WebSocket from 'ws';
-import { connect, type Rollcall } from '../src/index.js';
-import { record } from './support/client.js';
-import { Cluster } from './support/cluster.js';
-import { mint } from './support/server.js';
+import { connect, type Rollcall } from '../../src/index.js';
+import { record } from '../support/client.js';
+import { Cluster } from '../support/cluster.js';
+import { mint } from '../support/server.js';
 
 const until = (condition: () => unknown) => expect.poll(condition, { timeout: 40_000, interval: 20 });
 let cluster: Cluster;

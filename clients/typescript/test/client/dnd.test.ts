@@ -1,8 +1,8 @@
 // How the client follows do not disturb over time. The conformance suite covers the calls and the frames.
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import type { FetchLike } from '../src/index.js';
-import { connected, pass, soon } from './support/client.js';
-import { Mock } from './support/mock.js';
+import type { FetchLike } from '../../src/index.js';
+import { connected, pass, soon } from '../support/client.js';
+import { Mock } from '../support/mock.js';
 
 const MINUTE = 60_000;
 const OFF = { active: false, until: null, snooze_until: null, schedule: null };

@@ -1,7 +1,7 @@
 // Tests how the client detects a node that does not respond, and what it shows meanwhile.
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { connected, pass, soon } from './support/client.js';
-import { Mock, presence } from './support/mock.js';
+import { connected, pass, soon } from '../support/client.js';
+import { Mock, presence } from '../support/mock.js';
 
 const GRACE_MS = 15_000;
 const url = ['http://one.test', 'http://two.test'];

@@ -1,9 +1,9 @@
 // Tests groups with the real server.
 import { afterAll, afterEach, expect, test, vi } from 'vitest';
 import WebSocket from 'ws';
-import { connect, type Group, type Rollcall } from '../src/index.js';
-import { record } from './support/client.js';
-import { Server, someone } from './support/server.js';
+import { connect, type Group, type Rollcall } from '../../src/index.js';
+import { record } from '../support/client.js';
+import { Server, someone } from '../support/server.js';
 
 const ROSTER_LIMIT = 600;
 const server = await Server.start({

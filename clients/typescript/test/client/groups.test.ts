@@ -1,9 +1,9 @@
 // Tests groups against the mock server.
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { computed, ref } from 'vue';
-import type { Group, Options } from '../src/index.js';
-import { connected, pass, soon, tokenFor } from './support/client.js';
-import { Mock, presence } from './support/mock.js';
+import type { Group, Options } from '../../src/index.js';
+import { connected, pass, soon, tokenFor } from '../support/client.js';
+import { Mock, presence } from '../support/mock.js';
 
 let server: Mock;
 

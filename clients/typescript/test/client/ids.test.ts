@@ -1,6 +1,6 @@
 // Numeric IDs, in the client and the test server.
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { TestServer } from '../src/testing/index.js';
+import { TestServer } from '../../src/testing/index.js';
 
 async function start() {
   const server = new TestServer({ user: 0 });

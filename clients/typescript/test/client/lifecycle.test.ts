@@ -4,9 +4,9 @@ import { createServer, type Server as WebServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import WebSocket from 'ws';
-import { connect, type Rollcall } from '../src/index.js';
-import { startChromium, type Chromium, type Tab } from './support/chromium.js';
-import { Server, someone } from './support/server.js';
+import { connect, type Rollcall } from '../../src/index.js';
+import { startChromium, type Chromium, type Tab } from '../support/chromium.js';
+import { Server, someone } from '../support/server.js';
 
 const executablePath = process.env.CHROMIUM;
 const until = (condition: () => unknown) => expect.poll(condition, { timeout: 40_000, interval: 50 });

@@ -1,10 +1,10 @@
 // Released watches stay open for a moment.
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import WebSocket from 'ws';
-import { connect } from '../src/index.js';
-import { connected, LINGER_MS, pass, record, soon } from './support/client.js';
-import { Mock } from './support/mock.js';
-import { Server } from './support/server.js';
+import { connect } from '../../src/index.js';
+import { connected, LINGER_MS, pass, record, soon } from '../support/client.js';
+import { Mock } from '../support/mock.js';
+import { Server } from '../support/server.js';
 
 afterEach(() => {
   vi.useRealTimers();

@@ -4,7 +4,7 @@ import { createServer, type Server as WebServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { chromium, type Browser, type Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { Server } from './support/server.js';
+import { Server } from '../support/server.js';
 
 const executablePath = process.env.CHROMIUM;
 const FRIENDS = 2_000;

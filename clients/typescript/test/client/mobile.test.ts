@@ -1,11 +1,11 @@
 // Long ping intervals, suspension and React Native, on a fake clock.
 import { EventEmitter } from 'node:events';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { endpointUrl } from '../src/address.js';
-import { claimsOf } from '../src/identity.js';
-import type { AppStateLike, NetInfoLike } from '../src/index.js';
-import { connected, pass, soon } from './support/client.js';
-import { Mock, presence } from './support/mock.js';
+import { endpointUrl } from '../../src/address.js';
+import { claimsOf } from '../../src/identity.js';
+import type { AppStateLike, NetInfoLike } from '../../src/index.js';
+import { connected, pass, soon } from '../support/client.js';
+import { Mock, presence } from '../support/mock.js';
 
 const HOUR = 3_600_000;
 let server: Mock;

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { Rollcall } from '../src/index.js';
-import { connected, LINGER_MS, pass, soon, tokenFor } from './support/client.js';
-import { Mock, presence } from './support/mock.js';
+import { Rollcall } from '../../src/index.js';
+import { connected, LINGER_MS, pass, soon, tokenFor } from '../support/client.js';
+import { Mock, presence } from '../support/mock.js';
 
 let server: Mock;
 

@@ -1,8 +1,8 @@
 // Tests what a reconnect does to rooms, and to the names and typing indicators in them.
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { trackTyping, type Options } from '../src/index.js';
-import { connected, pass, soon, tokenFor } from './support/client.js';
-import { Mock } from './support/mock.js';
+import { trackTyping, type Options } from '../../src/index.js';
+import { connected, pass, soon, tokenFor } from '../support/client.js';
+import { Mock } from '../support/mock.js';
 
 let server: Mock;
 

@@ -1,8 +1,8 @@
 // Tests the profiles of strangers in rooms against a real server.
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import WebSocket from 'ws';
-import { connect, type Options } from '../src/index.js';
-import { Server } from './support/server.js';
+import { connect, type Options } from '../../src/index.js';
+import { Server } from '../support/server.js';
 
 const server = await Server.start({ ROLLCALL_CLUSTER__PARTITIONS: '4', ROLLCALL_PRESENCE__ROOM_PROFILES: 'true' });
 afterAll(() => server.remove());

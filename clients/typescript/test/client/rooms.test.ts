@@ -1,8 +1,8 @@
 // Tests rooms and their tokens against the mock server.
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { TokenRequest } from '../src/index.js';
-import { connected, pass, soon, tokenFor } from './support/client.js';
-import { Mock } from './support/mock.js';
+import type { TokenRequest } from '../../src/index.js';
+import { connected, pass, soon, tokenFor } from '../support/client.js';
+import { Mock } from '../support/mock.js';
 
 let server: Mock;
 /** The rooms that the backend permits. */

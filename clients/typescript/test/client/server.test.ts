@@ -2,9 +2,9 @@
 import { afterAll, afterEach, expect, test, vi } from 'vitest';
 import { computed, isReactive, reactive, readonly, ref } from 'vue';
 import WebSocket from 'ws';
-import { connect, type Options, type Rollcall } from '../src/index.js';
-import { record } from './support/client.js';
-import { Server, someone } from './support/server.js';
+import { connect, type Options, type Rollcall } from '../../src/index.js';
+import { record } from '../support/client.js';
+import { Server, someone } from '../support/server.js';
 
 const server = await Server.start();
 const open: Rollcall[] = [];

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { connected, pass, soon } from './support/client.js';
-import { Mock } from './support/mock.js';
+import { connected, pass, soon } from '../support/client.js';
+import { Mock } from '../support/mock.js';
 
 let server: Mock;
 

@@ -1,9 +1,9 @@
 // Tokens that are another user's, cached, or too large for a proxy.
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import type { TokenRequest } from '../src/index.js';
-import { connected, pass, soon, tokenFor } from './support/client.js';
-import { Mock, presence } from './support/mock.js';
-import { mint } from './support/server.js';
+import type { TokenRequest } from '../../src/index.js';
+import { connected, pass, soon, tokenFor } from '../support/client.js';
+import { Mock, presence } from '../support/mock.js';
+import { mint } from '../support/server.js';
 
 let server: Mock;
 let claims: object;

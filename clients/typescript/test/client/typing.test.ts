@@ -1,10 +1,10 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { computed, reactive } from 'vue';
-import { connect, trackTyping, type Rollcall, type Room } from '../src/index.js';
-import { TestServer } from '../src/testing/index.js';
-import { connected, pass, soon } from './support/client.js';
-import { Mock } from './support/mock.js';
-import { mint } from './support/server.js';
+import { connect, trackTyping, type Rollcall, type Room } from '../../src/index.js';
+import { TestServer } from '../../src/testing/index.js';
+import { connected, pass, soon } from '../support/client.js';
+import { Mock } from '../support/mock.js';
+import { mint } from '../support/server.js';
 
 let server: TestServer;
 let rollcall: Rollcall;

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
-import * as client from '../src/index.js';
+import * as client from '../../src/index.js';
 
 const committed = readFileSync('../../api/assets/client/rollcall.js');
 

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import manifest from '../package.json' with { type: 'json' };
-import { install } from './support/package.js';
+import manifest from '../../package.json' with { type: 'json' };
+import { install } from '../support/package.js';
 
 const PAGES = [
   'README.md',

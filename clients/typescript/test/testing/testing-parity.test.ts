@@ -1,7 +1,7 @@
 // Runs the same scenarios against `TestServer` and the real server, so that they cannot drift apart.
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { Server } from './support/server.js';
-import { createWorld, until } from './support/worlds.js';
+import { Server } from '../support/server.js';
+import { createWorld, until } from '../support/worlds.js';
 
 const INVALID = { code: 'invalid_request' };
 const users = (list: readonly { user: string }[]) => list.map(({ user }) => user);

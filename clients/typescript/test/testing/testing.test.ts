@@ -1,8 +1,8 @@
 // Tests `rollcall-client/testing`.
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { connect, type Rollcall } from '../src/index.js';
-import { TestServer } from '../src/testing/index.js';
-import { pass, record, soon } from './support/client.js';
+import { connect, type Rollcall } from '../../src/index.js';
+import { TestServer } from '../../src/testing/index.js';
+import { pass, record, soon } from '../support/client.js';
 
 let server: TestServer;
 let rollcall: Rollcall;

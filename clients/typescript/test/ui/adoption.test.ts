@@ -1,10 +1,10 @@
 // @vitest-environment happy-dom
 // Tests what page scripts see when a provider's client passes from page to page. navigation.test.ts has the real frameworks.
 import { afterEach, assert, beforeEach, expect, test, vi } from 'vitest';
-import { defineElements } from '../src/elements/index.js';
-import { pass, record } from './support/client.js';
-import { Mock, presence } from './support/mock.js';
-import { mint } from './support/server.js';
+import { defineElements } from '../../src/elements/index.js';
+import { pass, record } from '../support/client.js';
+import { Mock, presence } from '../support/mock.js';
+import { mint } from '../support/server.js';
 
 const TOKEN_MS = 300;
 let server: Mock;

@@ -1,9 +1,9 @@
 // Tests the chat example in a real browser. CHROMIUM is its path. Without it, these tests are skipped.
 import { chromium, type Browser, type Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { accessibilityViolations } from './support/accessibility.js';
-import { startChat, type Example } from './support/example.js';
-import { Server, someone } from './support/server.js';
+import { accessibilityViolations } from '../support/accessibility.js';
+import { startChat, type Example } from '../support/example.js';
+import { Server, someone } from '../support/server.js';
 
 const executablePath = process.env.CHROMIUM;
 const until = (condition: () => unknown) => expect.poll(condition, { timeout: 40_000, interval: 50 });

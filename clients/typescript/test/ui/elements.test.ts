@@ -5,8 +5,8 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { chromium, type Browser, type Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { accessibilityViolations } from './support/accessibility.js';
-import { Server, someone } from './support/server.js';
+import { accessibilityViolations } from '../support/accessibility.js';
+import { Server, someone } from '../support/server.js';
 
 const executablePath = process.env.CHROMIUM ?? '';
 const until = (condition: () => unknown) => expect.poll(condition, { timeout: 40_000, interval: 50 });

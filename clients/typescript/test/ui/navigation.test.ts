@@ -1,11 +1,11 @@
 // Tests sign-in and navigation with real frameworks in Chromium. CHROMIUM is its path. Without it, these tests are skipped.
 // WALK_STEPS sets the total length of the random walks and adds more variants, and WALK_SEED selects other walks.
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { FRAMEWORKS, HelpDesk, type Variant } from './help-desk/app.js';
-import { DeskTab, eventually } from './help-desk/tab.js';
-import { Walk } from './help-desk/walk.js';
-import { startChromium, type Chromium } from './support/chromium.js';
-import { Server } from './support/server.js';
+import { FRAMEWORKS, HelpDesk, type Variant } from '../help-desk/app.js';
+import { DeskTab, eventually } from '../help-desk/tab.js';
+import { Walk } from '../help-desk/walk.js';
+import { startChromium, type Chromium } from '../support/chromium.js';
+import { Server } from '../support/server.js';
 
 const { CHROMIUM = '', WALK_STEPS, WALK_SEED = '1' } = process.env;
 const VARIANTS = WALK_STEPS

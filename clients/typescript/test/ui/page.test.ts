@@ -1,8 +1,8 @@
 // @vitest-environment happy-dom
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { trackTyping, type Rollcall } from '../src/index.js';
-import { connected, pass, soon, tokenFor } from './support/client.js';
-import { Mock } from './support/mock.js';
+import { trackTyping, type Rollcall } from '../../src/index.js';
+import { connected, pass, soon, tokenFor } from '../support/client.js';
+import { Mock } from '../support/mock.js';
 
 const MINUTE = 60_000;
 let server: Mock;

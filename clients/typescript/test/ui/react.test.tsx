@@ -3,7 +3,7 @@ import { act, Fragment, StrictMode, useEffect, useRef, type ReactNode } from 're
 import { createRoot, hydrateRoot, type Root } from 'react-dom/client';
 import { renderToString } from 'react-dom/server';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { Presence, TokenRequest } from '../src/index.js';
+import type { Presence, TokenRequest } from '../../src/index.js';
 import {
   RollcallProvider,
   useConnection,
@@ -14,10 +14,10 @@ import {
   useProfile,
   useRoom,
   useSessionMeta,
-} from '../src/react.js';
-import { connected, pass, tokenFor } from './support/client.js';
-import { Mock, presence } from './support/mock.js';
-import { mint } from './support/server.js';
+} from '../../src/react.js';
+import { connected, pass, tokenFor } from '../support/client.js';
+import { Mock, presence } from '../support/mock.js';
+import { mint } from '../support/server.js';
 
 let server: Mock;
 let root: Root | undefined;
@@ -266,7 +266,7 @@ test('a component renders again only when what it shows has changed', async () =
 });
 
 test('an app may bring a client of its own, and hooks need a provider', async () => {
-  const { Rollcall } = await import('../src/index.js');
+  const { Rollcall } = await import('../../src/index.js');
   const client = new Rollcall({ url: 'http://one.test', getToken: () => tokenFor(60), WebSocket: server.WebSocket });
   const State = () => useConnection();
   await show(

@@ -1,9 +1,9 @@
 // @vitest-environment happy-dom
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { Rollcall, RollcallError, type Options } from '../src/index.js';
-import { connected, pass, soon } from './support/client.js';
-import { Mock, presence } from './support/mock.js';
-import { mint } from './support/server.js';
+import { Rollcall, RollcallError, type Options } from '../../src/index.js';
+import { connected, pass, soon } from '../support/client.js';
+import { Mock, presence } from '../support/mock.js';
+import { mint } from '../support/server.js';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { Directory, type ResolveUsers } from '../src/ui/directory.js';
-import { colorOf } from '../src/ui/styles.js';
-import { pass, soon } from './support/client.js';
+import { Directory, type ResolveUsers } from '../../src/ui/directory.js';
+import { colorOf } from '../../src/ui/styles.js';
+import { pass, soon } from '../support/client.js';
 
 const ids = (count: number) => Array.from({ length: count }, (_, id) => String(id));
 

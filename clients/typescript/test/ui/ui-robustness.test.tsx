@@ -4,10 +4,10 @@ import { act, createElement, StrictMode, type FunctionComponent, type ReactNode 
 import { createRoot, type Root } from 'react-dom/client';
 import { renderToString } from 'react-dom/server';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { connect, type Rollcall } from '../src/index.js';
-import { RollcallProvider, useRoom } from '../src/react.js';
-import type { Presence as SdkPresence } from '../src/server/index.js';
-import { TestServer } from '../src/testing/index.js';
+import { connect, type Rollcall } from '../../src/index.js';
+import { RollcallProvider, useRoom } from '../../src/react.js';
+import type { Presence as SdkPresence } from '../../src/server/index.js';
+import { TestServer } from '../../src/testing/index.js';
 import {
   Avatar,
   AvatarStack,
@@ -17,8 +17,8 @@ import {
   StatusPicker,
   TypingIndicator,
   UserName,
-} from '../src/ui/index.js';
-import { pass } from './support/client.js';
+} from '../../src/ui/index.js';
+import { pass } from '../support/client.js';
 
 const HOUR_MS = 3_600_000;
 const fail = () => {

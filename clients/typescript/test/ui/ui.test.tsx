@@ -3,9 +3,9 @@ import { act, StrictMode, type ReactNode } from 'react';
 import { hydrateRoot, type Root } from 'react-dom/client';
 import { renderToString } from 'react-dom/server';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { connect, type Rollcall } from '../src/index.js';
-import { RollcallProvider, useGroup, usePresence, useProfile, useRoom, useTyping } from '../src/react.js';
-import { TestServer } from '../src/testing/index.js';
+import { connect, type Rollcall } from '../../src/index.js';
+import { RollcallProvider, useGroup, usePresence, useProfile, useRoom, useTyping } from '../../src/react.js';
+import { TestServer } from '../../src/testing/index.js';
 import {
   Avatar,
   AvatarStack,
@@ -16,8 +16,8 @@ import {
   TypingIndicator,
   UserName,
   type ResolveUsers,
-} from '../src/ui/index.js';
-import { pass } from './support/client.js';
+} from '../../src/ui/index.js';
+import { pass } from '../support/client.js';
 
 let server: TestServer;
 let rollcall: Rollcall;

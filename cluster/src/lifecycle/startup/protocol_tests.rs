@@ -1,4 +1,4 @@
-//! Starts beside a mock of an earlier release. `tests/tests/compat/previous_release.rs` does the same with the real binaries.
+//! Starts beside a mock of an earlier release. `tests/tests/end_to_end/compat/previous_release.rs` does the same with the real binaries.
 
 use super::*;
 use crate::{
@@ -88,7 +88,7 @@ fn stored_in(dir: &Path, fixture: &str) -> Options {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_changes_no_byte_until_the_running_cluster_has_reached_protocol_8() {
     let dir = tempfile::tempdir().unwrap();
-    let mut options = stored_in(dir.path(), "a34e145a/data");
+    let mut options = stored_in(dir.path(), "v5/data");
     let before = contents(dir.path());
     for (newest, in_effect) in [(5, Some(5)), (6, Some(6)), (7, Some(7)), (8, Some(7)), (8, None), (8, Some(8))] {
         let peers = Peers::bind(PeersOptions::new(options.peer_listen, options.cluster_keys.clone())).await.unwrap();
@@ -113,7 +113,7 @@ async fn a_node_changes_no_byte_until_the_running_cluster_has_reached_protocol_8
 
 #[test]
 fn the_members_are_read_from_either_layout_without_a_change() {
-    for (fixture, protocol) in [("a34e145a/cluster/n1", 5), ("a6b35156/cluster/n1", 6)] {
+    for (fixture, protocol) in [("v5/cluster/n1", 5), ("v6/cluster/n1", 6)] {
         let dir = tempfile::tempdir().unwrap();
         let (options, before) = (stored_in(dir.path(), fixture), contents(dir.path()));
         let stored = stored_placement(&options).unwrap();

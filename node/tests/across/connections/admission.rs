@@ -1,10 +1,12 @@
 //! Admission with a lost partition, with clients that give up, and with clients that have no token.
 
-use super::{
-    client::{Client, Services},
-    stage::{PARTITIONS, Stage},
+use crate::{
+    across::{
+        client::{Client, Services},
+        stage::{PARTITIONS, Stage},
+    },
+    single_home::until,
 };
-use crate::single_home::until;
 use rollcall_api::service::{Caller, prelude::*};
 use rollcall_presence::partition_of;
 use std::sync::atomic::Ordering;

@@ -1,11 +1,13 @@
 //! A session ends once, with the right reason, and only when its client is gone: with dead nodes, resumed sessions, forgotten connections
 //! and homes that move.
 
-use super::{
-    client::{Client, Services},
-    stage::{PARTITIONS, Stage},
+use crate::{
+    across::{
+        client::{Client, Services},
+        stage::{PARTITIONS, Stage},
+    },
+    single_home::until,
 };
-use crate::single_home::until;
 use rollcall_api::service::{Caller, Disconnect, GoodbyeReason, prelude::*};
 use rollcall_node::{
     base::limits::PAUSE_THRESHOLD_MS,
@@ -269,7 +271,11 @@ async fn replicas_know_when_sessions_were_last_heard() {
         .node
         .homes
         .peers()
-        .request(&stage.nodes[1].instance.node, &rollcall_node::wire::peer::PeerRequest::Report, super::stage::DEADLINE)
+        .request(
+            &stage.nodes[1].instance.node,
+            &rollcall_node::wire::peer::PeerRequest::Report,
+            crate::across::stage::DEADLINE,
+        )
         .await
         .unwrap();
     stage.make_home(partition, 1);
@@ -297,7 +303,7 @@ async fn until_seen(home: &HomePartition, user: &UserId) {
             tokio::time::sleep(std::time::Duration::from_millis(1)).await;
         }
     };
-    tokio::time::timeout(super::stage::DEADLINE, known).await.unwrap();
+    tokio::time::timeout(crate::across::stage::DEADLINE, known).await.unwrap();
 }
 
 fn http(session: &SessionId) -> Intent {

@@ -1,10 +1,10 @@
 //! Connections that open at the same time take one request for each partition.
 
-use super::{
+use crate::across::{
     batching::user_in,
     client::{Client, Services},
     links::Sent,
-    room_fencing::gateway,
+    rooms::fencing::gateway,
     stage::{DEADLINE, Stage},
 };
 use futures::{future::join_all, poll};

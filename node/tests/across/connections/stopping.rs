@@ -1,6 +1,6 @@
 //! A stopping node sends its clients to other nodes in batches.
 
-use super::stage::{DEADLINE, node_name};
+use crate::across::stage::{DEADLINE, node_name};
 use rollcall_api::service::{ConnectRequest, Connection, Delivery, GoodbyeReason, GroupScope, prelude::*};
 use rollcall_config::Settings;
 use rollcall_node::{

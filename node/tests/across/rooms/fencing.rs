@@ -1,8 +1,8 @@
 //! A replaced connection changes nothing in rooms, and neither does its node when it returns.
 
-use super::{
+use super::grace::{LONG_GRACE_MS, lose_node_2, member, stage, until};
+use crate::across::{
     client::Services,
-    room_grace::{LONG_GRACE_MS, lose_node_2, member, stage, until},
     stage::{DEADLINE, PARTITIONS, Stage, node_name},
 };
 use rollcall_api::{
@@ -17,7 +17,7 @@ fn listed() -> Option<RoomEntry> {
     Some(RoomEntry { state: Meta::empty(), is_listed: true })
 }
 
-pub(super) async fn gateway(stage: &Stage, at: usize, resume: Option<&str>) -> ConnectedGateway {
+pub(crate) async fn gateway(stage: &Stage, at: usize, resume: Option<&str>) -> ConnectedGateway {
     let request = GatewayRequest { subject: Stage::user_at(0, 0), name: None, resume: resume.map(str::to_owned) };
     stage.service(at).connect_gateway(request).await.unwrap()
 }

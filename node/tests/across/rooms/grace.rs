@@ -1,6 +1,6 @@
 //! Members of rooms in their grace period: changes of their users reach them, and reads say when they may be missing.
 
-use super::{
+use crate::across::{
     client::{Client, Services},
     stage::{DEADLINE, PARTITIONS, Stage, node_name},
 };

@@ -1,8 +1,8 @@
 //! A resumed session rejoins a room only while it is a member, and never undoes a removal.
 
-use super::{
+use super::grace::{LONG_GRACE_MS, lose_node_2, member, stage, until};
+use crate::across::{
     client::{Client, Services},
-    room_grace::{LONG_GRACE_MS, lose_node_2, member, stage, until},
     stage::{PARTITIONS, Stage, node_name},
 };
 use rollcall_api::{

@@ -1,6 +1,6 @@
 //! Pins the bytes of a restored part. They are in logs, in messages between nodes and in every backup.
 
-use crate::golden_bytes::golden;
+use super::golden_bytes::golden;
 use crate::step::{meta, user};
 use rollcall_presence::{
     Audience, BackupRecord, CommandReply, HistoryEntry, Intent, ManualStatus, Privacy, Profile, Reason, RestoreOutcome,

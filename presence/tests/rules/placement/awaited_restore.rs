@@ -1,6 +1,6 @@
 //! A cluster awaits a restore from its bootstrap until the completion, and never again.
 
-use crate::placement_world::newcomer;
+use super::world::newcomer;
 use rollcall_presence::{Applied, Placement, PlacementCommand as Command, apply_placement, codec};
 
 #[test]

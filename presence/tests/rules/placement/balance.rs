@@ -1,6 +1,6 @@
 //! Votes and leaders are spread evenly, and little is moved for that. The statistics are printed with `--nocapture`.
 
-use crate::placement_world::{Cluster, Names, node, spread};
+use super::world::{Cluster, Names, node, spread};
 use proptest::{
     prelude::*,
     sample::subsequence,

@@ -1,9 +1,7 @@
 //! Pins the bytes of the placement and its commands, and checks that any bytes are decoded or rejected.
 
-use crate::{
-    golden_bytes::golden,
-    placement_world::{Cluster, newcomer, node},
-};
+use super::world::{Cluster, newcomer, node};
+use crate::encoding::golden_bytes::golden;
 use proptest::{collection::vec, prelude::*};
 use rollcall_presence::{
     Applied, Assignment, MemberPhase, MemberState, ObservedNodes, PartitionId, Placement, PlacementCommand as Command,

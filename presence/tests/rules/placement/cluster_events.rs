@@ -1,9 +1,7 @@
 //! Which events the entries of the placement group cause, what canceling a drain does, and the bytes of both.
 
-use crate::{
-    golden_bytes::golden,
-    placement_world::{newcomer, node},
-};
+use super::world::{newcomer, node};
+use crate::encoding::golden_bytes::golden;
 use rollcall_presence::{
     Applied, ClusterEvent, EventDetail, EventReport, EventSummary, JoiningNode, MemberPhase, MemberState, PartitionId,
     PartitionRepair, Placement, PlacementCommand as Command, PlacementRejection as Rejection, RepairMode, RestartPoint,

@@ -1,6 +1,6 @@
 //! What each command of the placement does, and why it is rejected.
 
-use crate::placement_world::{Cluster, newcomer, node, spread};
+use super::world::{Cluster, newcomer, node, spread};
 use proptest::{collection::btree_set, prelude::*};
 use rollcall_presence::{
     Applied, JoiningNode, Member, MemberPhase, MemberState, Move, NodeName, PartitionId, Placement,

@@ -1,7 +1,7 @@
 //! The placement under random histories: no replica is dropped too early, and no step takes away a majority. The moves
 //! always end, in the best state that the live nodes allow.
 
-use crate::placement_world::{Cluster, Event, Names, any_event, has_majority, spread};
+use super::world::{Cluster, Event, Names, any_event, has_majority, spread};
 use proptest::{collection::vec, prelude::*};
 use rollcall_presence::{Member, MemberState, Move, NodeName, limits};
 use std::collections::BTreeMap;

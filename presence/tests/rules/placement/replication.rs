@@ -1,6 +1,6 @@
 //! The replication factor: changing it, and five replicas while nodes fail, leave and join.
 
-use crate::placement_world::{Cluster, Event, newcomer, node, spread};
+use super::world::{Cluster, Event, newcomer, node, spread};
 use rollcall_presence::{
     Move, PartitionId, Placement, PlacementCommand as Command, PlacementRejection as Rejection, apply_placement, codec,
 };

@@ -1,6 +1,6 @@
 //! Replicas and the placement's voters spread over zones, and with three zones the loss of one causes no outage.
 
-use crate::placement_world::{Cluster, has_majority, node};
+use super::world::{Cluster, has_majority, node};
 use rollcall_presence::{
     Applied, NodeName, PROTOCOL_WITH_ZONES, Placement, PlacementCommand as Command, PlacementRejection as Rejection,
     ZoneName, codec, placement_voters,

@@ -1,6 +1,6 @@
 //! Which connection of a gateway gets a partition's lease, and what a resume carries over.
 
-use crate::golden_bytes::golden;
+use crate::encoding::golden_bytes::golden;
 use rollcall_presence::{
     Activity, Command, ConnectionRef, Device, GatewayId, Intent, Ledger, NodeInstance, SessionId, SessionKind,
     SessionStatus, apply_to_lease,

@@ -1,6 +1,6 @@
 //! The versions of room events, and the bytes of what is stored for room webhooks.
 
-use crate::golden_bytes::golden;
+use crate::encoding::golden_bytes::golden;
 use rollcall_presence::{
     Intent, RoomId, UserId,
     occupancy::{NamedRooms, Occupancy, OccupancyUpdate, Occupant, RoomEvent, Subscription},

@@ -1,7 +1,7 @@
 //! Snoozes and quiet hours start and end exactly once, whatever a home repeats or computes from an outdated record.
 
 use crate::{
-    golden_bytes::golden,
+    encoding::golden_bytes::golden,
     restoring::parts,
     step::{device, session},
     world::World,

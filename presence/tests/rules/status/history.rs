@@ -1,7 +1,7 @@
 //! The history has exactly one entry for each change of the setting or of the sessions taken together.
 
+use super::public_presence::session_status_of;
 use crate::{
-    public_presence::session_status_of,
     step::{Step, Wish, any_history},
     world::{Done, POLICY, World},
 };

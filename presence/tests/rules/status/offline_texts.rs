@@ -1,9 +1,11 @@
 //! A text can stay while its user is offline, and still does not reveal who is invisible.
 
-use crate::{
+use super::{
     dnd::{change, opening, put_schedule, window},
-    golden_bytes::golden,
     invisibility::{ALICE, shown, sign_off, step},
+};
+use crate::{
+    encoding::golden_bytes::golden,
     restoring::parts,
     step::{Wish, hidden, history_of, living, meta, user},
     world::World,

@@ -1,6 +1,6 @@
 //! Makes a gateway with one stream behave like that user's own socket, so that the same tests and checks apply to both.
 
-use crate::token::claims_of;
+use crate::clients::token::claims_of;
 use futures::StreamExt as _;
 use serde_json::{Value, json};
 use std::collections::{HashMap, VecDeque};

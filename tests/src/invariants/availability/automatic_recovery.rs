@@ -1,33 +1,35 @@
-//! It heals without help.
+//! The cluster recovers without intervention.
 //!
 //! After every fault, each user who writes has a write acknowledged within the time limit, and each user can be read again without being
 //! stale. At the end every watcher is connected, and the cluster still hears from every user who did not leave. Nothing but the recorded
 //! end of a fault helps the cluster to recover.
 
-use super::Verdict;
-use crate::history::{History, Micros, Op, OpKind, RequestOutcome, Sign};
+use crate::{
+    history::{History, Micros, Op, OpKind, RequestOutcome, Sign},
+    invariants::Verdict,
+};
 use rollcall_presence::{UserId, partition_of};
 use std::collections::BTreeMap;
 
-/// Judges all users who wrote or were read after a fault ended, and the state at the end. Nothing is promised if another fault starts
+/// Checks all users who wrote or were read after a fault ended, and the state at the end. Nothing is guaranteed if another fault starts
 /// before the time limit is over.
 #[must_use]
-pub fn it_heals_without_help(history: &History) -> Verdict {
+pub fn automatic_recovery(history: &History) -> Verdict {
     let mut verdict = Verdict::of("the cluster recovers without intervention");
-    judge_moments(history, &ends(history), &mut verdict);
+    check_moments(history, &ends(history), &mut verdict);
     if let Some(quiet) = history.quiet_at {
-        judge_end(history, quiet, &mut verdict);
+        check_end(history, quiet, &mut verdict);
     }
     verdict
 }
 
 /// A moment after which the cluster must serve all users again, with the time limit and the reason.
-pub(super) struct Moment<'a> {
-    pub(super) at: Micros,
-    pub(super) until: Micros,
-    pub(super) what: String,
+pub(crate) struct Moment<'a> {
+    pub(crate) at: Micros,
+    pub(crate) until: Micros,
+    pub(crate) what: String,
     /// Nodes that are still lost. Reads there do not count, and nobody can serve users who have most of their replicas there.
-    pub(super) lost: &'a [String],
+    pub(crate) lost: &'a [String],
 }
 
 impl Moment<'_> {
@@ -45,15 +47,15 @@ impl Moment<'_> {
     }
 }
 
-/// For each moment, judges the users who wrote and the users who were read after it.
-pub(super) fn judge_moments(history: &History, moments: &[Moment<'_>], verdict: &mut Verdict) {
+/// For each moment, checks the users who wrote and the users who were read after it.
+pub(crate) fn check_moments(history: &History, moments: &[Moment<'_>], verdict: &mut Verdict) {
     let is_fresh = |op: &Op| op.seen.as_ref().is_some_and(|seen| !seen.stale);
-    judge_tries(history, moments, "has no acknowledged write", |op| op.kind.is_durable(), |_| true, verdict);
-    judge_tries(history, moments, "has only stale reads", |op| op.kind == OpKind::Read, is_fresh, verdict);
+    check_tries(history, moments, "has no acknowledged write", |op| op.kind.is_durable(), |_| true, verdict);
+    check_tries(history, moments, "has only stale reads", |op| op.kind == OpKind::Read, is_fresh, verdict);
 }
 
-/// Judges the requests that `of` selects. For each user, one of them must be acknowledged and fulfil `is_resumable` within the time limit.
-fn judge_tries(
+/// Checks the requests that `of` selects. For each user, one of them must be acknowledged and fulfil `is_resumable` within the time limit.
+fn check_tries(
     history: &History,
     moments: &[Moment<'_>],
     how: &str,
@@ -71,7 +73,7 @@ fn judge_tries(
         for (user, ops) in tries.iter().filter(|(user, _)| lost.is_empty() || !fault.is_unservable(history, user)) {
             let counts = |op: &&&Op| op.kind != OpKind::Read || !lost.contains(&op.node);
             let ops: Vec<&Op> = ops.iter().filter(counts).copied().collect();
-            // A user whose first attempt came late, or whose attempts ended early, is not judged.
+            // A user whose first attempt came late, or whose attempts ended early, is not checked.
             let late = moment + (until - moment) / 2;
             let tried = ops.iter().any(|op| op.start > moment && op.start < late);
             // Readers visit the users in turn, so one late read shows that they continued. A writer must have continued until the limit.
@@ -82,26 +84,26 @@ fn judge_tries(
             let good = |op: &&&Op| op.outcome == RequestOutcome::Ok && is_good(op) && op.start > moment;
             let first = ops.iter().filter(good).map(|op| op.end).min();
             match first {
-                Some(end) if tried && end <= until => verdict.judge(None),
-                _ if tried && went_on => verdict.judge(Some(format!(
+                Some(end) if tried && end <= until => verdict.check(None),
+                _ if tried && went_on => verdict.check(Some(format!(
                     "{what} at {moment} µs, and {user} {how} by {until} µs ({first:?} is the first)"
                 ))),
-                _ => verdict.unjudged += 1,
+                _ => verdict.unchecked += 1,
             }
         }
     }
 }
 
 /// Checks that at the end every watcher is connected and the cluster still hears from every user who did not leave.
-fn judge_end(history: &History, quiet: Micros, verdict: &mut Verdict) {
+fn check_end(history: &History, quiet: Micros, verdict: &mut Verdict) {
     for (watcher, connections) in history.connections() {
         let is_connected = connections.iter().any(|c| c.link.at <= quiet && quiet < c.until);
-        verdict.judge((!is_connected).then(|| format!("{watcher} has no connection at the end, at {quiet} µs")));
+        verdict.check((!is_connected).then(|| format!("{watcher} has no connection at the end, at {quiet} µs")));
     }
     for (user, lives) in history.lives_by_user() {
         let last = lives.iter().rev().find(|life| life.at <= quiet);
         if let Some(last) = last.filter(|last| last.sign == Sign::Alive) {
-            verdict.judge((last.at.saturating_add(last.lasts_us) < quiet).then(|| {
+            verdict.check((last.at.saturating_add(last.lasts_us) < quiet).then(|| {
                 format!("{user}, who did not leave, was last seen at {} µs, before the end at {quiet} µs", last.at)
             }));
         }
@@ -111,7 +113,7 @@ fn judge_end(history: &History, quiet: Micros, verdict: &mut Verdict) {
 /// The ends of all faults, each with the time that healing may take.
 fn ends(history: &History) -> Vec<Moment<'_>> {
     let ended = history.faults.iter().enumerate().filter_map(|(number, fault)| {
-        let (at, until) = (fault.end?, fault.end? + history.promises.heal_us);
+        let (at, until) = (fault.end?, fault.end? + history.guarantees.heal_us);
         let what = format!("{} of {} ended", fault.kind, fault.nodes.join(", "));
         is_alone(history, number, at, until).then_some(Moment { at, until, what, lost: &[] })
     });
@@ -119,7 +121,7 @@ fn ends(history: &History) -> Vec<Moment<'_>> {
 }
 
 /// Whether no other fault is in effect between `from` and `to`. If there is one, the time limit does not apply.
-pub(super) fn is_alone(history: &History, number: usize, from: Micros, to: Micros) -> bool {
+pub(crate) fn is_alone(history: &History, number: usize, from: Micros, to: Micros) -> bool {
     let mut others = history.faults.iter().enumerate().filter(|(other, _)| *other != number).map(|(_, fault)| fault);
     !others.any(|fault| fault.start <= to && fault.end.unwrap_or(Micros::MAX) >= from)
 }
@@ -129,7 +131,7 @@ mod tests {
     use super::*;
     use crate::{
         history::Presence,
-        invariants::planted::{broken_by, holding, presence, read, write},
+        invariants::sample::{broken_by, holding, presence, read, write},
     };
 
     /// Removes the answers to Alice's writes between these times.
@@ -140,19 +142,19 @@ mod tests {
 
     #[test]
     fn a_history_that_holds_passes() {
-        let verdict = it_heals_without_help(&holding());
-        assert!(verdict.holds() && verdict.judged == 6, "{verdict:?}");
+        let verdict = automatic_recovery(&holding());
+        assert!(verdict.holds() && verdict.checked == 6, "{verdict:?}");
     }
 
     #[test]
     fn a_fault_after_which_a_user_is_not_served_in_time_is_seen() {
-        let told = broken_by(it_heals_without_help, |h| silent(h, 8_000_000, 14_000_000));
+        let told = broken_by(automatic_recovery, |h| silent(h, 8_000_000, 14_000_000));
         assert!(told.contains("kill of n3 ended at 8000000 µs, and alice has no acknowledged write"), "{told}");
     }
 
     #[test]
     fn a_user_who_can_be_read_only_as_stale_after_a_fault_is_seen() {
-        let told = broken_by(it_heals_without_help, |h| {
+        let told = broken_by(automatic_recovery, |h| {
             let stale = Presence { stale: true, ..presence("dnd", Some("s-a-4"), 5) };
             h.ops.retain(|op| op.kind != OpKind::Read);
             h.ops.extend([8_500, 12_900, 16_000].map(|at| read(at, stale.clone(), "n2")));
@@ -162,19 +164,19 @@ mod tests {
 
     #[test]
     fn a_watcher_and_a_user_whom_nobody_serves_any_more_are_seen() {
-        let told = broken_by(it_heals_without_help, |h| {
+        let told = broken_by(automatic_recovery, |h| {
             let mut gone = h.links[0].clone();
             (gone.up, gone.at) = (false, 26_000_000);
             h.links.push(gone);
         });
         assert!(told.contains("w1 has no connection at the end"), "{told}");
-        let told = broken_by(it_heals_without_help, |h| h.lives.retain(|l| l.user != "alice" || l.at < 26_000_000));
+        let told = broken_by(automatic_recovery, |h| h.lives.retain(|l| l.user != "alice" || l.at < 26_000_000));
         assert!(told.contains("alice, who did not leave"), "{told}");
     }
 
     #[test]
     fn one_user_who_is_served_does_not_make_up_for_another() {
-        let told = broken_by(it_heals_without_help, |h| {
+        let told = broken_by(automatic_recovery, |h| {
             let carols = |start, outcome| Op { user: "carol".into(), ..write(40, start, outcome, Some(3), "n1") };
             h.ops.extend([carols(8_500, RequestOutcome::Unknown), carols(15_000, RequestOutcome::Ok)]);
         });
@@ -182,18 +184,18 @@ mod tests {
     }
 
     #[test]
-    fn whoever_first_tries_when_the_bound_is_nearly_over_is_not_judged() {
+    fn whoever_first_tries_when_the_bound_is_nearly_over_is_not_checked() {
         let mut history = holding();
         let carols = |start, outcome| Op { user: "carol".into(), ..write(40, start, outcome, Some(3), "n1") };
         history.ops.extend([carols(12_950, RequestOutcome::Ok), carols(15_000, RequestOutcome::Ok)]);
-        assert!(it_heals_without_help(&history).holds());
+        assert!(automatic_recovery(&history).holds());
     }
 
     #[test]
-    fn while_the_next_fault_is_under_way_nothing_is_promised() {
+    fn while_the_next_fault_is_under_way_nothing_is_guaranteed() {
         let mut history = holding();
         silent(&mut history, 8_000_000, 14_000_000);
         history.faults[1].start = 9_000_000;
-        assert!(it_heals_without_help(&history).holds());
+        assert!(automatic_recovery(&history).holds());
     }
 }

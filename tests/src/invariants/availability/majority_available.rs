@@ -1,31 +1,31 @@
-//! The living stand in for the dead.
+//! A majority stays available during a fault.
 //!
 //! While a node is killed, paused or cut off, every user who writes has a write acknowledged again within the time limit, and can be read
 //! without being stale. Users who have most of their replicas on lost nodes are left out: nobody can stand in for those.
 
-use super::{
-    Verdict,
-    it_heals_without_help::{Moment, is_alone, judge_moments},
+use super::automatic_recovery::{Moment, check_moments, is_alone};
+use crate::{
+    history::{CUT_OFF, Fault, History, KILL, Micros, PAUSE},
+    invariants::Verdict,
 };
-use crate::history::{CUT_OFF, Fault, History, KILL, Micros, PAUSE};
 
-/// Judges all users who wrote or were read after fewer than half of the nodes were lost, if these nodes stayed away for longer than the
+/// Checks all users who wrote or were read after fewer than half of the nodes were lost, if these nodes stayed away for longer than the
 /// time limit.
 #[must_use]
-pub fn the_living_stand_in_for_the_dead(history: &History) -> Verdict {
+pub fn majority_available(history: &History) -> Verdict {
     let mut verdict = Verdict::of("a majority stays available during a fault");
     let moments: Vec<Moment<'_>> =
         history.faults.iter().enumerate().filter_map(|(number, fault)| loss(history, number, fault)).collect();
-    judge_moments(history, &moments, &mut verdict);
+    check_moments(history, &moments, &mut verdict);
     verdict
 }
 
 /// The moment at which a fault takes away fewer than half of the nodes. `None` if the fault is another one, or ends before the others must
 /// have taken over.
 fn loss<'a>(history: &History, number: usize, fault: &'a Fault) -> Option<Moment<'a>> {
-    let (at, until) = (fault.start, fault.start + history.promises.failover_us);
+    let (at, until) = (fault.start, fault.start + history.guarantees.failover_us);
     let is_loss = [KILL, PAUSE, CUT_OFF].contains(&fault.kind.as_str());
-    let outnumbered = is_loss && fault.nodes.len() * 2 < history.promises.nodes.len();
+    let outnumbered = is_loss && fault.nodes.len() * 2 < history.guarantees.nodes.len();
     let lasts = fault.end.unwrap_or(Micros::MAX) > until;
     let what = format!("{} of {} began", fault.kind, fault.nodes.join(", "));
     let lost = &fault.nodes;
@@ -37,7 +37,7 @@ mod tests {
     use super::*;
     use crate::{
         history::{OpKind, Presence, ReportedLeader, RequestOutcome},
-        invariants::planted::{broken_by, holding, presence, read},
+        invariants::sample::{broken_by, holding, presence, read},
     };
 
     /// Alice opens a session while n3 is down, and gets no answer.
@@ -51,20 +51,20 @@ mod tests {
 
     #[test]
     fn a_history_that_holds_passes() {
-        let verdict = the_living_stand_in_for_the_dead(&holding());
-        assert!(verdict.holds() && verdict.judged == 1, "{verdict:?}");
+        let verdict = majority_available(&holding());
+        assert!(verdict.holds() && verdict.checked == 1, "{verdict:?}");
     }
 
     #[test]
     fn a_killed_node_that_nobody_stands_in_for_in_time_is_seen() {
-        let told = broken_by(the_living_stand_in_for_the_dead, in_vain);
+        let told = broken_by(majority_available, in_vain);
         assert!(told.contains("kill of n3 began"), "{told}");
     }
 
     #[test]
     fn a_node_that_stands_still_or_is_cut_off_must_be_stood_in_for_as_well() {
         for kind in [PAUSE, CUT_OFF] {
-            let told = broken_by(the_living_stand_in_for_the_dead, |h| {
+            let told = broken_by(majority_available, |h| {
                 h.faults[0].kind = kind.into();
                 in_vain(h);
             });
@@ -79,15 +79,15 @@ mod tests {
             h.ops.retain(|op| op.kind != OpKind::Read);
             h.ops.extend([4_200, 4_600, 9_500].map(|at| read(at, stale.clone(), node)));
         };
-        let told = broken_by(the_living_stand_in_for_the_dead, |h| reads(h, "n1"));
+        let told = broken_by(majority_available, |h| reads(h, "n1"));
         assert!(told.contains("alice has only stale reads"), "{told}");
         let mut history = holding();
         reads(&mut history, "n3");
-        assert!(the_living_stand_in_for_the_dead(&history).holds());
+        assert!(majority_available(&history).holds());
     }
 
     #[test]
-    fn who_has_most_replicas_on_lost_nodes_is_not_judged() {
+    fn who_has_most_replicas_on_lost_nodes_is_not_checked() {
         let mut history = holding();
         in_vain(&mut history);
         history.roles.clear();
@@ -100,11 +100,11 @@ mod tests {
             replicas: replicas.map(str::to_owned).to_vec(),
         };
         history.roles.push(role(["n1", "n2", "n3"]));
-        assert!(!the_living_stand_in_for_the_dead(&history).holds(), "n1 and n2 are left");
+        assert!(!majority_available(&history).holds(), "n1 and n2 are left");
         history.faults[0].nodes = vec!["n2".into(), "n3".into()];
-        history.promises.nodes.extend(["n4".into(), "n5".into()]);
-        let verdict = the_living_stand_in_for_the_dead(&history);
-        assert!(verdict.holds() && verdict.judged == 0, "{verdict:?}");
+        history.guarantees.nodes.extend(["n4".into(), "n5".into()]);
+        let verdict = majority_available(&history);
+        assert!(verdict.holds() && verdict.checked == 0, "{verdict:?}");
     }
 
     #[test]
@@ -112,7 +112,7 @@ mod tests {
         let mut history = holding();
         in_vain(&mut history);
         history.faults[0].end = Some(4_900_000);
-        let verdict = the_living_stand_in_for_the_dead(&history);
-        assert!(verdict.holds() && verdict.judged == 0, "{verdict:?}");
+        let verdict = majority_available(&history);
+        assert!(verdict.holds() && verdict.checked == 0, "{verdict:?}");
     }
 }

@@ -1,13 +1,15 @@
-//! The cut-off side acknowledges nothing and marks what it shows as stale.
+//! An isolated node rejects writes and reports stale.
 //!
 //! This applies while fewer than half of the nodes are cut off from the others. No write that is sent to them is acknowledged. Once the
 //! lease has expired, everything that they show is marked as stale, and soon after that, so is everything that their watchers already have.
 //! If every node is cut off from every other, this applies to each.
 //!
-//! Partitions with most of their replicas among the cut-off nodes are not judged, since those nodes still have a quorum for them.
+//! Partitions with most of their replicas among the cut-off nodes are not checked, since those nodes still have a quorum for them.
 
-use super::{Verdict, watches};
-use crate::history::{CUT_ALL, CUT_OFF, Fault, History, Micros, Op, RequestOutcome};
+use crate::{
+    history::{CUT_ALL, CUT_OFF, Fault, History, Micros, Op, RequestOutcome},
+    invariants::{Verdict, watches},
+};
 use rollcall_presence::{PartitionId, UserId, partition_of};
 use std::collections::BTreeSet;
 
@@ -16,13 +18,13 @@ const VOTERS: usize = 3;
 /// How old a record of replicas may be at the start of a cut and still count, in microseconds. This covers several records.
 const LOOKS_US: Micros = 30_000_000;
 
-/// Judges all requests to cut-off nodes that were answered during the cut, and everything that these nodes showed to watchers.
+/// Checks all requests to cut-off nodes that were answered during the cut, and everything that these nodes showed to watchers.
 #[must_use]
-pub fn the_cut_off_side_acknowledges_nothing(history: &History) -> Verdict {
+pub fn minority_rejects_writes(history: &History) -> Verdict {
     let mut verdict = Verdict::of("an isolated node rejects writes and reports stale");
-    let promises = &history.promises;
+    let guarantees = &history.guarantees;
     let cuts: Vec<Fault> = history.faults.iter().flat_map(sides).collect();
-    let cuts = cuts.iter().filter(|cut| cut.nodes.len() * 2 < promises.nodes.len());
+    let cuts = cuts.iter().filter(|cut| cut.nodes.len() * 2 < guarantees.nodes.len());
     let connections = history.connections();
     let watches = watches::all(history);
     for cut in cuts {
@@ -31,9 +33,9 @@ pub fn the_cut_off_side_acknowledges_nothing(history: &History) -> Verdict {
         let within =
             |op: &&Op| op.start > cut.start && op.end < end && cut.nodes.contains(&op.node) && !larger.covers(&op.user);
         for op in history.ops.iter().filter(within) {
-            judge_op(op, cut.start + promises.lease_us, &mut verdict);
+            check_op(op, cut.start + guarantees.lease_us, &mut verdict);
         }
-        let alone = cut.start + promises.lease_us;
+        let alone = cut.start + guarantees.lease_us;
         for sighting in history.sightings.iter().filter(|s| s.at > alone && s.at < end) {
             let Some(presence) = sighting.presence.as_ref().filter(|p| p.version > 0) else { continue };
             let of_watcher = connections.get(sighting.watcher.as_str()).into_iter().flatten();
@@ -43,18 +45,18 @@ pub fn the_cut_off_side_acknowledges_nothing(history: &History) -> Verdict {
                 continue;
             }
             let (watcher, subject, node, at) = (&sighting.watcher, &sighting.subject, &link.node, sighting.at);
-            verdict.judge((!presence.stale).then(|| {
+            verdict.check((!presence.stale).then(|| {
                 format!("{watcher} received {subject} as non-stale from {node}, which is cut off, at {at} µs")
             }));
         }
         // Once the node has given up the lost home, it marks that home's users as stale for its watchers.
-        let told = alone + promises.stale_us;
+        let told = alone + guarantees.stale_us;
         for watch in watches.iter().filter(|watch| told < end && !larger.covers(watch.subject)) {
             let link = watch.connection_at(told).filter(|c| c.link.at <= cut.start && cut.nodes.contains(&c.link.node));
             let held = watch.held_at(told).and_then(|s| s.presence.as_ref()).filter(|held| held.version > 0);
             let (Some(connection), Some(held)) = (link, held) else { continue };
             let (watcher, subject, node) = (watch.watcher, watch.subject, &connection.link.node);
-            verdict.judge((!held.stale).then(|| {
+            verdict.check((!held.stale).then(|| {
                 format!(
                     "{watcher} still holds {subject} as non-stale from {node}, cut off since {} µs, at {told} µs",
                     cut.start
@@ -100,16 +102,16 @@ impl Larger {
     }
 }
 
-/// Judges one request. `alone` is the time at which every lease has expired.
-fn judge_op(op: &Op, alone: Micros, verdict: &mut Verdict) {
+/// Checks one request. `alone` is the time at which every lease has expired.
+fn check_op(op: &Op, alone: Micros, verdict: &mut Verdict) {
     let (node, user, start) = (&op.node, &op.user, op.start);
     if op.kind.is_durable() {
-        verdict.judge(
+        verdict.check(
             (op.outcome == RequestOutcome::Ok)
                 .then(|| format!("{node}, cut off, acknowledges {:?} of {user}, sent at {start} µs", op.kind)),
         );
     } else if let Some(seen) = op.seen.as_ref().filter(|seen| seen.version > 0 && op.start > alone) {
-        verdict.judge(
+        verdict.check(
             (!seen.stale).then(|| format!("{node}, cut off, shows {user} as non-stale to a read at {start} µs")),
         );
     }
@@ -120,13 +122,13 @@ mod tests {
     use super::*;
     use crate::{
         history::Link,
-        invariants::planted::{broken_by, holding, presence, read, shown_again},
+        invariants::sample::{broken_by, holding, presence, read, shown_again},
     };
 
     #[test]
     fn a_history_that_holds_passes() {
-        let verdict = the_cut_off_side_acknowledges_nothing(&holding());
-        assert!(verdict.holds() && verdict.judged == 2, "{verdict:?}");
+        let verdict = minority_rejects_writes(&holding());
+        assert!(verdict.holds() && verdict.checked == 2, "{verdict:?}");
     }
 
     #[test]
@@ -143,16 +145,16 @@ mod tests {
             }
             h.sightings.sort_by_key(|s| s.at);
         };
-        let told = broken_by(the_cut_off_side_acknowledges_nothing, |h| watched_there(h, false));
+        let told = broken_by(minority_rejects_writes, |h| watched_there(h, false));
         assert!(told.contains("w3 still holds alice as non-stale from n3"), "{told}");
         let mut history = holding();
         watched_there(&mut history, true);
-        assert!(the_cut_off_side_acknowledges_nothing(&history).holds());
+        assert!(minority_rejects_writes(&history).holds());
     }
 
     #[test]
     fn an_acknowledgement_of_a_node_alone_is_seen() {
-        let told = broken_by(the_cut_off_side_acknowledges_nothing, |h| {
+        let told = broken_by(minority_rejects_writes, |h| {
             h.ops.iter_mut().filter(|op| op.start == 23_000_000).for_each(|op| op.outcome = RequestOutcome::Ok);
         });
         assert!(told.contains("n3, cut off, acknowledges SetStatus"), "{told}");
@@ -160,18 +162,18 @@ mod tests {
 
     #[test]
     fn a_read_that_is_not_marked_is_seen_once_the_lease_has_run_out() {
-        let told = broken_by(the_cut_off_side_acknowledges_nothing, |h| {
+        let told = broken_by(minority_rejects_writes, |h| {
             h.ops.push(read(22_000, presence("dnd", Some("s-a-4"), 5), "n3"));
         });
         assert!(told.contains("as non-stale"), "{told}");
         let mut history = holding();
         history.ops.push(read(20_500, presence("dnd", Some("s-a-4"), 5), "n3"));
-        assert!(the_cut_off_side_acknowledges_nothing(&history).holds(), "by its lease");
+        assert!(minority_rejects_writes(&history).holds(), "by its lease");
     }
 
     #[test]
     fn a_frame_that_is_not_marked_is_seen() {
-        let told = broken_by(the_cut_off_side_acknowledges_nothing, |h| {
+        let told = broken_by(minority_rejects_writes, |h| {
             let (watcher, viewer, node) = ("w3".into(), "the-service".into(), "n3".into());
             h.links.push(Link { watcher, viewer, connection: 1, node, at: 22_000_000, up: true });
             shown_again(h, |s| (s.watcher, s.at) = ("w3".into(), 22_100_000));
@@ -183,11 +185,11 @@ mod tests {
     fn a_partition_with_its_quorum_among_the_cut_off_goes_on_and_the_others_do_not() {
         let two_of_five = |replicas: [&str; 3]| {
             let mut history = holding();
-            history.promises.nodes.extend(["n4".into(), "n5".into()]);
+            history.guarantees.nodes.extend(["n4".into(), "n5".into()]);
             history.faults[1].nodes.push("n4".into());
             history.ops.iter_mut().filter(|op| op.start == 23_000_000).for_each(|op| op.outcome = RequestOutcome::Ok);
             history.roles.iter_mut().for_each(|role| role.replicas = replicas.map(str::to_owned).to_vec());
-            the_cut_off_side_acknowledges_nothing(&history)
+            minority_rejects_writes(&history)
         };
         assert!(two_of_five(["n1", "n3", "n4"]).holds());
         let told = two_of_five(["n1", "n2", "n3"]).violations[0].0.clone();
@@ -196,8 +198,8 @@ mod tests {
 
     #[test]
     fn where_every_node_is_alone_none_acknowledges_anything() {
-        let told = broken_by(the_cut_off_side_acknowledges_nothing, |h| {
-            (h.faults[1].kind, h.faults[1].nodes) = (CUT_ALL.into(), h.promises.nodes.clone());
+        let told = broken_by(minority_rejects_writes, |h| {
+            (h.faults[1].kind, h.faults[1].nodes) = (CUT_ALL.into(), h.guarantees.nodes.clone());
             let acknowledged = h.ops.iter_mut().filter(|op| op.start == 23_000_000);
             acknowledged.for_each(|op| (op.outcome, op.node) = (RequestOutcome::Ok, "n1".into()));
         });
@@ -208,6 +210,6 @@ mod tests {
     fn the_larger_side_goes_on() {
         let mut history = holding();
         history.faults[1].nodes = vec!["n1".into(), "n2".into()];
-        assert_eq!(the_cut_off_side_acknowledges_nothing(&history).judged, 0);
+        assert_eq!(minority_rejects_writes(&history).checked, 0);
     }
 }

@@ -1,37 +1,39 @@
-//! Resources return.
+//! Memory, file descriptors and actors are released.
 //!
 //! After the cluster has healed, and under the same load, every node uses as much memory and as many file descriptors and actors as before
-//! the first fault, apart from the allowed slack. Processes that were started in between are not judged.
+//! the first fault, apart from the allowed slack. Processes that were started in between are not checked.
 
-use super::Verdict;
-use crate::history::{History, Phase, Sample};
+use crate::{
+    history::{History, Phase, Sample},
+    invariants::Verdict,
+};
 
 /// Reads one figure from a sample, if it was recorded.
 type Figure = fn(&Sample) -> Option<u64>;
 
 /// Compares every node's last sample after the faults with the highest one before them.
 #[must_use]
-pub fn resources_return(history: &History) -> Verdict {
+pub fn resources_released(history: &History) -> Verdict {
     let mut verdict = Verdict::of("memory, file descriptors and actors are released");
-    let promises = &history.promises;
-    for node in &promises.nodes {
+    let guarantees = &history.guarantees;
+    for node in &guarantees.nodes {
         let of = |phase: Phase| history.samples.iter().filter(move |s| s.node == *node && s.phase == phase);
         let Some(after) = of(Phase::After).next_back() else {
-            verdict.unjudged += 1;
+            verdict.unchecked += 1;
             continue;
         };
         let before = || of(Phase::Before).filter(|s| s.process == after.process);
         let figures: [(&str, Figure, u64); 3] = [
-            ("bytes of memory", |s| s.rss_bytes, promises.rss_slack_bytes),
-            ("file descriptors", |s| s.fds, promises.fds_slack),
-            ("actors", |s| s.actors, promises.actors_slack),
+            ("bytes of memory", |s| s.rss_bytes, guarantees.rss_slack_bytes),
+            ("file descriptors", |s| s.fds, guarantees.fds_slack),
+            ("actors", |s| s.actors, guarantees.actors_slack),
         ];
         for (what, figure, slack) in figures {
             let (Some(before), Some(now)) = (before().filter_map(figure).max(), figure(after)) else {
-                verdict.unjudged += 1;
+                verdict.unchecked += 1;
                 continue;
             };
-            verdict.judge((now > before.saturating_add(slack)).then(|| {
+            verdict.check((now > before.saturating_add(slack)).then(|| {
                 format!("{node} had {before} {what} before, and has {now} afterwards; {slack} more is the limit")
             }));
         }
@@ -42,7 +44,7 @@ pub fn resources_return(history: &History) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::planted::{broken_by, holding};
+    use crate::invariants::sample::{broken_by, holding};
 
     fn last(history: &mut History) -> &mut Sample {
         history.samples.last_mut().expect("one")
@@ -50,33 +52,33 @@ mod tests {
 
     #[test]
     fn a_history_that_holds_passes() {
-        let verdict = resources_return(&holding());
-        assert!(verdict.holds() && verdict.judged == 9, "{verdict:?}");
+        let verdict = resources_released(&holding());
+        assert!(verdict.holds() && verdict.checked == 9, "{verdict:?}");
     }
 
     #[test]
     fn each_leak_is_seen() {
-        let told = broken_by(resources_return, |h| last(h).rss_bytes = Some(200_000_000));
+        let told = broken_by(resources_released, |h| last(h).rss_bytes = Some(200_000_000));
         assert!(told.contains("bytes of memory"), "{told}");
-        let told = broken_by(resources_return, |h| last(h).fds = Some(117));
+        let told = broken_by(resources_released, |h| last(h).fds = Some(117));
         assert!(told.contains("file descriptors"), "{told}");
-        let told = broken_by(resources_return, |h| last(h).actors = Some(19));
+        let told = broken_by(resources_released, |h| last(h).actors = Some(19));
         assert!(told.contains("actors"), "{told}");
     }
 
     #[test]
-    fn another_process_is_not_judged_by_the_one_before() {
+    fn another_process_is_not_checked_by_the_one_before() {
         let mut history = holding();
         last(&mut history).process = 8;
-        let verdict = resources_return(&history);
-        assert_eq!((verdict.judged, verdict.unjudged), (6, 3));
+        let verdict = resources_released(&history);
+        assert_eq!((verdict.checked, verdict.unchecked), (6, 3));
     }
 
     #[test]
-    fn what_was_not_sampled_is_said_to_be_unjudged() {
+    fn what_was_not_sampled_is_said_to_be_unchecked() {
         let mut history = holding();
         history.samples.retain(|s| s.phase != Phase::After);
-        let verdict = resources_return(&history);
-        assert_eq!((verdict.judged, verdict.unjudged), (0, 3));
+        let verdict = resources_released(&history);
+        assert_eq!((verdict.checked, verdict.unchecked), (0, 3));
     }
 }

@@ -17,7 +17,7 @@ pub(super) fn check(index: &GroupIndex<'_>) -> Verdict {
                 let is_possible = index.may_be(user, relation, holds, &(end.at..=end.at));
                 (!is_possible).then(|| format!("{relation:?} is {holds} for {user}, contrary to what was acknowledged"))
             });
-            verdict.judge(wrong.or_else(|| end.difference(user)));
+            verdict.check(wrong.or_else(|| end.difference(user)));
         }
     }
     verdict

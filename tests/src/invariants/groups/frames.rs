@@ -35,7 +35,7 @@ pub(super) fn check(index: &GroupIndex<'_>) -> Verdict {
             Some(_) if *kind == RosterFrameKind::Unfollowed => rosters.remove(&key).and(None),
             Some(roster) => roster.apply(index, frame),
         };
-        verdict.judge(misfit.map(|misfit| format!("{viewer} got {kind:?} for {group} at {at} µs, but {misfit}")));
+        verdict.check(misfit.map(|misfit| format!("{viewer} got {kind:?} for {group} at {at} µs, but {misfit}")));
     }
     verdict
 }

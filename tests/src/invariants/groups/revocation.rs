@@ -14,7 +14,7 @@ pub(super) fn check(index: &GroupIndex<'_>) -> Verdict {
     let mut verdict = Verdict::of("leaving a group revokes access");
     for shown in index.shown() {
         let Some(written) = index.written_at(shown.presence) else { continue };
-        verdict.judge(denial(index, &shown, written).map(|reason| {
+        verdict.check(denial(index, &shown, written).map(|reason| {
             let Shown { viewer, at, roster, user, presence } = shown;
             let (version, place) = (presence.version, roster.unwrap_or("a watch or read"));
             format!("{viewer} got version {version} of {user} in {place} at {at} µs, written at {written} µs: {reason}")

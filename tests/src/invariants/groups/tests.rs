@@ -95,7 +95,7 @@ fn assert_caught(more: impl IntoIterator<Item = GroupRecord>, reason: &str) {
 fn a_correct_history_exercises_every_checker_and_one_without_groups_none() {
     let verdicts = super::check(&history([end(|_| ())]));
     assert!(
-        verdicts.len() == 3 && verdicts.iter().all(|verdict| verdict.holds() && verdict.judged > 0),
+        verdicts.len() == 3 && verdicts.iter().all(|verdict| verdict.holds() && verdict.checked > 0),
         "{verdicts:?}"
     );
     assert_eq!(super::check(&[]), []);

@@ -1,14 +1,16 @@
-//! The dead leave a room once.
+//! Disconnected members leave a room in time, exactly once.
 //!
 //! If a user loses the last connection for good, whether it closed or its node died, everybody in the room is shown once that the member
 //! left. This happens after the grace, and within a bound after that.
 
-use super::Verdict;
-use crate::history::{Absence, Micros, RoomHistory, RoomSighting, RoomView};
+use crate::{
+    history::{Absence, Micros, RoomHistory, RoomSighting, RoomView},
+    invariants::Verdict,
+};
 
-/// Judges every client that was shown a user who was lost for good early enough before the end.
+/// Checks every client that was shown a user who was lost for good early enough before the end.
 #[must_use]
-pub fn the_dead_leave_a_room_once(history: &RoomHistory) -> Verdict {
+pub fn exit_once(history: &RoomHistory) -> Verdict {
     let mut verdict = Verdict::of("disconnected members leave a room in time, exactly once");
     for dead in &history.views {
         let Some(death) = dead.absences.iter().find(|absence| absence.to == Micros::MAX) else { continue };
@@ -19,13 +21,13 @@ pub fn the_dead_leave_a_room_once(history: &RoomHistory) -> Verdict {
             // Who is away cannot be told.
             let was_away = |absence: &Absence| absence.from <= deadline && absence.to >= death.from;
             if !was_shown || deadline > history.end || view.absences.iter().any(|a| a.to == Micros::MAX) {
-                verdict.unjudged += 1;
+                verdict.unchecked += 1;
                 continue;
             }
             let is_in_time = |at: Micros| at <= deadline || view.absences.iter().any(was_away);
             let broken = told_wrongly(view, &sightings, death.from, is_in_time);
             let (watcher, room, user) = (&view.watcher, &view.room, &dead.watcher);
-            verdict.judge(broken.map(|how| format!("{watcher} in {room} saw {user}, {how}")));
+            verdict.check(broken.map(|how| format!("{watcher} in {room} saw {user}, {how}")));
         }
     }
     verdict
@@ -53,19 +55,19 @@ fn told_wrongly(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::planted_rooms::{MS, broken_by, holding, shows};
+    use crate::invariants::room_sample::{MS, broken_by, holding, shows};
 
     #[test]
     fn a_history_that_holds_passes() {
-        let verdict = the_dead_leave_a_room_once(&holding());
-        assert!(verdict.holds() && verdict.judged == 2, "{verdict:?}");
+        let verdict = exit_once(&holding());
+        assert!(verdict.holds() && verdict.checked == 2, "{verdict:?}");
     }
 
     #[test]
     fn one_who_is_dead_and_stays_or_leaves_too_late_is_seen() {
-        let told = broken_by(the_dead_leave_a_room_once, |h| h.views[0].sightings.retain(|s| s.is_there));
+        let told = broken_by(exit_once, |h| h.views[0].sightings.retain(|s| s.is_there));
         assert!(told.contains("alice in lobby saw carol, disconnected since 10000000 µs, until the end"), "{told}");
-        let told = broken_by(the_dead_leave_a_room_once, |h| {
+        let told = broken_by(exit_once, |h| {
             let left = h.views[0].sightings.iter_mut().find(|s| !s.is_there).expect("carol leaves");
             left.at = 15_000 * MS;
         });
@@ -74,9 +76,9 @@ mod tests {
 
     #[test]
     fn one_who_is_dead_and_comes_again_or_leaves_twice_is_seen() {
-        let told = broken_by(the_dead_leave_a_room_once, |h| shows(&mut h.views[0], 14_000, "carol", true));
+        let told = broken_by(exit_once, |h| shows(&mut h.views[0], 14_000, "carol", true));
         assert!(told.contains("again at 14000000 µs"), "{told}");
-        let told = broken_by(the_dead_leave_a_room_once, |h| shows(&mut h.views[0], 14_000, "carol", false));
+        let told = broken_by(exit_once, |h| shows(&mut h.views[0], 14_000, "carol", false));
         assert!(told.contains("more than once"), "{told}");
     }
 
@@ -86,6 +88,6 @@ mod tests {
         let left = history.views[0].sightings.iter_mut().find(|s| !s.is_there).expect("carol leaves");
         left.at = 15_000 * MS;
         history.views[0].absences.push(Absence { from: 11_000 * MS, to: 14_900 * MS });
-        assert!(the_dead_leave_a_room_once(&history).holds());
+        assert!(exit_once(&history).holds());
     }
 }

@@ -1,24 +1,26 @@
-//! The frames of a room lead to exactly who is there.
+//! Room frames converge to the actual members.
 //!
 //! No frame contradicts an earlier one, and at the end everybody holds the same members, states and total as the room's home.
 
-use super::Verdict;
-use crate::history::{RoomHistory, RoomList};
+use crate::{
+    history::{RoomHistory, RoomList},
+    invariants::Verdict,
+};
 
-/// Judges every client of a room by its frames, and by its list at the end if it was connected then.
+/// Checks every client of a room by its frames, and by its list at the end if it was connected then.
 #[must_use]
-pub fn frames_lead_to_who_is_there(history: &RoomHistory) -> Verdict {
+pub fn room_convergence(history: &RoomHistory) -> Verdict {
     let mut verdict = Verdict::of("room frames converge to the actual members");
     for view in &history.views {
         let (watcher, room) = (&view.watcher, &view.room);
         for broken in &view.broken {
-            verdict.judge(Some(format!("{watcher} in {room}: {broken}")));
+            verdict.check(Some(format!("{watcher} in {room}: {broken}")));
         }
         match (&view.list, history.lists.get(room)) {
             (Some(held), Some(home)) => {
-                verdict.judge(difference(held, home).map(|how| format!("{watcher} in {room} {how}")));
+                verdict.check(difference(held, home).map(|how| format!("{watcher} in {room} {how}")));
             }
-            _ => verdict.unjudged += 1,
+            _ => verdict.unchecked += 1,
         }
     }
     verdict
@@ -43,7 +45,7 @@ fn difference(held: &RoomList, home: &RoomList) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::planted_rooms::{broken_by, holding};
+    use crate::invariants::room_sample::{broken_by, holding};
     use serde_json::json;
 
     /// Breaks a list.
@@ -51,13 +53,13 @@ mod tests {
 
     #[test]
     fn a_history_that_holds_passes() {
-        let verdict = frames_lead_to_who_is_there(&holding());
-        assert!(verdict.holds() && verdict.judged == 2 && verdict.unjudged == 1, "{verdict:?}");
+        let verdict = room_convergence(&holding());
+        assert!(verdict.holds() && verdict.checked == 2 && verdict.unchecked == 1, "{verdict:?}");
     }
 
     #[test]
     fn a_frame_that_contradicts_an_earlier_one_is_seen() {
-        let told = broken_by(frames_lead_to_who_is_there, |h| h.views[0].broken.push("joined twice".into()));
+        let told = broken_by(room_convergence, |h| h.views[0].broken.push("joined twice".into()));
         assert!(told.contains("alice in lobby: joined twice"), "{told}");
     }
 
@@ -70,7 +72,7 @@ mod tests {
             (|held| held.total = 3, "the total 3"),
         ];
         for (plant, said) in faults {
-            let told = broken_by(frames_lead_to_who_is_there, |h| plant(h.views[0].list.as_mut().expect("a list")));
+            let told = broken_by(room_convergence, |h| plant(h.views[0].list.as_mut().expect("a list")));
             assert!(told.contains(said), "{told}");
         }
     }

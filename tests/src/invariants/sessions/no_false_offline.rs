@@ -1,4 +1,4 @@
-//! Nobody alive is shown offline.
+//! Connected users never go offline.
 //!
 //! While a user's signs of life reach the home without a break, no watcher sees the user offline, and the user's history contains no end of
 //! the last session.
@@ -6,11 +6,13 @@
 //! A sign of life does not count if the node that received it had a fault, or had not yet restored its links after one, since other nodes
 //! may not have learned of it. It does count under faults that leave the node a way to the others, even if only through a third node.
 
-use super::{
-    Verdict,
-    watches::{self, WatchedPair},
+use crate::{
+    history::{Fault, History, Life, Micros, Op, OpKind, ReadEntry, RequestOutcome, Sign},
+    invariants::{
+        Verdict,
+        watches::{self, WatchedPair},
+    },
 };
-use crate::history::{Fault, History, Life, Micros, Op, OpKind, ReadEntry, RequestOutcome, Sign};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Faults during which signs of life still reach every home: directly, late, or through another node.
@@ -21,21 +23,21 @@ const ENDS: [&str; 3] = ["disconnected", "expired", "node_lost"];
 /// After this fault the times in a history cannot be used. They come from the homes' clocks, which were wrong, and never go back.
 const CLOCK_JUMP: &str = "clock_jump";
 
-/// Judges what watchers were shown of users who were certainly alive, and the users' histories of that time. Users who made themselves
+/// Checks what watchers were shown of users who were certainly alive, and the users' histories of that time. Users who made themselves
 /// invisible are left out of the former.
 #[must_use]
-pub fn nobody_alive_is_shown_offline(history: &History) -> Verdict {
+pub fn no_false_offline(history: &History) -> Verdict {
     let mut verdict = Verdict::of("connected users never go offline");
     let hidden: BTreeSet<&str> =
         history.ops.iter().filter(|op| op.status.as_deref() == Some("invisible")).map(|op| op.user.as_str()).collect();
     let mut alive: BTreeMap<&str, Vec<(Micros, Micros)>> = BTreeMap::new();
     let in_the_way: Vec<&Fault> = history.faults.iter().filter(|f| !PASSABLE.contains(&f.kind.as_str())).collect();
     for (user, lives) in history.lives_by_user() {
-        alive.insert(user, spans(&lives, &in_the_way, history.promises.relink_us));
+        alive.insert(user, spans(&lives, &in_the_way, history.guarantees.relink_us));
     }
     for watch in watches::all(history).into_iter().filter(|watch| !hidden.contains(watch.subject)) {
         let spans = alive.get(watch.subject).map_or(&[] as &[_], Vec::as_slice);
-        judge_watch(&watch, spans, history.promises.delivery_us, &mut verdict);
+        check_watch(&watch, spans, history.guarantees.delivery_us, &mut verdict);
     }
     let left: BTreeSet<&str> =
         history.ops.iter().filter(|op| op.kind == OpKind::EndSession).map(|op| op.user.as_str()).collect();
@@ -51,7 +53,7 @@ pub fn nobody_alive_is_shown_offline(history: &History) -> Verdict {
         let spans = alive.get(user).map_or(&[] as &[_], Vec::as_slice);
         let writes = writes.get(user).map_or(&[] as &[_], Vec::as_slice);
         if spans.is_empty() || left.contains(user) {
-            verdict.unjudged += 1;
+            verdict.unchecked += 1;
             continue;
         }
         let ends = pages.entries.iter().filter(|entry| ENDS.contains(&entry.reason.as_str()));
@@ -63,14 +65,14 @@ pub fn nobody_alive_is_shown_offline(history: &History) -> Verdict {
             })
             .collect();
         for (from, to) in spans {
-            let settled = from.saturating_add(history.promises.delivery_us);
+            let settled = from.saturating_add(history.guarantees.delivery_us);
             let within = placed.iter().find(|((earliest, latest), _)| settled <= *earliest && latest <= to);
             let may_be_within = placed.iter().any(|((earliest, latest), _)| settled <= *latest && earliest <= to);
             if within.is_none() && may_be_within {
-                verdict.unjudged += 1;
+                verdict.unchecked += 1;
                 continue;
             }
-            verdict.judge(within.map(|((at, _), entry)| {
+            verdict.check(within.map(|((at, _), entry)| {
                 let (version, reason) = (entry.version, &entry.reason);
                 format!(
                     "in the history of {user}, connected from {from} to {to} µs, version {version} is {reason:?} at {at} µs"
@@ -88,25 +90,25 @@ fn between(writes: &[(u64, &Op)], version: u64) -> (Micros, Micros) {
     (before.unwrap_or(0), after.unwrap_or(Micros::MAX))
 }
 
-/// Judges what one watcher was shown. A presence from before the first sign of life may still arrive within `settled`, but not after the
+/// Checks what one watcher was shown. A presence from before the first sign of life may still arrive within `settled`, but not after the
 /// watcher has seen the user alive.
-fn judge_watch(watch: &WatchedPair<'_>, spans: &[(Micros, Micros)], settled: Micros, verdict: &mut Verdict) {
+fn check_watch(watch: &WatchedPair<'_>, spans: &[(Micros, Micros)], settled: Micros, verdict: &mut Verdict) {
     let mut seen_alive = None;
     for sighting in &watch.shown {
         let Some(presence) = sighting.presence.as_ref().filter(|p| p.version > 0) else { continue };
         let at = sighting.at;
         let Some((from, _)) = spans.iter().find(|(from, to)| *from <= at && at <= *to) else {
-            verdict.unjudged += 1;
+            verdict.unchecked += 1;
             continue;
         };
         if !presence.is_offline() {
             seen_alive = Some(*from);
-            verdict.judge(None);
+            verdict.check(None);
         } else if seen_alive == Some(*from) || from.saturating_add(settled) <= at {
             let (watcher, user, version) = (watch.watcher, watch.subject, presence.version);
-            verdict.judge(Some(format!("{watcher} saw {user} offline with version {version} at {at} µs")));
+            verdict.check(Some(format!("{watcher} saw {user} offline with version {version} at {at} µs")));
         } else {
-            verdict.unjudged += 1;
+            verdict.unchecked += 1;
         }
     }
 }
@@ -136,7 +138,7 @@ fn spans(lives: &[&Life], faults: &[&Fault], relink: Micros) -> Vec<(Micros, Mic
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::planted::{broken_by, holding, presence};
+    use crate::invariants::sample::{broken_by, holding, presence};
 
     fn offline(history: &mut History, at: Micros) {
         let shown = history.sightings.iter_mut().find(|s| s.subject == "alice" && s.at == at).expect("one");
@@ -145,15 +147,15 @@ mod tests {
 
     #[test]
     fn a_history_that_holds_passes() {
-        let verdict = nobody_alive_is_shown_offline(&holding());
-        assert!(verdict.holds() && verdict.judged > 8, "{verdict:?}");
+        let verdict = no_false_offline(&holding());
+        assert!(verdict.holds() && verdict.checked > 8, "{verdict:?}");
     }
 
     #[test]
     fn a_false_death_is_seen_also_if_it_is_stale() {
-        let told = broken_by(nobody_alive_is_shown_offline, |h| offline(h, 9_200_000));
+        let told = broken_by(no_false_offline, |h| offline(h, 9_200_000));
         assert!(told.contains("saw alice offline"), "{told}");
-        broken_by(nobody_alive_is_shown_offline, |h| {
+        broken_by(no_false_offline, |h| {
             offline(h, 9_200_000);
             h.sightings.iter_mut().filter(|s| s.at == 9_200_000).for_each(|s| {
                 s.presence.as_mut().expect("shown").stale = true;
@@ -164,14 +166,14 @@ mod tests {
     #[test]
     fn an_end_in_the_history_of_a_time_in_which_somebody_was_alive_is_seen() {
         for reason in ENDS {
-            let told = broken_by(nobody_alive_is_shown_offline, |h| h.pages[0].entries[2].reason = reason.into());
+            let told = broken_by(no_false_offline, |h| h.pages[0].entries[2].reason = reason.into());
             assert!(told.contains("in the history of alice"), "{told}");
         }
         let mut history = holding();
         let entry = &mut history.pages[0].entries[2];
         (entry.reason, entry.at) = ("expired".into(), Some(8_500_000));
         history.lives.retain(|l| l.user != "alice" || l.at < 7_000_000 || l.at > 9_500_000);
-        assert!(nobody_alive_is_shown_offline(&history).holds(), "between two lives");
+        assert!(no_false_offline(&history).holds(), "between two lives");
     }
 
     #[test]
@@ -182,8 +184,8 @@ mod tests {
         };
         let mut history = holding();
         with_a_jump(&mut history);
-        assert!(nobody_alive_is_shown_offline(&history).holds());
-        let told = broken_by(nobody_alive_is_shown_offline, |h| {
+        assert!(no_false_offline(&history).holds());
+        let told = broken_by(no_false_offline, |h| {
             with_a_jump(h);
             h.pages[0].entries[2].reason = "expired".into();
         });
@@ -194,9 +196,9 @@ mod tests {
     fn what_is_shown_of_before_the_first_sign_is_seen_only_behind_a_sight_of_the_living() {
         let mut history = holding();
         offline(&mut history, 1_100_000);
-        assert!(nobody_alive_is_shown_offline(&history).holds(), "just come");
-        broken_by(nobody_alive_is_shown_offline, |h| {
-            h.promises.delivery_us = 60_000_000;
+        assert!(no_false_offline(&history).holds(), "just come");
+        broken_by(no_false_offline, |h| {
+            h.guarantees.delivery_us = 60_000_000;
             offline(h, 2_200_000);
         });
     }
@@ -206,7 +208,7 @@ mod tests {
         let mut history = holding();
         offline(&mut history, 9_200_000);
         history.lives.retain(|l| l.at < 8_000_000 || l.at > 9_500_000);
-        assert!(nobody_alive_is_shown_offline(&history).holds());
+        assert!(no_false_offline(&history).holds());
     }
 
     #[test]
@@ -215,7 +217,7 @@ mod tests {
         offline(&mut history, 9_200_000);
         history.lives.iter_mut().for_each(|l| l.node = "n3".into());
         history.faults[0].end = Some(12_000_000);
-        assert!(nobody_alive_is_shown_offline(&history).holds());
+        assert!(no_false_offline(&history).holds());
     }
 
     #[test]
@@ -224,9 +226,9 @@ mod tests {
         offline(&mut history, 9_200_000);
         history.faults[0].nodes = ["n1", "n2", "n3"].map(String::from).into();
         history.faults[0].end = Some(12_000_000);
-        assert!(nobody_alive_is_shown_offline(&history).holds(), "nobody reaches anybody");
+        assert!(no_false_offline(&history).holds(), "nobody reaches anybody");
         history.faults[0].kind = "cut_bridge".into();
-        assert!(!nobody_alive_is_shown_offline(&history).holds());
+        assert!(!no_false_offline(&history).holds());
     }
 
     #[test]
@@ -234,11 +236,11 @@ mod tests {
         let mut history = holding();
         offline(&mut history, 9_200_000);
         history.lives.iter_mut().for_each(|l| l.node = "n3".into());
-        history.promises.delivery_us = 100_000;
+        history.guarantees.delivery_us = 100_000;
         // The node was killed until 8 s. With the longer limit, its links may be restored only after the offline presence.
-        history.promises.relink_us = 2_000_000;
-        assert!(nobody_alive_is_shown_offline(&history).holds());
-        history.promises.relink_us = 100_000;
-        assert!(!nobody_alive_is_shown_offline(&history).holds(), "they were back by then");
+        history.guarantees.relink_us = 2_000_000;
+        assert!(no_false_offline(&history).holds());
+        history.guarantees.relink_us = 100_000;
+        assert!(!no_false_offline(&history).holds(), "they were back by then");
     }
 }

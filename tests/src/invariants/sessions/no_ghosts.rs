@@ -1,14 +1,16 @@
-//! No ghost stays after healing.
+//! No ghost sessions remain after recovery.
 //!
 //! Once everything has come to rest, every node shows dead users as offline and living users as not offline.
 
-use super::Verdict;
-use crate::history::{History, Sign};
+use crate::{
+    history::{History, Sign},
+    invariants::Verdict,
+};
 use std::collections::BTreeSet;
 
-/// Judges all final reads of users with recorded signs of life. Living users are left out if they made themselves invisible.
+/// Checks all final reads of users with recorded signs of life. Living users are left out if they made themselves invisible.
 #[must_use]
-pub fn no_ghost_stays_after_healing(history: &History) -> Verdict {
+pub fn no_ghosts(history: &History) -> Verdict {
     let mut verdict = Verdict::of("no ghost sessions remain after recovery");
     let lives = history.lives_by_user();
     let hidden: BTreeSet<&str> =
@@ -17,26 +19,26 @@ pub fn no_ghost_stays_after_healing(history: &History) -> Verdict {
         let (user, at) = (read.user.as_str(), read.at);
         let signs = lives.get(user).map_or(&[] as &[_], Vec::as_slice);
         let Some(last) = signs.iter().rev().find(|life| life.at <= at) else {
-            verdict.unjudged += 1;
+            verdict.unchecked += 1;
             continue;
         };
-        let dead = last.sign != Sign::Alive && at > last.at + history.promises.death_us();
+        let dead = last.sign != Sign::Alive && at > last.at + history.guarantees.death_us();
         let alive = last.sign == Sign::Alive && at < last.at.saturating_add(last.lasts_us) && !hidden.contains(user);
         let shown = read.presence.is_offline();
         match (dead, alive) {
-            (true, _) => verdict.judge((!shown).then(|| {
+            (true, _) => verdict.check((!shown).then(|| {
                 format!(
                     "{} reports {user} as {} at the end, but the session ended at {} µs",
                     read.node, read.presence.status, last.at
                 )
             })),
-            (_, true) => verdict.judge(shown.then(|| {
+            (_, true) => verdict.check(shown.then(|| {
                 format!(
                     "{} reports {user} as offline at the end, but the user was last seen at {} µs",
                     read.node, last.at
                 )
             })),
-            _ => verdict.unjudged += 1,
+            _ => verdict.unchecked += 1,
         }
     }
     verdict
@@ -45,17 +47,17 @@ pub fn no_ghost_stays_after_healing(history: &History) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::planted::{broken_by, holding};
+    use crate::invariants::sample::{broken_by, holding};
 
     #[test]
     fn a_history_that_holds_passes() {
-        let verdict = no_ghost_stays_after_healing(&holding());
-        assert!(verdict.holds() && verdict.judged == 9 && verdict.unjudged == 0, "{verdict:?}");
+        let verdict = no_ghosts(&holding());
+        assert!(verdict.holds() && verdict.checked == 9 && verdict.unchecked == 0, "{verdict:?}");
     }
 
     #[test]
     fn a_ghost_on_one_node_is_seen() {
-        let told = broken_by(no_ghost_stays_after_healing, |h| {
+        let told = broken_by(no_ghosts, |h| {
             let ghost = h.reads.iter_mut().find(|r| r.user == "carol" && r.node == "n3").expect("one");
             ghost.presence.status = "online".into();
         });
@@ -64,7 +66,7 @@ mod tests {
 
     #[test]
     fn somebody_alive_who_is_offline_in_the_end_is_seen() {
-        let told = broken_by(no_ghost_stays_after_healing, |h| h.reads[0].presence.status = "offline".into());
+        let told = broken_by(no_ghosts, |h| h.reads[0].presence.status = "offline".into());
         assert!(told.contains("alice as offline"), "{told}");
     }
 
@@ -73,7 +75,7 @@ mod tests {
         let mut history = holding();
         history.lives.iter_mut().filter(|l| l.sign == Sign::Silent).for_each(|l| l.at = 34_000_000);
         history.lives.sort_by_key(|l| l.at);
-        let verdict = no_ghost_stays_after_healing(&history);
-        assert!(verdict.holds() && verdict.unjudged == 3, "{verdict:?}");
+        let verdict = no_ghosts(&history);
+        assert!(verdict.holds() && verdict.unchecked == 3, "{verdict:?}");
     }
 }

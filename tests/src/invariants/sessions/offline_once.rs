@@ -1,16 +1,18 @@
-//! The dead are shown offline once.
+//! Disconnected users go offline in time, exactly once.
 //!
 //! If a user falls silent, every watcher sees the user offline exactly once. This happens within two TTLs (or graces), a failover, and the
 //! batches that end sessions. The user stays offline until there is a new sign of life. After a fault that leaves no majority, the silence
 //! counts anew, and grace periods pause first.
 
-use super::{Verdict, watches};
-use crate::history::{CUT_ALL, CUT_OFF, History, KILL, Life, Micros, NO_QUORUM, PAUSE, Presence, Sign};
+use crate::{
+    history::{CUT_ALL, CUT_OFF, History, KILL, Life, Micros, NO_QUORUM, PAUSE, Presence, Sign},
+    invariants::{Verdict, watches},
+};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Judges every watcher of each user who fell silent or left early enough before the end.
+/// Checks every watcher of each user who fell silent or left early enough before the end.
 #[must_use]
-pub fn the_dead_are_shown_offline_once(history: &History) -> Verdict {
+pub fn offline_once(history: &History) -> Verdict {
     let mut verdict = Verdict::of("disconnected users go offline in time, exactly once");
     // Records after the final rest do not come from the watchers.
     let end = history.quiet_at.unwrap_or(0);
@@ -19,13 +21,13 @@ pub fn the_dead_are_shown_offline_once(history: &History) -> Verdict {
         for (at, life) in lives.iter().enumerate().filter(|(_, life)| matches!(life.sign, Sign::Left | Sign::Silent)) {
             let until = lives[at + 1..].iter().find_map(|next| match next.sign {
                 // Watchers may see a returning user before the user's own client has recorded the answer.
-                Sign::Alive => Some(next.at.saturating_sub(history.promises.delivery_us)),
+                Sign::Alive => Some(next.at.saturating_sub(history.guarantees.delivery_us)),
                 Sign::Returns => Some(next.at),
                 Sign::Left | Sign::Silent => None,
             });
             let until = until.unwrap_or(end).min(end);
             for watch in watches.iter().filter(|watch| watch.subject == user) {
-                judge_death(history, watch, life, until, &mut verdict);
+                check_death(history, watch, life, until, &mut verdict);
             }
         }
     }
@@ -34,7 +36,7 @@ pub fn the_dead_are_shown_offline_once(history: &History) -> Verdict {
 
 /// Until when a user who fell silent at `since` may be shown online.
 fn deadline(history: &History, user: &str, since: Micros) -> Micros {
-    let all = history.promises.nodes.len();
+    let all = history.guarantees.nodes.len();
     let cuts = history.faults.iter().filter(|fault| match fault.kind.as_str() {
         CUT_ALL | NO_QUORUM => true,
         KILL | PAUSE | CUT_OFF => 2 * fault.nodes.len() >= all,
@@ -42,13 +44,13 @@ fn deadline(history: &History, user: &str, since: Micros) -> Micros {
     });
     let own = history.lost_partitions.iter().filter(|lost| lost.affects(user)).map(|lost| (lost.start, Some(lost.end)));
     let outages = BTreeSet::from_iter(cuts.map(|cut| (cut.start, cut.end)).chain(own));
-    outages.into_iter().fold(since + history.promises.death_us(), |deadline, (start, end)| match end {
-        Some(end) if end > since && start < deadline => deadline.max(end + history.promises.death_after_outage_us()),
+    outages.into_iter().fold(since + history.guarantees.death_us(), |deadline, (start, end)| match end {
+        Some(end) if end > since && start < deadline => deadline.max(end + history.guarantees.death_after_outage_us()),
         _ => deadline,
     })
 }
 
-fn judge_death(history: &History, watch: &watches::WatchedPair<'_>, life: &Life, until: Micros, verdict: &mut Verdict) {
+fn check_death(history: &History, watch: &watches::WatchedPair<'_>, life: &Life, until: Micros, verdict: &mut Verdict) {
     let deadline = deadline(history, watch.subject, life.at);
     let (watcher, user, since) = (watch.watcher, watch.subject, life.at);
     let shown: Vec<(Micros, &Presence)> = watch
@@ -60,14 +62,14 @@ fn judge_death(history: &History, watch: &watches::WatchedPair<'_>, life: &Life,
         shown.iter().rev().filter(|(_, p)| p.is_offline()).map(|(at, p)| (p.version, *at)).collect();
     let first = deaths.values().min().copied();
     if first.is_none() && deadline >= until {
-        verdict.unjudged += 1;
+        verdict.unchecked += 1;
         return;
     }
     let gone = first.unwrap_or(deadline).min(deadline);
     let revived = shown.iter().find(|(at, p)| *at > gone && !p.is_offline());
     let held = watch.held_at(deadline).and_then(|s| s.presence.as_ref()).filter(|p| !p.stale && p.version > 0);
     // A watcher that has just connected may not have been shown anything yet.
-    let connected = watch.is_connected(deadline.saturating_sub(history.promises.delivery_us).max(since), deadline);
+    let connected = watch.is_connected(deadline.saturating_sub(history.guarantees.delivery_us).max(since), deadline);
     let kept = held.filter(|p| !p.is_offline() && deadline < until && connected);
     let broken = if deaths.len() > 1 {
         Some(format!("offline more than once: versions and times {deaths:?}"))
@@ -77,10 +79,10 @@ fn judge_death(history: &History, watch: &watches::WatchedPair<'_>, life: &Life,
         kept.map(|p| format!("still as {} with version {} at {deadline} µs", p.status, p.version))
     };
     if broken.is_none() && deaths.is_empty() && !(connected && held.is_some()) {
-        verdict.unjudged += 1; // the watcher may have missed it
+        verdict.unchecked += 1; // the watcher may have missed it
         return;
     }
-    verdict.judge(broken.map(|how| format!("{watcher} saw {user}, silent since {since} µs, {how}")));
+    verdict.check(broken.map(|how| format!("{watcher} saw {user}, silent since {since} µs, {how}")));
 }
 
 #[cfg(test)]
@@ -88,7 +90,7 @@ mod tests {
     use super::*;
     use crate::{
         history::{Fault, LostPartitions, Source},
-        invariants::planted::{broken_by, holding, presence},
+        invariants::sample::{broken_by, holding, presence},
     };
 
     /// The sighting that shows Carol offline.
@@ -99,19 +101,19 @@ mod tests {
 
     #[test]
     fn a_history_that_holds_passes() {
-        let verdict = the_dead_are_shown_offline_once(&holding());
-        assert!(verdict.holds() && verdict.judged == 1, "{verdict:?}");
+        let verdict = offline_once(&holding());
+        assert!(verdict.holds() && verdict.checked == 1, "{verdict:?}");
     }
 
     #[test]
     fn a_death_that_is_shown_too_late_or_never_is_seen() {
-        let told = broken_by(the_dead_are_shown_offline_once, |h| {
+        let told = broken_by(offline_once, |h| {
             let death = death(h);
             h.sightings[death].at = 18_500_000;
             h.sightings.sort_by_key(|s| s.at);
         });
         assert!(told.contains("still as online"), "{told}");
-        broken_by(the_dead_are_shown_offline_once, |h| {
+        broken_by(offline_once, |h| {
             let death = death(h);
             h.sightings.remove(death);
         });
@@ -119,7 +121,7 @@ mod tests {
 
     #[test]
     fn a_ghost_is_seen_also_by_who_connected_again_meanwhile() {
-        broken_by(the_dead_are_shown_offline_once, |h| {
+        broken_by(offline_once, |h| {
             let death = death(h);
             h.sightings.remove(death);
             let mut link = h.links.iter().find(|link| link.watcher == "w1").expect("one").clone();
@@ -132,7 +134,7 @@ mod tests {
 
     #[test]
     fn a_death_that_is_shown_twice_is_seen() {
-        let told = broken_by(the_dead_are_shown_offline_once, |h| {
+        let told = broken_by(offline_once, |h| {
             let mut again = h.sightings[death(h)].clone();
             again.at += 1_000_000;
             again.presence = Some(presence("offline", None, 3));
@@ -144,7 +146,7 @@ mod tests {
 
     #[test]
     fn a_dead_user_who_is_shown_again_is_seen() {
-        let told = broken_by(the_dead_are_shown_offline_once, |h| {
+        let told = broken_by(offline_once, |h| {
             let mut again = h.sightings[death(h)].clone();
             again.at = 20_000_000;
             again.presence = Some(presence("online", None, 3));
@@ -157,8 +159,8 @@ mod tests {
     #[test]
     fn a_power_cut_of_all_nodes_begins_the_silence_anew_and_one_of_some_does_not() {
         let mut history = holding();
-        let (since, nodes) = (1_000_000, history.promises.nodes.clone());
-        let usual = since + history.promises.death_us();
+        let (since, nodes) = (1_000_000, history.guarantees.nodes.clone());
+        let usual = since + history.guarantees.death_us();
         let cut = |nodes: &[String]| Fault {
             kind: KILL.into(),
             nodes: nodes.to_vec(),
@@ -168,7 +170,7 @@ mod tests {
         history.faults = vec![cut(&nodes[..1])];
         assert_eq!(deadline(&history, "carol", since), usual);
         history.faults = vec![cut(&nodes)];
-        assert_eq!(deadline(&history, "carol", since), usual - 1 + history.promises.death_after_outage_us());
+        assert_eq!(deadline(&history, "carol", since), usual - 1 + history.guarantees.death_after_outage_us());
     }
 
     #[test]
@@ -176,8 +178,8 @@ mod tests {
         let mut history = holding();
         for kind in ["loss", "cut_sockets", "cut_bridge", "cut_links", NO_QUORUM] {
             history.faults =
-                vec![Fault { kind: kind.into(), nodes: history.promises.nodes.clone(), start: 1, end: Some(2) }];
-            assert_eq!(deadline(&history, "carol", 0) > history.promises.death_us(), kind == NO_QUORUM, "{kind}");
+                vec![Fault { kind: kind.into(), nodes: history.guarantees.nodes.clone(), start: 1, end: Some(2) }];
+            assert_eq!(deadline(&history, "carol", 0) > history.guarantees.death_us(), kind == NO_QUORUM, "{kind}");
         }
     }
 
@@ -186,7 +188,7 @@ mod tests {
         let is_excused = |lost: usize| {
             let lost = LostPartitions { is_lost: (0..4).map(|id| id == lost).collect(), start: 1, end: 2 };
             let history = History { faults: Vec::new(), lost_partitions: vec![lost], ..holding() };
-            deadline(&history, "carol", 0) > history.promises.death_us()
+            deadline(&history, "carol", 0) > history.guarantees.death_us()
         };
         assert_eq!((0..4).filter(|lost| is_excused(*lost)).count(), 1);
     }
@@ -194,11 +196,11 @@ mod tests {
     #[test]
     fn a_death_that_was_shown_counts_also_if_there_was_time_left() {
         let mut history = holding();
-        history.promises.failover_us = 60_000_000;
-        assert_eq!(the_dead_are_shown_offline_once(&history).judged, 1);
+        history.guarantees.failover_us = 60_000_000;
+        assert_eq!(offline_once(&history).checked, 1);
         let death = death(&history);
         history.sightings.remove(death);
-        assert_eq!(the_dead_are_shown_offline_once(&history).unjudged, 1);
+        assert_eq!(offline_once(&history).unchecked, 1);
     }
 
     #[test]
@@ -212,13 +214,13 @@ mod tests {
         again.presence = Some(presence("online", None, 3));
         history.sightings.push(again);
         history.sightings.sort_by_key(|s| s.at);
-        assert!(the_dead_are_shown_offline_once(&history).holds());
+        assert!(offline_once(&history).holds());
         // The answer may take any time if the start of the attempt to return is recorded.
         history.lives.last_mut().expect("one").at = 34_000_000;
-        assert!(!the_dead_are_shown_offline_once(&history).holds());
+        assert!(!offline_once(&history).holds());
         let mut tries = history.lives.last().expect("one").clone();
         (tries.at, tries.sign) = (20_050_000, Sign::Returns);
         history.lives.insert(history.lives.len() - 1, tries);
-        assert!(the_dead_are_shown_offline_once(&history).holds());
+        assert!(offline_once(&history).holds());
     }
 }

@@ -1,30 +1,32 @@
 //! No gap follows a snapshot.
 //!
 //! If a connection has received a snapshot of a user, every later acknowledged change reaches it in time, or a newer one does. There is no
-//! time limit during a fault and until the cluster has healed. Changes that never arrive are found by `all_is_equal_after_quiescence`.
+//! time limit during a fault and until the cluster has healed. Changes that never arrive are found by `convergence`.
 
-use super::{Verdict, watches};
-use crate::history::{History, Micros, Op, OpKind, Sighting, Source};
+use crate::{
+    history::{History, Micros, Op, OpKind, Sighting, Source},
+    invariants::{Verdict, watches},
+};
 use std::collections::BTreeMap;
 
-/// Judges every acknowledged status for every connection with a snapshot of the user, by what the watcher has when the time limit is over.
+/// Checks every acknowledged status for every connection with a snapshot of the user, by what the watcher has when the time limit is over.
 #[must_use]
-pub fn no_gap_follows_a_snapshot(history: &History) -> Verdict {
+pub fn gapless_snapshots(history: &History) -> Verdict {
     let mut verdict = Verdict::of("no gap follows a snapshot");
-    let promises = &history.promises;
+    let guarantees = &history.guarantees;
     let mut writes: BTreeMap<&str, Vec<Write<'_>>> = BTreeMap::new();
     for op in history.acknowledged(OpKind::SetStatus) {
         let Some(version) = op.version else { continue };
-        let until = op.end + promises.delivery_us;
+        let until = op.end + guarantees.delivery_us;
         // This is slow, so it is computed once for each write rather than once for each watcher.
-        let promised = history.is_calm(op.start, until, promises.heal_us);
-        writes.entry(&op.user).or_default().push(Write { op, version, until, promised });
+        let guaranteed = history.is_calm(op.start, until, guarantees.heal_us);
+        writes.entry(&op.user).or_default().push(Write { op, version, until, guaranteed });
     }
     for watch in watches::all(history) {
         for write in writes.get(watch.subject).into_iter().flatten() {
-            match judge_one(&watch, write) {
-                Some(broken) => verdict.judge(broken),
-                None => verdict.unjudged += 1,
+            match check_one(&watch, write) {
+                Some(broken) => verdict.check(broken),
+                None => verdict.unchecked += 1,
             }
         }
     }
@@ -38,12 +40,12 @@ struct Write<'a> {
     /// When it must have arrived.
     until: Micros,
     /// Whether that time limit applies.
-    promised: bool,
+    guaranteed: bool,
 }
 
-/// The violation, if there is one. The outer `None` means that this cannot be judged.
-fn judge_one(watch: &watches::WatchedPair<'_>, write: &Write<'_>) -> Option<Option<String>> {
-    let Write { op, version, until, promised } = write;
+/// The violation, if there is one. The outer `None` means that this cannot be checked.
+fn check_one(watch: &watches::WatchedPair<'_>, write: &Write<'_>) -> Option<Option<String>> {
+    let Write { op, version, until, guaranteed } = write;
     let connection = watch.connection_at(op.end)?;
     let of_connection = |s: &&Sighting| s.connection == connection.link.connection;
     let mut before = watch.shown_within(connection.link.at, op.end).iter().copied().filter(of_connection);
@@ -51,7 +53,7 @@ fn judge_one(watch: &watches::WatchedPair<'_>, write: &Write<'_>) -> Option<Opti
     let held = watch.held_at((*until).min(connection.until)).filter(of_connection)?;
     let held = held.presence.as_ref().filter(|held| held.version > 0)?;
     // A violation could not be reported in these cases, so a good result does not count either.
-    if !*promised || held.stale || connection.until <= *until {
+    if !*guaranteed || held.stale || connection.until <= *until {
         return None;
     }
     let (watcher, subject, node) = (watch.watcher, watch.subject, &connection.link.node);
@@ -66,27 +68,27 @@ fn judge_one(watch: &watches::WatchedPair<'_>, write: &Write<'_>) -> Option<Opti
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::planted::{broken_by, holding};
+    use crate::invariants::sample::{broken_by, holding};
 
     #[test]
     fn a_history_that_holds_passes() {
-        let verdict = no_gap_follows_a_snapshot(&holding());
-        assert!(verdict.holds() && verdict.judged == 2, "{verdict:?}");
+        let verdict = gapless_snapshots(&holding());
+        assert!(verdict.holds() && verdict.checked == 2, "{verdict:?}");
     }
 
     #[test]
     fn a_change_that_does_not_come_is_seen_also_if_the_next_one_does() {
-        let told = broken_by(no_gap_follows_a_snapshot, |h| {
+        let told = broken_by(gapless_snapshots, |h| {
             h.sightings.retain(|s| s.watcher != "w2" || s.presence.as_ref().is_none_or(|p| p.version != 2));
         });
         assert!(told.contains("w2 at n2 still holds alice with version 1"), "{told}");
     }
 
     #[test]
-    fn what_comes_late_because_of_a_fault_is_not_judged() {
+    fn what_comes_late_because_of_a_fault_is_not_checked() {
         let mut history = holding();
         history.faults[0].start = 2_050_000;
         history.sightings.retain(|s| s.presence.as_ref().is_none_or(|p| p.version != 2));
-        assert!(no_gap_follows_a_snapshot(&history).holds());
+        assert!(gapless_snapshots(&history).holds());
     }
 }

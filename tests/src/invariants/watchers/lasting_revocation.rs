@@ -1,4 +1,4 @@
-//! No revoked view is revived.
+//! Revoked visibility stays revoked.
 //!
 //! When a viewer loses the permission to see a user, the viewer's watchers receive an empty presence with version 0 in time. They see
 //! nothing else of the user until the permission is granted again, and never what the user wrote in between.
@@ -8,13 +8,15 @@
 //! This applies to clusters with `presence.visibility = "contacts"`. There the permission ends when the user removes the viewer from the
 //! contacts, or one of them blocks the other.
 
-use super::{Verdict, watches};
-use crate::history::{History, Micros, Op, OpKind, RequestOutcome};
+use crate::{
+    history::{History, Micros, Op, OpKind, RequestOutcome},
+    invariants::{Verdict, watches},
+};
 use std::collections::BTreeMap;
 
-/// Judges everything that watchers were shown after their viewer lost a permission.
+/// Checks everything that watchers were shown after their viewer lost a permission.
 #[must_use]
-pub fn no_revoked_view_is_revived(history: &History) -> Verdict {
+pub fn lasting_revocation(history: &History) -> Verdict {
     let mut verdict = Verdict::of("revoked visibility stays revoked");
     let writes = history.ops_by_user();
     let lists: Vec<&Op> = history.ops.iter().filter(|op| op.other.is_some() && op.may_have_happened()).collect();
@@ -24,16 +26,16 @@ pub fn no_revoked_view_is_revived(history: &History) -> Verdict {
             // The earliest time at which the permission may have been granted again.
             let grants = between.iter().filter(|op| grants(op, watch.viewer, watch.subject));
             let again = grants.filter(|g| g.settled() >= revoke.start).map(|g| g.start).min().unwrap_or(Micros::MAX);
-            judge_one(history, &watch, revoke, again, &mut verdict);
+            check_one(history, &watch, revoke, again, &mut verdict);
             let written = writes.get(watch.subject).map_or(&[] as &[_], Vec::as_slice);
-            judge_later(&watch, written, revoke, again, &mut verdict);
+            check_later(&watch, written, revoke, again, &mut verdict);
         }
     }
     verdict
 }
 
 /// Checks that watchers do not see what was written between the loss of the permission and the next grant.
-fn judge_later(watch: &watches::WatchedPair<'_>, written: &[&Op], revoke: &Op, again: Micros, verdict: &mut Verdict) {
+fn check_later(watch: &watches::WatchedPair<'_>, written: &[&Op], revoke: &Op, again: Micros, verdict: &mut Verdict) {
     // The requests are ordered by the time of their answers.
     let first = written.partition_point(|op| op.end <= revoke.end);
     let later = written[first..].iter().take_while(|op| op.end < again).filter(|op| op.start > revoke.end);
@@ -44,13 +46,13 @@ fn judge_later(watch: &watches::WatchedPair<'_>, written: &[&Op], revoke: &Op, a
     }
     let shown = watch.shown_within(revoke.end, again.saturating_sub(1)).iter();
     let mut texts = shown.filter_map(|sighting| Some((sighting.at, sighting.presence.as_ref()?.text.as_deref()?)));
-    verdict.judge(texts.find(|(_, text)| later.contains_key(text)).map(|(at, text)| {
+    verdict.check(texts.find(|(_, text)| later.contains_key(text)).map(|(at, text)| {
         let (watcher, subject, end) = (watch.watcher, watch.subject, revoke.end);
         format!("{watcher} received {text} of {subject} at {at} µs, written after the permission had ended at {end} µs")
     }));
 }
 
-fn judge_one(history: &History, watch: &watches::WatchedPair<'_>, revoke: &Op, again: Micros, verdict: &mut Verdict) {
+fn check_one(history: &History, watch: &watches::WatchedPair<'_>, revoke: &Op, again: Micros, verdict: &mut Verdict) {
     let (watcher, subject) = (watch.watcher, watch.subject);
     let mut gone = None;
     for sighting in watch.shown_within(revoke.start, again.saturating_sub(1)) {
@@ -59,29 +61,29 @@ fn judge_one(history: &History, watch: &watches::WatchedPair<'_>, revoke: &Op, a
             gone = Some(sighting.connection);
         }
         if presence.stale && gone.is_some_and(|connection| connection != sighting.connection) {
-            verdict.unjudged += 1;
+            verdict.unchecked += 1;
         } else if gone.is_some() {
             let (at, version) = (sighting.at, presence.version);
-            verdict.judge((version > 0).then(|| {
+            verdict.check((version > 0).then(|| {
                 format!("{watcher} received {subject} with version {version} at {at} µs, after the never-seen user")
             }));
         }
     }
-    let until = revoke.settled().saturating_add(history.promises.delivery_us);
+    let until = revoke.settled().saturating_add(history.guarantees.delivery_us);
     let certain = revoke.outcome == RequestOutcome::Ok
         && until < again
-        && history.is_calm(revoke.start, until, history.promises.heal_us)
+        && history.is_calm(revoke.start, until, history.guarantees.heal_us)
         && watch.is_connected(revoke.start, until);
     if certain {
         let held = watch.held_at(until).and_then(|sighting| sighting.presence.as_ref());
-        verdict.judge(held.filter(|held| held.version > 0).map(|held| {
+        verdict.check(held.filter(|held| held.version > 0).map(|held| {
             let (version, end) = (held.version, revoke.end);
             format!(
                 "{watcher} still holds {subject} with version {version} at {until} µs; access was revoked at {end} µs"
             )
         }));
     } else {
-        verdict.unjudged += 1;
+        verdict.unchecked += 1;
     }
 }
 
@@ -113,7 +115,7 @@ mod tests {
     use super::*;
     use crate::{
         history::{Sighting, Source},
-        invariants::planted::{broken_by, holding, presence, write},
+        invariants::sample::{broken_by, holding, presence, write},
     };
 
     /// Shows Alice to Bob's watcher at this time.
@@ -134,13 +136,13 @@ mod tests {
     fn a_history_that_holds_passes() {
         let mut history = holding();
         calm(&mut history);
-        let verdict = no_revoked_view_is_revived(&history);
-        assert!(verdict.holds() && verdict.judged == 2, "{verdict:?}");
+        let verdict = lasting_revocation(&history);
+        assert!(verdict.holds() && verdict.checked == 2, "{verdict:?}");
     }
 
     #[test]
     fn a_late_frame_that_revives_a_view_is_seen() {
-        let told = broken_by(no_revoked_view_is_revived, |h| shown(h, 28_400, 6));
+        let told = broken_by(lasting_revocation, |h| shown(h, 28_400, 6));
         assert!(told.contains("after the never-seen user"), "{told}");
     }
 
@@ -155,9 +157,9 @@ mod tests {
         };
         let mut history = holding();
         again(&mut history, 2, true);
-        assert!(no_revoked_view_is_revived(&history).holds());
+        assert!(lasting_revocation(&history).holds());
         for (connection, stale) in [(1, true), (2, false)] {
-            let told = broken_by(no_revoked_view_is_revived, |h| again(h, connection, stale));
+            let told = broken_by(lasting_revocation, |h| again(h, connection, stale));
             assert!(told.contains("after the never-seen user"), "{told}");
         }
     }
@@ -170,8 +172,8 @@ mod tests {
         };
         let mut history = holding();
         later(&mut history);
-        assert!(no_revoked_view_is_revived(&history).holds());
-        let told = broken_by(no_revoked_view_is_revived, |h| {
+        assert!(lasting_revocation(&history).holds());
+        let told = broken_by(lasting_revocation, |h| {
             later(h);
             h.sightings.retain(|s| s.presence.as_ref().is_none_or(|p| p.version > 0));
             shown(h, 28_400, 7);
@@ -200,14 +202,14 @@ mod tests {
         };
         let mut history = holding();
         plant(&mut history, 28_000);
-        assert!(no_revoked_view_is_revived(&history).holds(), "it may take effect after the revoke");
-        let told = broken_by(no_revoked_view_is_revived, |h| plant(h, 31_000));
+        assert!(lasting_revocation(&history).holds(), "it may take effect after the revoke");
+        let told = broken_by(lasting_revocation, |h| plant(h, 31_000));
         assert!(told.contains("still holds alice"), "{told}");
     }
 
     #[test]
     fn a_view_that_is_never_taken_away_is_seen() {
-        let told = broken_by(no_revoked_view_is_revived, |h| {
+        let told = broken_by(lasting_revocation, |h| {
             calm(h);
             h.sightings.retain(|s| s.presence.as_ref().is_none_or(|p| p.version > 0));
         });
@@ -217,7 +219,7 @@ mod tests {
     #[test]
     fn a_block_ends_a_view_whoever_made_it() {
         for (user, other) in [("alice", "bob"), ("bob", "alice")] {
-            let told = broken_by(no_revoked_view_is_revived, |h| {
+            let told = broken_by(lasting_revocation, |h| {
                 calm(h);
                 let at = h.ops.iter().position(|op| op.kind == OpKind::RemoveContact).expect("one");
                 let revoke = &mut h.ops[at];
@@ -232,6 +234,6 @@ mod tests {
     fn a_view_that_is_given_again_may_come_back() {
         let mut history = holding();
         shown(&mut history, 30_300, 7);
-        assert!(no_revoked_view_is_revived(&history).holds());
+        assert!(lasting_revocation(&history).holds());
     }
 }

@@ -1,4 +1,4 @@
-//! Versions rise per watcher.
+//! Versions are monotonic per watcher.
 //!
 //! Over all connections of a watcher, the version of a subject never falls, except to 0 if the viewer may have lost the permission. Each
 //! version has one state, the same for all watchers. No connection receives the same change twice.
@@ -6,13 +6,15 @@
 //! After a reconnect, a watcher with a stale presence may be shown an older one that is stale, too: its new node may not know of the newer
 //! version. The same goes for a watcher that was last shown version 0, which is never marked as stale.
 
-use super::Verdict;
-use crate::history::{History, SERVICE, Sighting, Source};
+use crate::{
+    history::{History, SERVICE, Sighting, Source},
+    invariants::Verdict,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Judges every presence that watchers were shown.
+/// Checks every presence that watchers were shown.
 #[must_use]
-pub fn versions_rise_per_watcher(history: &History) -> Verdict {
+pub fn monotonic_versions(history: &History) -> Verdict {
     let mut verdict = Verdict::of("versions are monotonic per watcher");
     let mut states: BTreeMap<(&str, u64), u64> = BTreeMap::new();
     let services: BTreeSet<&str> =
@@ -46,7 +48,7 @@ pub fn versions_rise_per_watcher(history: &History) -> Verdict {
                 None
             };
             let at = sighting.at;
-            verdict.judge(broken.map(|how| format!("{watcher} received {subject} at {at} µs with {how}")));
+            verdict.check(broken.map(|how| format!("{watcher} received {subject} at {at} µs with {how}")));
             (highest, highest_told) = (highest.max(version), highest_told.max(version));
             held = Some(sighting);
         }
@@ -66,12 +68,12 @@ fn is_repeated(held: &Sighting, sighting: &Sighting) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::planted::{broken_by, holding, shown_again};
+    use crate::invariants::sample::{broken_by, holding, shown_again};
 
     #[test]
     fn a_history_that_holds_passes() {
-        let verdict = versions_rise_per_watcher(&holding());
-        assert!(verdict.holds() && verdict.judged > 10, "{verdict:?}");
+        let verdict = monotonic_versions(&holding());
+        assert!(verdict.holds() && verdict.checked > 10, "{verdict:?}");
     }
 
     #[test]
@@ -87,12 +89,12 @@ mod tests {
         show(&mut history, 0, 6, true);
         show(&mut history, 1, 4, true);
         show(&mut history, 0, 5, true);
-        assert!(versions_rise_per_watcher(&history).holds());
+        assert!(monotonic_versions(&history).holds());
         let mut falls = history.clone();
         show(&mut falls, 0, 4, true);
-        assert!(!versions_rise_per_watcher(&falls).holds(), "on the same connection");
+        assert!(!monotonic_versions(&falls).holds(), "on the same connection");
         show(&mut history, 0, 5, false);
-        assert!(!versions_rise_per_watcher(&history).holds(), "as if confirmed");
+        assert!(!monotonic_versions(&history).holds(), "as if confirmed");
     }
 
     #[test]
@@ -107,7 +109,7 @@ mod tests {
                     (shown.version, shown.stale, shown.digest) = (version, stale, version);
                 });
             }
-            versions_rise_per_watcher(&history).holds()
+            monotonic_versions(&history).holds()
         };
         assert!(lose_and_ask(true));
         assert!(!lose_and_ask(false), "as if confirmed");
@@ -115,11 +117,10 @@ mod tests {
 
     #[test]
     fn a_version_that_falls_is_seen_over_connections_too() {
-        let told = broken_by(versions_rise_per_watcher, |h| {
-            shown_again(h, |s| s.presence.as_mut().expect("shown").version = 2)
-        });
+        let told =
+            broken_by(monotonic_versions, |h| shown_again(h, |s| s.presence.as_mut().expect("shown").version = 2));
         assert!(told.contains("version 2 after"), "{told}");
-        let told = broken_by(versions_rise_per_watcher, |h| {
+        let told = broken_by(monotonic_versions, |h| {
             shown_again(h, |s| {
                 s.connection += 1;
                 s.presence.as_mut().expect("shown").version = 2;
@@ -136,9 +137,9 @@ mod tests {
                 (presence.version, presence.digest) = (0, 0);
             });
         };
-        let told = broken_by(versions_rise_per_watcher, never_seen);
+        let told = broken_by(monotonic_versions, never_seen);
         assert!(told.contains("version 0 after"), "{told}");
-        let told = broken_by(versions_rise_per_watcher, |h| {
+        let told = broken_by(monotonic_versions, |h| {
             h.links.iter_mut().for_each(|link| link.viewer = "bob".into());
             never_seen(h);
             shown_again(h, |s| s.presence.as_mut().expect("shown").version = 3);
@@ -148,11 +149,10 @@ mod tests {
 
     #[test]
     fn one_version_in_two_states_is_seen_of_two_watchers_too() {
-        let told = broken_by(versions_rise_per_watcher, |h| {
-            shown_again(h, |s| s.presence.as_mut().expect("shown").digest = 77)
-        });
+        let told =
+            broken_by(monotonic_versions, |h| shown_again(h, |s| s.presence.as_mut().expect("shown").digest = 77));
         assert!(told.contains("in two states"), "{told}");
-        let told = broken_by(versions_rise_per_watcher, |h| {
+        let told = broken_by(monotonic_versions, |h| {
             shown_again(h, |s| {
                 s.watcher = "w9".into();
                 s.presence.as_mut().expect("shown").digest = 77;
@@ -163,10 +163,10 @@ mod tests {
 
     #[test]
     fn a_change_that_is_sent_twice_is_seen() {
-        let told = broken_by(versions_rise_per_watcher, |h| shown_again(h, |s| s.source = Source::Change));
+        let told = broken_by(monotonic_versions, |h| shown_again(h, |s| s.source = Source::Change));
         assert!(told.contains("twice"), "{told}");
         let mut history = holding();
         shown_again(&mut history, |s| s.presence.as_mut().expect("shown").stale = true);
-        assert!(versions_rise_per_watcher(&history).holds(), "staleness may change alone");
+        assert!(monotonic_versions(&history).holds(), "staleness may change alone");
     }
 }

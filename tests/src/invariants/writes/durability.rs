@@ -1,15 +1,17 @@
-//! Acknowledged is never lost.
+//! Acknowledged writes are never lost.
 //!
 //! Every acknowledged status is in its user's history with the version that the answer gave. At the end, no node reports an older state,
 //! and friends see a user exactly if the last acknowledged change of the user's contacts allows it.
 
-use super::{Verdict, kept};
-use crate::history::{History, Op, OpKind, Pages, RequestOutcome, SERVICE};
+use crate::{
+    history::{History, Op, OpKind, Pages, RequestOutcome, SERVICE},
+    invariants::{Verdict, kept},
+};
 use std::collections::BTreeMap;
 
-/// Judges all acknowledged writes of users whose histories were read.
+/// Checks all acknowledged writes of users whose histories were read.
 #[must_use]
-pub fn acknowledged_is_never_lost(history: &History) -> Verdict {
+pub fn durability(history: &History) -> Verdict {
     let mut verdict = Verdict::of("acknowledged writes are never lost");
     let mut newest: BTreeMap<&str, u64> = BTreeMap::new();
     for op in history.ops.iter().filter(|op| op.kind.is_durable() && op.outcome == RequestOutcome::Ok) {
@@ -17,22 +19,22 @@ pub fn acknowledged_is_never_lost(history: &History) -> Verdict {
         *newest = (*newest).max(op.version.unwrap_or(0));
     }
     for pages in &history.pages {
-        judge_pages(history, pages, &mut verdict);
+        check_pages(history, pages, &mut verdict);
     }
     for read in history.reads.iter().filter(|read| read.presence.version > 0 || read.viewer == SERVICE) {
         let acknowledged = newest.get(read.user.as_str()).copied().unwrap_or(0);
         let shown = read.presence.version;
-        verdict.judge((shown < acknowledged).then(|| {
+        verdict.check((shown < acknowledged).then(|| {
             format!("{} reports {} at final version {shown}, but {acknowledged} was acknowledged", read.node, read.user)
         }));
     }
-    judge_contacts(history, &mut verdict);
+    check_contacts(history, &mut verdict);
     verdict
 }
 
 /// At the end, a viewer sees the user if the last change of the user's contacts added the viewer, and does not if it removed the viewer.
-/// This is judged only if that change is certain to be the last one.
-fn judge_contacts(history: &History, verdict: &mut Verdict) {
+/// This is checked only if that change is certain to be the last one.
+fn check_contacts(history: &History, verdict: &mut Verdict) {
     let mut changes: BTreeMap<(&str, &str), Vec<&Op>> = BTreeMap::new();
     for op in history.ops.iter().filter(|op| op.may_have_happened()) {
         if let Some(other) = &op.other {
@@ -48,11 +50,11 @@ fn judge_contacts(history: &History, verdict: &mut Verdict) {
             last.outcome == RequestOutcome::Ok && others().all(|op| op.settled() < last.start)
         });
         let (Some(last), false, true) = (last, is_blocked, of_both.iter().all(is_contact)) else {
-            verdict.unjudged += 1;
+            verdict.unchecked += 1;
             continue;
         };
         let (sees, may_see) = (read.presence.version > 0, last.kind == OpKind::AddContact);
-        verdict.judge((sees != may_see).then(|| {
+        verdict.check((sees != may_see).then(|| {
             format!(
                 "{} shows {} to {} at the end: {sees}; {:?} was acknowledged at {} µs, and nothing after it",
                 read.node, read.user, read.viewer, last.kind, last.end
@@ -61,16 +63,16 @@ fn judge_contacts(history: &History, verdict: &mut Verdict) {
     }
 }
 
-fn judge_pages(history: &History, pages: &Pages, verdict: &mut Verdict) {
+fn check_pages(history: &History, pages: &Pages, verdict: &mut Verdict) {
     let mut unnamed = kept::unnamed(pages);
     let named = kept::by_serial(pages);
     for op in history.acknowledged(OpKind::SetStatus).filter(|op| op.user == pages.user) {
         let (Some(serial), Some(version)) = (&op.serial, op.version) else {
-            verdict.unjudged += 1;
+            verdict.unchecked += 1;
             continue;
         };
         if !pages.complete && pages.entries.first().is_none_or(|oldest| version <= oldest.version) {
-            verdict.unjudged += 1;
+            verdict.unchecked += 1;
             continue;
         }
         let broken = match named.get(serial.as_str()) {
@@ -87,24 +89,24 @@ fn judge_pages(history: &History, pages: &Pages, verdict: &mut Verdict) {
             None if kept::take(&mut unnamed, version) => None,
             None => Some(format!("with version {version}, acknowledged by {} at {} µs, is missing", op.node, op.end)),
         };
-        verdict.judge(broken.map(|how| format!("{serial} of {} {how} (according to {})", op.user, pages.node)));
+        verdict.check(broken.map(|how| format!("{serial} of {} {how} (according to {})", op.user, pages.node)));
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::planted::{broken_by, holding};
+    use crate::invariants::sample::{broken_by, holding};
 
     #[test]
     fn a_history_that_holds_passes() {
-        let verdict = acknowledged_is_never_lost(&holding());
-        assert!(verdict.holds() && verdict.judged >= 5, "{verdict:?}");
+        let verdict = durability(&holding());
+        assert!(verdict.holds() && verdict.checked >= 5, "{verdict:?}");
     }
 
     #[test]
     fn an_entry_that_is_gone_is_seen() {
-        let told = broken_by(acknowledged_is_never_lost, |h| {
+        let told = broken_by(durability, |h| {
             h.pages[0].entries.retain(|e| e.text.as_deref() != Some("s-a-2"));
         });
         assert!(told.contains("is missing"), "{told}");
@@ -112,13 +114,13 @@ mod tests {
 
     #[test]
     fn an_entry_of_another_version_than_was_answered_is_seen() {
-        let told = broken_by(acknowledged_is_never_lost, |h| h.pages[0].entries[2].version = 9);
+        let told = broken_by(durability, |h| h.pages[0].entries[2].version = 9);
         assert!(told.contains("recorded with [9]"), "{told}");
     }
 
     #[test]
     fn an_older_state_in_the_end_is_seen() {
-        let told = broken_by(acknowledged_is_never_lost, |h| h.reads[0].presence.version = 3);
+        let told = broken_by(durability, |h| h.reads[0].presence.version = 3);
         assert!(told.contains("at final version 3"), "{told}");
     }
 
@@ -128,17 +130,17 @@ mod tests {
             let read = h.reads.iter_mut().find(|read| read.viewer == SERVICE && read.user == "alice").expect("one");
             read.presence.version = 0;
         };
-        let told = broken_by(acknowledged_is_never_lost, never_seen);
+        let told = broken_by(durability, never_seen);
         assert!(told.contains("at final version 0"), "{told}");
     }
 
     #[test]
     fn a_change_of_the_contacts_that_is_gone_is_seen() {
-        let told = broken_by(acknowledged_is_never_lost, |h| {
+        let told = broken_by(durability, |h| {
             h.reads.iter_mut().filter(|read| read.viewer == "bob").for_each(|read| read.presence.version = 0);
         });
         assert!(told.contains("AddContact was acknowledged"), "{told}");
-        let told = broken_by(acknowledged_is_never_lost, |h| {
+        let told = broken_by(durability, |h| {
             h.ops.retain(|op| op.kind != OpKind::AddContact);
         });
         assert!(told.contains("RemoveContact was acknowledged"), "{told}");
@@ -148,8 +150,8 @@ mod tests {
             .iter_mut()
             .filter(|op| op.kind == OpKind::AddContact)
             .for_each(|op| op.outcome = RequestOutcome::Unknown);
-        let verdict = acknowledged_is_never_lost(&history);
-        assert!(verdict.holds() && verdict.unjudged == 3, "it may have happened: {verdict:?}");
+        let verdict = durability(&history);
+        assert!(verdict.holds() && verdict.unchecked == 3, "it may have happened: {verdict:?}");
     }
 
     #[test]
@@ -160,25 +162,25 @@ mod tests {
         };
         let mut history = holding();
         nameless(&mut history, "offline", 3);
-        assert!(acknowledged_is_never_lost(&history).holds(), "set while offline");
+        assert!(durability(&history).holds(), "set while offline");
         for (status, version) in [("offline", 1), ("dnd", 3)] {
-            let told = broken_by(acknowledged_is_never_lost, |h| nameless(h, status, version));
+            let told = broken_by(durability, |h| nameless(h, status, version));
             assert!(told.contains("is missing"), "{told}");
         }
     }
 
     #[test]
     fn another_status_than_was_set_is_seen() {
-        let told = broken_by(acknowledged_is_never_lost, |h| h.pages[0].entries[2].status = "away".into());
+        let told = broken_by(durability, |h| h.pages[0].entries[2].status = "away".into());
         assert!(told.contains("with the status dnd"), "{told}");
     }
 
     #[test]
-    fn what_is_older_than_a_shortened_history_is_not_judged() {
+    fn what_is_older_than_a_shortened_history_is_not_checked() {
         let mut history = holding();
         history.pages[0].complete = false;
         history.pages[0].entries.drain(..3);
-        let verdict = acknowledged_is_never_lost(&history);
-        assert!(verdict.holds() && verdict.unjudged > 0, "{verdict:?}");
+        let verdict = durability(&history);
+        assert!(verdict.holds() && verdict.unchecked > 0, "{verdict:?}");
     }
 }

@@ -1,22 +1,24 @@
-//! Each change is in history once.
+//! Each change is in the history exactly once.
 //!
 //! An acknowledged change is there exactly once, one without an answer at most once, and a refused one never. Versions never fall within a
 //! history.
 
-use super::{Verdict, kept};
-use crate::history::{History, OpKind, Pages, RequestOutcome};
+use crate::{
+    history::{History, OpKind, Pages, RequestOutcome},
+    invariants::{Verdict, kept},
+};
 
-/// Judges all changes of status of users whose histories were read.
+/// Checks all changes of status of users whose histories were read.
 #[must_use]
-pub fn each_change_is_in_history_once(history: &History) -> Verdict {
+pub fn exactly_once_history(history: &History) -> Verdict {
     let mut verdict = Verdict::of("each change is in the history exactly once");
     for pages in &history.pages {
-        judge_pages(history, pages, &mut verdict);
+        check_pages(history, pages, &mut verdict);
     }
     verdict
 }
 
-fn judge_pages(history: &History, pages: &Pages, verdict: &mut Verdict) {
+fn check_pages(history: &History, pages: &Pages, verdict: &mut Verdict) {
     let named = kept::by_serial(pages);
     let mut unnamed = kept::unnamed(pages);
     for op in history.ops.iter().filter(|op| op.user == pages.user && op.kind == OpKind::SetStatus) {
@@ -28,12 +30,12 @@ fn judge_pages(history: &History, pages: &Pages, verdict: &mut Verdict) {
         let shortened = !pages.complete && count == 0;
         let broken = match op.outcome {
             RequestOutcome::Ok if shortened => {
-                verdict.unjudged += 1;
+                verdict.unchecked += 1;
                 continue;
             }
             // A repeated attempt counts as a new write if the server had already forgotten its idempotency key.
             RequestOutcome::Ok | RequestOutcome::Unknown if kept::came_again(history, op, &named).is_some() => {
-                verdict.unjudged += 1;
+                verdict.unchecked += 1;
                 continue;
             }
             RequestOutcome::Ok if count != 1 => Some(format!("acknowledged, recorded {count} times")),
@@ -41,10 +43,10 @@ fn judge_pages(history: &History, pages: &Pages, verdict: &mut Verdict) {
             RequestOutcome::Fail if count > 0 => Some(format!("rejected, recorded {count} times")),
             _ => None,
         };
-        verdict.judge(broken.map(|how| format!("{serial} of {}, {how}", op.user)));
+        verdict.check(broken.map(|how| format!("{serial} of {}, {how}", op.user)));
     }
     for pair in pages.entries.windows(2) {
-        verdict.judge((pair[1].version < pair[0].version).then(|| {
+        verdict.check((pair[1].version < pair[0].version).then(|| {
             format!("in the history of {} version {} follows {}", pages.user, pair[1].version, pair[0].version)
         }));
     }
@@ -55,21 +57,21 @@ mod tests {
     use super::*;
     use crate::history::{Op, ReadEntry};
     use crate::invariants::kept::KEYS_KEPT;
-    use crate::invariants::planted::{broken_by, holding};
+    use crate::invariants::sample::{broken_by, holding};
 
     #[test]
     fn a_history_that_holds_passes() {
-        let verdict = each_change_is_in_history_once(&holding());
-        assert!(verdict.holds() && verdict.judged > 6, "{verdict:?}");
+        let verdict = exactly_once_history(&holding());
+        assert!(verdict.holds() && verdict.checked > 6, "{verdict:?}");
     }
 
     #[test]
     fn an_acknowledged_change_that_is_missing_or_there_twice_is_seen() {
-        let told = broken_by(each_change_is_in_history_once, |h| {
+        let told = broken_by(exactly_once_history, |h| {
             h.pages[0].entries.remove(1);
         });
         assert!(told.contains("acknowledged, recorded 0 times"), "{told}");
-        let told = broken_by(each_change_is_in_history_once, |h| {
+        let told = broken_by(exactly_once_history, |h| {
             let again = h.pages[0].entries[1].clone();
             h.pages[0].entries.insert(2, again);
         });
@@ -93,7 +95,7 @@ mod tests {
             history.pages[0].entries.push(ReadEntry { version: 2_000, ..entry });
             // The later writes of the original history would count, too.
             history.ops.retain(|other| other.start < op.end || other.version >= Some(1_000));
-            assert_eq!(each_change_is_in_history_once(&history).holds(), holds, "{others}");
+            assert_eq!(exactly_once_history(&history).holds(), holds, "{others}");
         }
     }
 
@@ -101,8 +103,8 @@ mod tests {
     fn an_unknown_change_may_be_missing_but_not_be_there_twice() {
         let mut history = holding();
         history.pages[0].entries.retain(|e| e.text.as_deref() != Some("s-a-3"));
-        assert!(each_change_is_in_history_once(&history).holds(), "it never took effect");
-        let told = broken_by(each_change_is_in_history_once, |h| {
+        assert!(exactly_once_history(&history).holds(), "it never took effect");
+        let told = broken_by(exactly_once_history, |h| {
             let again = h.pages[0].entries[3].clone();
             h.pages[0].entries.insert(4, again);
         });
@@ -111,7 +113,7 @@ mod tests {
 
     #[test]
     fn a_refused_change_in_history_is_seen() {
-        let told = broken_by(each_change_is_in_history_once, |h| {
+        let told = broken_by(exactly_once_history, |h| {
             h.pages[0].entries[3].text = Some("s-a-5".into());
         });
         assert!(told.contains("rejected, recorded 1 times"), "{told}");
@@ -119,7 +121,7 @@ mod tests {
 
     #[test]
     fn versions_that_fall_in_a_history_are_seen() {
-        let told = broken_by(each_change_is_in_history_once, |h| h.pages[0].entries.swap(1, 2));
+        let told = broken_by(exactly_once_history, |h| h.pages[0].entries.swap(1, 2));
         assert!(told.contains("version 2 follows 3"), "{told}");
     }
 }

@@ -1,15 +1,17 @@
-//! Reads see acknowledged writes.
+//! Non-stale reads see every acknowledged write.
 //!
 //! A read that is not stale returns at least the version of every write that was acknowledged before the read started, and of every earlier
 //! read that was not stale. This holds across all nodes.
 
-use super::Verdict;
-use crate::history::{History, Micros, Op, OpKind, RequestOutcome};
+use crate::{
+    history::{History, Micros, Op, OpKind, RequestOutcome},
+    invariants::Verdict,
+};
 
-/// Judges every answered read. Version 0 is not judged if the reader may have no permission to see the user. For the user and for services
+/// Checks every answered read. Version 0 is not checked if the reader may have no permission to see the user. For the user and for services
 /// it would mean that the user's state is lost.
 #[must_use]
-pub fn reads_see_acknowledged_writes(history: &History) -> Verdict {
+pub fn fresh_reads(history: &History) -> Verdict {
     let mut verdict = Verdict::of("non-stale reads see every acknowledged write");
     for (user, ops) in history.ops_by_user() {
         let mut known: Vec<(Micros, u64, &Op)> =
@@ -28,12 +30,12 @@ pub fn reads_see_acknowledged_writes(history: &History) -> Verdict {
         for read in ops.into_iter().filter(|op| op.kind == OpKind::Read && op.outcome == RequestOutcome::Ok) {
             let Some(seen) = read.seen.as_ref().filter(|seen| !seen.stale && (seen.version > 0 || read.sees_all))
             else {
-                verdict.unjudged += 1;
+                verdict.unchecked += 1;
                 continue;
             };
             let before = known.partition_point(|(end, _)| *end < read.start);
             let floor = before.checked_sub(1).map(|last| known[last].1);
-            verdict.judge(floor.filter(|(version, _)| seen.version < *version).map(|(version, op)| {
+            verdict.check(floor.filter(|(version, _)| seen.version < *version).map(|(version, op)| {
                 let (client, node, start, shown) = (&read.client, &read.node, read.start, seen.version);
                 format!(
                     "{client} read {user} from {node} at {start} µs and got version {shown}; {version} was visible at \
@@ -58,25 +60,25 @@ fn established(op: &Op) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::planted::{broken_by, holding, presence, read};
+    use crate::invariants::sample::{broken_by, holding, presence, read};
 
     #[test]
     fn a_history_that_holds_passes() {
-        let verdict = reads_see_acknowledged_writes(&holding());
-        assert!(verdict.holds() && verdict.judged == 3 && verdict.unjudged == 1, "{verdict:?}");
+        let verdict = fresh_reads(&holding());
+        assert!(verdict.holds() && verdict.checked == 3 && verdict.unchecked == 1, "{verdict:?}");
     }
 
     #[test]
     fn a_read_that_misses_an_acknowledged_write_is_seen() {
         let missing = read(3_200, presence("dnd", Some("s-a-1"), 2), "n3");
-        let told = broken_by(reads_see_acknowledged_writes, |h| h.ops.push(missing));
+        let told = broken_by(fresh_reads, |h| h.ops.push(missing));
         assert!(told.contains("version 2; 3 was visible"), "{told}");
     }
 
     #[test]
     fn a_read_that_falls_behind_another_read_is_seen() {
         let unknown = || presence("dnd", Some("s-a-3"), 4);
-        let told = broken_by(reads_see_acknowledged_writes, |h| {
+        let told = broken_by(fresh_reads, |h| {
             h.ops.push(read(7_600, unknown(), "n1"));
             h.ops.push(read(7_700, presence("dnd", Some("s-a-2"), 3), "n2"));
         });
@@ -86,11 +88,11 @@ mod tests {
     #[test]
     fn a_user_who_is_shown_to_himself_as_never_seen_is_seen() {
         let never_seen = || read(3_200, presence("offline", None, 0), "n3");
-        let told = broken_by(reads_see_acknowledged_writes, |h| h.ops.push(Op { sees_all: true, ..never_seen() }));
+        let told = broken_by(fresh_reads, |h| h.ops.push(Op { sees_all: true, ..never_seen() }));
         assert!(told.contains("version 0; 3 was visible"), "{told}");
         let mut history = holding();
         history.ops.push(never_seen());
-        assert!(reads_see_acknowledged_writes(&history).holds(), "Bob may not see Alice");
+        assert!(fresh_reads(&history).holds(), "Bob may not see Alice");
     }
 
     #[test]
@@ -100,6 +102,6 @@ mod tests {
         let mut stale = presence("dnd", Some("s-a-1"), 2);
         stale.stale = true;
         history.ops.push(read(9_900, stale, "n3"));
-        assert!(reads_see_acknowledged_writes(&history).holds());
+        assert!(fresh_reads(&history).holds());
     }
 }

@@ -5,12 +5,14 @@
 //!
 //! Its running time rises steeply with the number of requests. A user's requests are therefore split into windows. A window ends with a
 //! write that no other request overlaps, and the next window starts with the text of that write. If there is no such write within
-//! [`WINDOW_MAX`] requests, the window is judged as it is, and the requests up to the next such write are not judged.
+//! [`WINDOW_MAX`] requests, the window is checked as it is, and the requests up to the next such write are not checked.
 //!
 //! A write without an answer may take effect at any time after its start, or never. It is added to the window in which its text is read.
 
-use super::{Verdict, kept};
-use crate::history::{History, Micros, Op, OpKind, RequestOutcome};
+use crate::{
+    history::{History, Micros, Op, OpKind, RequestOutcome},
+    invariants::{Verdict, kept},
+};
 use std::collections::BTreeMap;
 use todc_utils::{Action, History as Actions, Specification, WGLChecker};
 
@@ -55,13 +57,13 @@ struct Timed {
     end: Micros,
 }
 
-/// Judges every user. All requests in searched windows count as judged.
+/// Checks every user. All requests in searched windows count as checked.
 #[must_use]
-pub fn each_user_is_linearizable(history: &History) -> Verdict {
+pub fn linearizability(history: &History) -> Verdict {
     let mut verdict = Verdict::of("each user is linearizable");
     for (user, ops) in history.ops_by_user() {
         let (known, unknown) = timed(history, &ops);
-        Windows { user, known, unknown, window: Vec::new(), first: 0, open: true }.judge(&mut verdict);
+        Windows { user, known, unknown, window: Vec::new(), first: 0, open: true }.check(&mut verdict);
     }
     verdict
 }
@@ -86,7 +88,7 @@ fn timed(history: &History, ops: &[&Op]) -> (Vec<Timed>, Vec<Timed>) {
             (OpKind::SetStatus, _) => UserStep::Write(number(op.serial.as_deref())),
             (OpKind::ClearStatus, _) => UserStep::Write(0),
             (OpKind::Read, RequestOutcome::Ok) => match &op.seen {
-                // The text is hidden while the user is shown offline, and a stale presence promises nothing.
+                // The text is hidden while the user is shown offline, and a stale presence guarantees nothing.
                 Some(seen) if !seen.stale && !seen.is_offline() => UserStep::Read(number(seen.text.as_deref())),
                 _ => continue,
             },
@@ -102,7 +104,7 @@ fn timed(history: &History, ops: &[&Op]) -> (Vec<Timed>, Vec<Timed>) {
     (known, unknown)
 }
 
-/// Splits one user's requests into windows and judges each.
+/// Splits one user's requests into windows and checks each.
 struct Windows<'a> {
     user: &'a str,
     known: Vec<Timed>,
@@ -111,12 +113,12 @@ struct Windows<'a> {
     window: Vec<Timed>,
     /// The text at the start of the window.
     first: Text,
-    /// Whether that text is known. If not, requests are not judged.
+    /// Whether that text is known. If not, requests are not checked.
     open: bool,
 }
 
 impl Windows<'_> {
-    fn judge(mut self, verdict: &mut Verdict) {
+    fn check(mut self, verdict: &mut Verdict) {
         let known = std::mem::take(&mut self.known);
         let mut latest = 0;
         for (at, op) in known.iter().enumerate() {
@@ -125,7 +127,7 @@ impl Windows<'_> {
             if self.open {
                 self.window.push(*op);
             } else {
-                verdict.unjudged += 1;
+                verdict.unchecked += 1;
             }
             match op.step {
                 UserStep::Write(text) if alone && (!self.open || self.window.len() >= WINDOW_MIN) => {
@@ -144,14 +146,14 @@ impl Windows<'_> {
         self.close(verdict, Micros::MAX);
     }
 
-    /// Judges the requests that were answered by `until`, and empties the window.
+    /// Checks the requests that were answered by `until`, and empties the window.
     fn close(&mut self, verdict: &mut Verdict, until: Micros) {
         let window = std::mem::take(&mut self.window);
         let (mut ops, late): (Vec<Timed>, Vec<Timed>) = window.into_iter().partition(|op| op.end <= until);
         let begins = ops.iter().map(|op| op.start).min().unwrap_or(0);
         let ends = ops.iter().map(|op| op.end).max().unwrap_or(0);
-        verdict.unjudged += late.len();
-        verdict.judged += ops.len();
+        verdict.unchecked += late.len();
+        verdict.checked += ops.len();
         // A write whose text is never read can always be ordered last, so it can be left out.
         let is_shown = |write: &Timed| match write.step {
             UserStep::Write(text) if write.start <= ends => {
@@ -165,10 +167,10 @@ impl Windows<'_> {
         let more: Vec<Timed> = shown.into_iter().chain(late).collect();
         ops.extend(more);
         if !WGLChecker::<Register>::is_linearizable(actions(self.first, &ops)) {
-            verdict.judged -= 1;
+            verdict.checked -= 1;
             let count = ops.len();
             let user = self.user;
-            verdict.judge(Some(format!(
+            verdict.check(Some(format!(
                 "no order of the {count} ops on {user} from {begins} to {ends} µs is consistent with the reads"
             )));
         }
@@ -196,7 +198,7 @@ fn actions(first: Text, ops: &[Timed]) -> Actions<UserStep> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::planted::{broken_by, holding, pages, presence, read, write};
+    use crate::invariants::sample::{broken_by, holding, pages, presence, read, write};
 
     /// A read from `start_ms` on that returns Alice's text with this number.
     fn shows(number: u32, start_ms: Micros) -> Op {
@@ -205,19 +207,19 @@ mod tests {
 
     #[test]
     fn a_history_that_holds_passes() {
-        let verdict = each_user_is_linearizable(&holding());
-        assert!(verdict.holds() && verdict.judged == 7, "{verdict:?}");
+        let verdict = linearizability(&holding());
+        assert!(verdict.holds() && verdict.checked == 7, "{verdict:?}");
     }
 
     #[test]
     fn a_read_of_what_was_overwritten_is_seen() {
-        let told = broken_by(each_user_is_linearizable, |h| h.ops.push(shows(1, 3_300)));
+        let told = broken_by(linearizability, |h| h.ops.push(shows(1, 3_300)));
         assert!(told.contains("no order"), "{told}");
     }
 
     #[test]
     fn two_reads_that_disagree_about_the_order_of_concurrent_writes_are_seen() {
-        broken_by(each_user_is_linearizable, |h| {
+        broken_by(linearizability, |h| {
             let both = |number| Op { end: 52_000_000, ..write(number, 50_000, RequestOutcome::Ok, Some(9), "n1") };
             h.ops.extend([both(20), both(21)]);
             h.ops.extend([shows(20, 50_200), shows(21, 50_400), shows(20, 50_600)]);
@@ -229,9 +231,9 @@ mod tests {
         let mut history = holding();
         // s-a-3 had no answer. It is read long afterwards, and then it stays.
         history.ops.extend([shows(3, 7_600), shows(3, 7_800)]);
-        assert!(each_user_is_linearizable(&history).holds());
+        assert!(linearizability(&history).holds());
         history.ops.push(shows(2, 8_000));
-        assert!(!each_user_is_linearizable(&history).holds(), "back to what it had overwritten");
+        assert!(!linearizability(&history).holds(), "back to what it had overwritten");
     }
 
     #[test]
@@ -248,7 +250,7 @@ mod tests {
             let texts: Vec<String> = (0..=count).chain([0]).map(|number| format!("s-a-{number}")).collect();
             let entries = (1..).zip(&texts).map(|(version, text)| (version, "dnd", Some(text.as_str()), "status_set"));
             history.pages.push(pages("alice", &entries.collect::<Vec<_>>()));
-            assert_eq!(each_user_is_linearizable(&history).holds(), holds, "{others}");
+            assert_eq!(linearizability(&history).holds(), holds, "{others}");
         }
     }
 
@@ -260,10 +262,10 @@ mod tests {
             history.ops.push(write(number, start, RequestOutcome::Ok, Some(u64::from(number) + 1), "n1"));
             history.ops.push(shows(number, start + 300));
         }
-        let verdict = each_user_is_linearizable(&history);
-        assert!(verdict.holds() && verdict.judged == 1_000 && verdict.unjudged == 0, "{verdict:?}");
+        let verdict = linearizability(&history);
+        assert!(verdict.holds() && verdict.checked == 1_000 && verdict.unchecked == 0, "{verdict:?}");
         history.ops.push(shows(350, 400_500));
-        assert!(!each_user_is_linearizable(&history).holds());
+        assert!(!linearizability(&history).holds());
     }
 
     #[test]
@@ -280,23 +282,23 @@ mod tests {
                 "n1",
             ));
         }
-        assert!(each_user_is_linearizable(&history).holds());
+        assert!(linearizability(&history).holds());
         history.ops.push(shows(900, 150_500));
-        assert!(!each_user_is_linearizable(&history).holds());
+        assert!(!linearizability(&history).holds());
     }
 
     #[test]
-    fn what_never_comes_to_rest_is_judged_up_to_the_bound_and_said_to_be_unjudged_after_it() {
+    fn what_never_comes_to_rest_is_checked_up_to_the_bound_and_said_to_be_unchecked_after_it() {
         let mut history = History::default();
         // Each write overlaps the next one.
         for number in 0..600 {
             let op = write(number, u64::from(number) * 80, RequestOutcome::Ok, Some(u64::from(number) + 1), "n1");
             history.ops.push(op);
         }
-        let verdict = each_user_is_linearizable(&history);
-        assert!(verdict.holds() && verdict.unjudged > 300 && verdict.judged > 200, "{verdict:?}");
+        let verdict = linearizability(&history);
+        assert!(verdict.holds() && verdict.unchecked > 300 && verdict.checked > 200, "{verdict:?}");
         let unread = shows(900, 10_050);
         history.ops.push(unread);
-        assert!(!each_user_is_linearizable(&history).holds(), "within the bound all is searched");
+        assert!(!linearizability(&history).holds(), "within the bound all is searched");
     }
 }

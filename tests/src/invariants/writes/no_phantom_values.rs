@@ -1,62 +1,64 @@
-//! Nothing is seen that nobody wrote.
+//! Only written values are observed.
 //!
 //! Every text that is shown was sent before, and was not refused. It is never shown with another status than it was sent with, or with a
 //! lower version than its acknowledgement had.
 
-use super::{Verdict, kept};
-use crate::history::{History, Micros, Op, OpKind, Presence};
+use crate::{
+    history::{History, Micros, Op, OpKind, Presence},
+    invariants::{Verdict, kept},
+};
 use std::collections::BTreeMap;
 
-/// Judges every text in frames, reads and histories.
+/// Checks every text in frames, reads and histories.
 #[must_use]
-pub fn nothing_is_seen_that_nobody_wrote(history: &History) -> Verdict {
+pub fn no_phantom_values(history: &History) -> Verdict {
     let mut verdict = Verdict::of("only written values are observed");
     let writes = history.ops.iter().filter(|op| op.kind == OpKind::SetStatus);
     let written: BTreeMap<(&str, &str), &Op> =
         writes.filter_map(|op| Some(((op.user.as_str(), op.serial.as_deref()?), op))).collect();
-    let mut judge = |by: &str, at: Micros, user: &str, shown: JudgedParts<'_>| {
+    let mut check = |by: &str, at: Micros, user: &str, shown: CheckedParts<'_>| {
         if let Some(text) = shown.text {
             let broken = guilt(written.get(&(user, text)).copied(), at, &shown);
-            verdict.judge(broken.map(|how| format!("{by} received {text:?} of {user} at {at} µs: {how}")));
+            verdict.check(broken.map(|how| format!("{by} received {text:?} of {user} at {at} µs: {how}")));
         }
     };
     for sighting in &history.sightings {
         if let Some(presence) = &sighting.presence {
-            judge(&sighting.watcher, sighting.at, &sighting.subject, presence.into());
+            check(&sighting.watcher, sighting.at, &sighting.subject, presence.into());
         }
     }
     for op in history.ops.iter().filter(|op| op.kind == OpKind::Read) {
         if let Some(presence) = &op.seen {
-            judge(&op.client, op.end, &op.user, presence.into());
+            check(&op.client, op.end, &op.user, presence.into());
         }
     }
     for read in &history.reads {
-        judge(&read.viewer, read.at, &read.user, (&read.presence).into());
+        check(&read.viewer, read.at, &read.user, (&read.presence).into());
     }
     for pages in &history.pages {
         for entry in &pages.entries {
-            let shown = JudgedParts { text: entry.text.as_deref(), status: &entry.status, version: u64::MAX };
-            judge("the history reader", Micros::MAX, &pages.user, shown);
+            let shown = CheckedParts { text: entry.text.as_deref(), status: &entry.status, version: u64::MAX };
+            check("the history reader", Micros::MAX, &pages.user, shown);
         }
     }
     verdict
 }
 
-/// The parts of a presence or history entry that are judged.
-struct JudgedParts<'a> {
+/// The parts of a presence or history entry that are checked.
+struct CheckedParts<'a> {
     text: Option<&'a str>,
     status: &'a str,
     version: u64,
 }
 
-impl<'a> From<&'a Presence> for JudgedParts<'a> {
+impl<'a> From<&'a Presence> for CheckedParts<'a> {
     fn from(presence: &'a Presence) -> Self {
         Self { text: presence.text.as_deref(), status: &presence.status, version: presence.version }
     }
 }
 
 /// What is wrong with showing the text of `written` at this time, if anything.
-fn guilt(written: Option<&Op>, at: Micros, shown: &JudgedParts<'_>) -> Option<String> {
+fn guilt(written: Option<&Op>, at: Micros, shown: &CheckedParts<'_>) -> Option<String> {
     match written {
         None => Some("it was never written".into()),
         Some(op) if !op.may_have_happened() => Some("it was rejected".into()),
@@ -75,7 +77,7 @@ fn guilt(written: Option<&Op>, at: Micros, shown: &JudgedParts<'_>) -> Option<St
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::planted::{broken_by, holding};
+    use crate::invariants::sample::{broken_by, holding};
 
     fn text(history: &mut History, at: usize, text: &str) {
         history.sightings[at].presence.as_mut().expect("shown").text = Some(text.into());
@@ -83,41 +85,41 @@ mod tests {
 
     #[test]
     fn a_history_that_holds_passes() {
-        let verdict = nothing_is_seen_that_nobody_wrote(&holding());
-        assert!(verdict.holds() && verdict.judged > 10, "{verdict:?}");
+        let verdict = no_phantom_values(&holding());
+        assert!(verdict.holds() && verdict.checked > 10, "{verdict:?}");
     }
 
     #[test]
     fn an_invented_text_is_seen_in_a_frame_a_read_and_a_history() {
-        let told = broken_by(nothing_is_seen_that_nobody_wrote, |h| text(h, 3, "torn"));
+        let told = broken_by(no_phantom_values, |h| text(h, 3, "torn"));
         assert!(told.contains("it was never written"), "{told}");
-        let told = broken_by(nothing_is_seen_that_nobody_wrote, |h| h.reads[0].presence.text = Some("torn".into()));
+        let told = broken_by(no_phantom_values, |h| h.reads[0].presence.text = Some("torn".into()));
         assert!(told.contains("it was never written"), "{told}");
-        let told = broken_by(nothing_is_seen_that_nobody_wrote, |h| h.pages[1].entries[0].text = Some("s-a-1".into()));
+        let told = broken_by(no_phantom_values, |h| h.pages[1].entries[0].text = Some("s-a-1".into()));
         assert!(told.contains("it was never written"), "another user's: {told}");
     }
 
     #[test]
     fn a_refused_text_is_seen() {
-        let told = broken_by(nothing_is_seen_that_nobody_wrote, |h| text(h, 3, "s-a-5"));
+        let told = broken_by(no_phantom_values, |h| text(h, 3, "s-a-5"));
         assert!(told.contains("it was rejected"), "{told}");
     }
 
     #[test]
     fn a_text_before_it_was_sent_is_seen() {
-        let told = broken_by(nothing_is_seen_that_nobody_wrote, |h| text(h, 0, "s-a-1"));
+        let told = broken_by(no_phantom_values, |h| text(h, 0, "s-a-1"));
         assert!(told.contains("it was sent at"), "{told}");
     }
 
     #[test]
     fn a_text_under_a_lower_version_than_was_acknowledged_is_seen() {
-        let told = broken_by(nothing_is_seen_that_nobody_wrote, |h| h.reads[0].presence.version = 5);
+        let told = broken_by(no_phantom_values, |h| h.reads[0].presence.version = 5);
         assert!(told.contains("acknowledged with 6"), "{told}");
     }
 
     #[test]
     fn another_status_than_was_sent_is_seen() {
-        let told = broken_by(nothing_is_seen_that_nobody_wrote, |h| {
+        let told = broken_by(no_phantom_values, |h| {
             let shown = h.sightings.iter_mut().filter_map(|s| s.presence.as_mut());
             shown.filter(|p| p.text.as_deref() == Some("s-a-2")).for_each(|p| p.status = "away".into());
         });

@@ -1,39 +1,41 @@
-//! What is seen is not undone.
+//! Observed changes are never rolled back.
 //!
 //! Whenever a user's text was shown, in a frame or to a reader, the user's history has the same text for that version in the end.
 
-use super::Verdict;
-use crate::history::{History, OpKind, Pages, Presence, ReadEntry};
+use crate::{
+    history::{History, OpKind, Pages, Presence, ReadEntry},
+    invariants::Verdict,
+};
 use std::collections::BTreeMap;
 
-/// Judges every text in frames and reads of users whose histories were read.
+/// Checks every text in frames and reads of users whose histories were read.
 #[must_use]
-pub fn what_is_seen_is_not_undone(history: &History) -> Verdict {
+pub fn no_rollback(history: &History) -> Verdict {
     let mut verdict = Verdict::of("observed changes are never rolled back");
     let kept: BTreeMap<&str, &Pages> = history.pages.iter().map(|pages| (pages.user.as_str(), pages)).collect();
-    let mut judge = |by: &str, user: &str, shown: &Presence| {
+    let mut check = |by: &str, user: &str, shown: &Presence| {
         let (Some(text), Some(pages)) = (&shown.text, kept.get(user)) else { return };
         let Some(entry) = entry_of(&pages.entries, shown.version) else {
             if pages.complete {
-                verdict.judge(Some(format!("{by} received {text:?} of {user}, who has no history for that time")));
+                verdict.check(Some(format!("{by} received {text:?} of {user}, who has no history for that time")));
             } else {
-                verdict.unjudged += 1;
+                verdict.unchecked += 1;
             }
             return;
         };
-        verdict.judge((entry.text.as_ref() != Some(text)).then(|| {
+        verdict.check((entry.text.as_ref() != Some(text)).then(|| {
             let (version, kept) = (shown.version, &entry.text);
             format!("{by} received {text:?} of {user} as version {version}, but the history has {kept:?}")
         }));
     };
     for sighting in &history.sightings {
         if let Some(presence) = &sighting.presence {
-            judge(&sighting.watcher, &sighting.subject, presence);
+            check(&sighting.watcher, &sighting.subject, presence);
         }
     }
     for op in history.ops.iter().filter(|op| op.kind == OpKind::Read) {
         if let Some(presence) = &op.seen {
-            judge(&op.client, &op.user, presence);
+            check(&op.client, &op.user, presence);
         }
     }
     verdict
@@ -47,18 +49,18 @@ fn entry_of(entries: &[ReadEntry], version: u64) -> Option<&ReadEntry> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::planted::{broken_by, holding};
+    use crate::invariants::sample::{broken_by, holding};
 
     #[test]
     fn a_history_that_holds_passes() {
-        let verdict = what_is_seen_is_not_undone(&holding());
-        assert!(verdict.holds() && verdict.judged > 10 && verdict.unjudged == 0, "{verdict:?}");
+        let verdict = no_rollback(&holding());
+        assert!(verdict.holds() && verdict.checked > 10 && verdict.unchecked == 0, "{verdict:?}");
     }
 
     #[test]
     fn a_write_that_was_shown_and_is_gone_is_seen() {
         // This write had no answer, so it may be missing. But it may not be missing after it was shown.
-        let told = broken_by(what_is_seen_is_not_undone, |h| {
+        let told = broken_by(no_rollback, |h| {
             h.pages[0].entries.retain(|entry| entry.text.as_deref() != Some("s-a-3"));
         });
         assert!(
@@ -69,7 +71,7 @@ mod tests {
 
     #[test]
     fn a_read_of_what_is_gone_is_seen() {
-        let told = broken_by(what_is_seen_is_not_undone, |h| {
+        let told = broken_by(no_rollback, |h| {
             h.sightings.clear();
             h.pages[0].entries[1].text = Some("s-a-9".into());
         });
@@ -77,12 +79,12 @@ mod tests {
     }
 
     #[test]
-    fn what_is_older_than_the_history_is_not_judged() {
+    fn what_is_older_than_the_history_is_not_checked() {
         let mut history = holding();
         history.pages[0].entries.drain(..3);
-        assert!(!what_is_seen_is_not_undone(&history).holds(), "it was the whole history");
+        assert!(!no_rollback(&history).holds(), "it was the whole history");
         history.pages[0].complete = false;
-        let verdict = what_is_seen_is_not_undone(&history);
-        assert!(verdict.holds() && verdict.unjudged > 0 && verdict.judged > 0, "{verdict:?}");
+        let verdict = no_rollback(&history);
+        assert!(verdict.holds() && verdict.unchecked > 0 && verdict.checked > 0, "{verdict:?}");
     }
 }

@@ -21,7 +21,7 @@ async fn until(events: &mut Events, person: &Client, wanted: impl Fn(&Value) -> 
 }
 
 #[tokio::test]
-async fn a_backend_hears_of_everybody_who_changes() {
+async fn a_backend_hears_of_every_user_who_changes() {
     let [alice] = server().people(["alice"]);
     let mut events = server().service().events("watch=all", None).await;
     let first = events.next().await;
@@ -113,7 +113,7 @@ async fn a_backend_that_starts_or_brings_a_foreign_id_is_told_of_all_who_are_not
 }
 
 #[tokio::test]
-async fn everybody_is_for_services_alone() {
+async fn every_user_is_for_services_alone() {
     let [alice] = server().people(["alice"]);
     alice.get("/v1/events?watch=all").await.problem(403, "forbidden");
     for bad in ["watch=all&users=a", "from=start", "watch=contacts&from=start", "watch=all&from=end", "watch=some"] {

@@ -1,12 +1,13 @@
 //! How connections end: closed by the client, lost, replaced by a newer connection, or closed by the server.
 
-use super::{GRACE_MS, PING_MS, RARE_PINGS, brief as server, short_token::with_short_token, usual as patient};
+use super::{GRACE_MS, PING_MS, RARE_PINGS, brief as server, usual as patient};
+use crate::contract::short_token::with_short_token;
 use rollcall_tests::{Claims, Client, Delivered, Socket, Stage, befriend, eventually, now_s};
 use serde_json::json;
 use std::time::{Duration, Instant};
 use tokio::{io::AsyncWriteExt, net::TcpStream, time::timeout};
 
-/// How long a connection may outlive its token and the leeway. This is promised, so the test checks the exact time.
+/// How long a connection may outlive its token and the leeway. This is guaranteed, so the test checks the exact time.
 const EXPIRED_MAX: Duration = Duration::from_secs(10);
 
 /// A user's connection, and a friend's connection that watches the user.

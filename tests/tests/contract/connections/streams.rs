@@ -1,6 +1,7 @@
 //! Server-Sent Events, continued: large snapshots, changes of permission, what was missed between two streams, and the goodbye.
 
-use super::{short_token::with_short_token, usual as server};
+use super::usual as server;
+use crate::contract::short_token::with_short_token;
 use rollcall_tests::{Client, ServerEvent, befriend};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -131,7 +132,7 @@ async fn a_user_named_twice_is_told_of_once() {
 }
 
 #[tokio::test]
-async fn one_follows_oneself_and_a_service_everybody_by_events() {
+async fn one_follows_oneself_and_a_service_every_user_by_events() {
     let [alice] = server().people(["alice"]);
     let query = format!("users={}", alice.id);
     let mut own = alice.events(&query, None).await;

@@ -195,7 +195,7 @@ async fn who_watches_oneself_sees_what_all_see() {
 }
 
 #[tokio::test]
-async fn a_service_is_told_of_everybody_it_watches() {
+async fn a_service_is_told_of_every_user_it_watches() {
     let [alice] = server().people(["alice"]);
     let service = server().service();
     let mut socket = service.connect("session=false&watch=none").await;

@@ -124,7 +124,7 @@ async fn adding_somebody_lets_them_see_and_not_the_other_way_round() {
 }
 
 #[tokio::test]
-async fn a_service_sees_everybody_blocks_or_not() {
+async fn a_service_sees_every_user_blocks_or_not() {
     let [alice] = server().people(["alice"]);
     let service = server().service();
     alice.open("web", "active").await;

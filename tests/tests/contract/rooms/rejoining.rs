@@ -1,7 +1,7 @@
 //! What a client restores when it reconnects: its activity, and its rooms.
 
 use super::{
-    room_members::{joined, members, room_of},
+    members::{joined, members, room_of},
     usual as server,
 };
 use rollcall_tests::{Client, Socket};

@@ -1,9 +1,7 @@
 //! The status setting. Each change replaces all of it, it can expire, and an invisible user looks offline.
 
-use super::{
-    errors::{JSON, raw},
-    usual as server,
-};
+use super::usual as server;
+use crate::contract::http::errors::{JSON, raw};
 use rollcall_tests::{Client, Socket, befriend, now_ms};
 use serde_json::{Value, json};
 

@@ -23,7 +23,7 @@ async fn listed(query: &str, people: &[Client], mut between: impl AsyncFnMut(usi
 }
 
 #[tokio::test]
-async fn everybody_who_is_shown_so_is_listed_on_any_node() {
+async fn every_user_who_is_shown_so_is_listed_on_any_node() {
     let people = server().people(["online", "away", "dnd", "hidden", "gone"]);
     let [online, away, dnd, hidden, _] = &people;
     online.open("web", "active").await;

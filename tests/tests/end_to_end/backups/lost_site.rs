@@ -1,15 +1,9 @@
 //! Follows "Recover from the loss of a site" in `docs/operations/back-up-and-restore.md`, while clients keep reconnecting.
 
-use super::events::{assert_ends, start};
+use crate::monitoring::events::{assert_ends, start};
 use rollcall_tests::{Client, FORMING_MAX, ProcessCluster, Socket, eventually};
 use serde_json::{Value, json};
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
-};
+use std::{sync::{Arc, atomic::{AtomicBool, Ordering}}, time::Duration};
 
 const USERS: usize = 12;
 const RETRY_DELAY: Duration = Duration::from_millis(100);

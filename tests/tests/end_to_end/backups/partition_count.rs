@@ -1,6 +1,6 @@
 //! Follows `docs/operations/change-the-partition-count.md`, including its rollback.
 
-use super::events::{assert_ends, start};
+use crate::monitoring::events::{assert_ends, start};
 use rollcall_tests::{Client, FORMING_MAX, ProcessCluster};
 use serde_json::{Value, json};
 use std::fs;

@@ -139,7 +139,7 @@ fn reject_confirmation(backup: Vec<u8>, status: u16) -> String {
 #[tokio::test]
 async fn a_failed_confirmation_does_not_fail_the_backup() {
     let server = Server::launch().start();
-    let backup = fs::read(crate::backup::back_up(&server, "b")).expect("a backup");
+    let backup = fs::read(super::round_trip::back_up(&server, "b")).expect("a backup");
     for (status, warns) in [(404, false), (405, false), (503, true)] {
         let url = reject_confirmation(backup.clone(), status);
         let (code, printed) =

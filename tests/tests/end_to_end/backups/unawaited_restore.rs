@@ -1,6 +1,6 @@
 //! A node has `cluster.await_restore`, but the node that created the cluster may not.
 
-use crate::reload_slips::warned_nodes;
+use crate::settings::reload_mistakes::warned_nodes;
 use rollcall_tests::{ProcessCluster, eventually};
 use serde_json::json;
 

@@ -1,11 +1,11 @@
 //! Memory limits that the system sets. The node sees plain files in place of its cgroup, in a mount namespace of its own.
 
-use super::until_warning;
-use crate::conflation::slow_reader;
+use crate::connections::conflation::slow_reader;
 use rollcall_testkit::skip::not_run;
 use rollcall_tests::{Launch, Place, Server, Socket, eventually};
 use serde_json::json;
 use std::{fs, process::Command};
+use super::until_warning;
 
 const LIMIT: &str = "rollcall_memory_limit_bytes";
 const MIB: u64 = 1 << 20;

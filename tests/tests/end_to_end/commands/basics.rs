@@ -179,7 +179,7 @@ async fn watch_follows_a_group_until_the_tokens_user_leaves_it() {
 }
 
 #[tokio::test]
-async fn watch_all_tells_of_everybody_who_is_not_offline_and_of_changes() {
+async fn watch_all_tells_of_every_user_who_is_not_offline_and_of_changes() {
     let [alice, bob] = names(["alice", "bob"]);
     server().client(&alice, "user").open("web", "active").await;
     let watch = run(&["watch", "--all"]);
@@ -245,7 +245,7 @@ fn commands_sign_in_as_the_settings_of_the_node_say() {
 }
 
 #[test]
-fn config_shows_where_each_value_came_from_and_check_only_judges() {
+fn config_shows_where_each_value_came_from_and_check_only_checks() {
     let folder = tempfile::tempdir().expect("a directory");
     fs::write(folder.path().join("rollcall.toml"), "[presence]\nflush_ms = 33\n").expect("a file");
     let env = [("ROLLCALL_PRESENCE__GRACE_MS", "4321")];

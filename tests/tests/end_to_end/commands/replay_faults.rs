@@ -1,6 +1,6 @@
 //! `rollcall replay --through-faults`: a node is killed and restarted several times during a replay.
 //!
-//! The replay itself is the judge. Every acknowledged start and end of a session must be in the histories, and versions must never fall at
+//! The replay itself is the check. Every acknowledged start and end of a session must be in the histories, and versions must never fall at
 //! any watcher. A watcher that reconnects with the versions it has must receive exactly what is newer.
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]

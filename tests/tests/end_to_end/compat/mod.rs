@@ -16,9 +16,9 @@ use std::{
 };
 
 /// The released builds, oldest first. Each has a directory of files that it made.
-const BUILDS: [&str; 6] = ["2d9438d", "5433897", "a34e145a", "a6b35156", "775c0741", PREVIOUS_BUILD];
+const BUILDS: [&str; 6] = ["v3", "v4", "v5", "v6", "v7", PREVIOUS_BUILD];
 /// Release 0.4.0.
-const PREVIOUS_BUILD: &str = "a715ca97";
+const PREVIOUS_BUILD: &str = "v8";
 /// Those before protocol version 5.
 const OLD_BUILDS: [&str; 2] = [BUILDS[0], BUILDS[1]];
 

@@ -1,6 +1,6 @@
 //! A clock that is an hour ahead for a while and is then corrected.
 
-use crate::reload_slips::warned_nodes;
+use crate::settings::reload_mistakes::warned_nodes;
 use rollcall_tests::{Client, HttpCluster, eventually_within, now_ms};
 use serde_json::{Value, json};
 use std::time::Duration;

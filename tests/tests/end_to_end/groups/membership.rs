@@ -1,6 +1,6 @@
 //! Group membership on a server of its own: restarts, backups, and the setting that keeps users from editing their contacts.
 
-use crate::backup::{at, back_up};
+use crate::backups::round_trip::{at, back_up};
 use rollcall_tests::Server;
 use serde_json::{Value, json};
 

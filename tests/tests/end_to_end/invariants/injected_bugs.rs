@@ -1,11 +1,11 @@
-//! Faults that are planted in the nodes. The checker of a certain promise must catch each of them, and the same run without a fault must
-//! keep every promise.
+//! Faults that are planted in the nodes. The checker of a certain guarantee must catch each of them, and the same run without a fault must
+//! keep every guarantee.
 //!
 //! A run creates the situations in which the faults matter, in an order that depends on its seed: all users resume at another node, a
 //! decision about a permission arrives late, and homes are taken over. It needs a debug build.
 //!
 //! Two things are not covered. The permission always ends because the viewer blocks the user, never because the user withdraws it. And a
-//! watch that is lost in a takeover is found only at the end, by `all_is_equal_after_quiescence`, since there is no time limit for updates
+//! watch that is lost in a takeover is found only at the end, by `convergence`, since there is no time limit for updates
 //! until the cluster has healed.
 #![allow(clippy::expect_used, clippy::print_stdout, reason = "a test fails by panicking, and prints its table")]
 
@@ -15,10 +15,10 @@ use rollcall_node::base::injected_bugs;
 use rollcall_tests::{
     Cut, FORMING_MAX, HttpCluster, eventually, eventually_within,
     history::{
-        CUT_OFF, Micros, Observed, ObservedPlan, Op, Promises, RecordedWatcher, RecordedWriter, Recorder,
+        CUT_OFF, Micros, Observed, ObservedPlan, Op, Guarantees, RecordedWatcher, RecordedWriter, Recorder,
         RequestOutcome,
     },
-    invariants::{Finding, Judgement, judge},
+    invariants::{Finding, Summary, check},
 };
 use std::{
     sync::{
@@ -36,9 +36,9 @@ const NODES: usize = 3;
 const GRACE_MS: u64 = 5_000;
 /// The TTL of HTTP sessions. It is longer than a client waits for two nodes that do not answer, so that signs of life have no gap.
 const TTL_MS: u64 = 8_000;
-/// How long a debug build on a busy machine may take for what is promised within 5 s.
+/// How long a debug build on a busy machine may take for what is guaranteed within 5 s.
 const SLOW_US: u64 = 20_000_000;
-/// How long a change may take to reach its watchers while no node is cut off. A missed change can only be judged if no cut starts within
+/// How long a change may take to reach its watchers while no node is cut off. A missed change can only be checked if no cut starts within
 /// this time.
 const DELIVERY_US: u64 = 10_000_000;
 /// How many writes are acknowledged between two events.
@@ -54,8 +54,8 @@ const ALIVE: &str = "connected users never go offline";
 const EQUAL: &str = "all nodes and watchers converge";
 const REVOKED: &str = "revoked visibility stays revoked";
 
-fn promises() -> Promises {
-    Promises {
+fn guarantees() -> Guarantees {
+    Guarantees {
         ttl_us: TTL_MS * 1_000,
         grace_us: GRACE_MS * 1_000,
         failover_us: SLOW_US,
@@ -63,7 +63,7 @@ fn promises() -> Promises {
         heal_us: SLOW_US,
         load_min: LOAD,
         required_faults: vec![CUT_OFF.into()],
-        ..Promises::default()
+        ..Guarantees::default()
     }
 }
 
@@ -80,7 +80,7 @@ impl Staged {
     async fn begin(cluster: HttpCluster, seed: u64) -> Self {
         let addresses: Vec<(String, String)> =
             cluster.names().into_iter().enumerate().map(|(at, name)| (name, cluster.roll.address(at))).collect();
-        let recorder = Recorder::new(promises(), &addresses);
+        let recorder = Recorder::new(guarantees(), &addresses);
         let plan = ObservedPlan {
             users: 12,
             passing: 12,
@@ -190,8 +190,8 @@ async fn someone_at_home(cluster: &HttpCluster, home: usize) -> String {
 /// Lets runs follow one another, since a planted fault applies to the whole process.
 static TURN: Mutex<()> = Mutex::const_new(());
 
-/// Performs and judges the run of this seed, with the named fault if there is one.
-async fn run(seed: u64, fault: Option<&str>) -> Judgement {
+/// Performs and checks the run of this seed, with the named fault if there is one.
+async fn run(seed: u64, fault: Option<&str>) -> Summary {
     let plan = HttpCluster::plan(NODES).with(|settings| {
         settings.presence.grace_ms = GRACE_MS;
         settings.presence.session_ttl_ms = TTL_MS;
@@ -217,20 +217,20 @@ async fn run(seed: u64, fault: Option<&str>) -> Judgement {
     staged.observed.more(LOAD).await;
     staged.the_passing_leave().await;
     let Staged { cluster, observed, over, .. } = staged;
-    let judgement = judge(&observed.settle().await);
+    let summary = check(&observed.settle().await);
     over.store(true, Ordering::Relaxed);
     watching.await.expect("a watcher");
     cluster.stop().await;
-    judgement
+    summary
 }
 
-/// Checks that the fault breaks this promise within [`TRIES_MAX`] runs.
-async fn is_caught(fault: &str, promise: &str) {
+/// Checks that the fault breaks this guarantee within [`TRIES_MAX`] runs.
+async fn is_caught(fault: &str, guarantee: &str) {
     for seed in 1..=TRIES_MAX {
-        let judgement = run(seed, Some(fault)).await;
-        println!("{fault}, seed {seed}:\n{judgement}");
-        if judgement.verdict(promise).is_some_and(|verdict| !verdict.holds()) {
-            println!("{fault}: caught by {promise:?} with seed {seed}");
+        let summary = run(seed, Some(fault)).await;
+        println!("{fault}, seed {seed}:\n{summary}");
+        if summary.verdict(guarantee).is_some_and(|verdict| !verdict.holds()) {
+            println!("{fault}: caught by {guarantee:?} with seed {seed}");
             return;
         }
     }
@@ -241,11 +241,11 @@ async fn is_caught(fault: &str, promise: &str) {
 #[ignore = "injected bugs affect the whole process: run with --test-threads=1"]
 async fn the_same_run_without_a_fault_holds() {
     for seed in 1..=TRIES_MAX {
-        let judgement = run(seed, None).await;
-        println!("without a fault, seed {seed}:\n{judgement}");
-        assert_eq!(judgement.finding(), Finding::Holds, "{judgement}");
-        for promise in [ALIVE, EQUAL, REVOKED] {
-            assert!(judgement.verdict(promise).is_some_and(|v| v.judged > 0), "never tried: {promise}\n{judgement}");
+        let summary = run(seed, None).await;
+        println!("without a fault, seed {seed}:\n{summary}");
+        assert_eq!(summary.finding(), Finding::Holds, "{summary}");
+        for guarantee in [ALIVE, EQUAL, REVOKED] {
+            assert!(summary.verdict(guarantee).is_some_and(|v| v.checked > 0), "never tried: {guarantee}\n{summary}");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Faults that are planted in what nodes do for rooms. The checker of a certain promise must catch each of them, and the same run without a
-//! fault must keep every promise.
+//! Faults that are planted in what nodes do for rooms. The checker of a certain guarantee must catch each of them, and the same run without a
+//! fault must keep every guarantee.
 //!
 //! In a run, the home of a room is cut off together with some of the members. Part of them are lost for good at that moment; the others go
 //! on at another node. It needs a debug build.
@@ -9,7 +9,7 @@ use rollcall_node::base::injected_bugs;
 use rollcall_tests::{
     Cut, FORMING_MAX, HttpCluster, StatusAnswer, eventually_within,
     history::{RoomCrowd, RoomPlan},
-    invariants::{Judgement, judge_rooms},
+    invariants::{Summary, check_rooms},
 };
 use std::time::Duration;
 use tokio::{sync::Mutex, time::sleep};
@@ -47,8 +47,8 @@ async fn home(cluster: &HttpCluster, via: usize) -> usize {
     .await
 }
 
-/// Performs and judges a run, with the named fault if there is one.
-async fn run(fault: Option<&str>) -> Judgement {
+/// Performs and checks a run, with the named fault if there is one.
+async fn run(fault: Option<&str>) -> Summary {
     let grace_ms = u64::try_from(GRACE.as_millis()).expect("a short time");
     let _turn = TURN.lock().await;
     let cluster = HttpCluster::plan(NODES).with(move |settings| settings.presence.grace_ms = grace_ms).start().await;
@@ -77,23 +77,23 @@ async fn run(fault: Option<&str>) -> Judgement {
     living.iter().for_each(|member| crowd.change(*member));
     let history = crowd.settle(&cluster.client(other, "the-service", "service"), SETTLING).await;
     cluster.stop().await;
-    judge_rooms(&history)
+    check_rooms(&history)
 }
 
-async fn is_caught(fault: &str, promise: &str) {
-    let judgement = run(Some(fault)).await;
-    println!("{fault}:\n{judgement}");
-    assert!(judgement.verdict(promise).is_some_and(|verdict| !verdict.holds()), "{fault} was not caught");
+async fn is_caught(fault: &str, guarantee: &str) {
+    let summary = run(Some(fault)).await;
+    println!("{fault}:\n{summary}");
+    assert!(summary.verdict(guarantee).is_some_and(|verdict| !verdict.holds()), "{fault} was not caught");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "injected bugs affect the whole process: run with --test-threads=1"]
 async fn the_same_run_of_rooms_without_a_fault_holds() {
-    let judgement = run(None).await;
-    println!("without a fault:\n{judgement}");
-    for promise in [FRAMES, ALIVE, DEAD] {
-        let verdict = judgement.verdict(promise).expect("a verdict");
-        assert!(verdict.holds() && verdict.judged > 0, "{judgement}");
+    let summary = run(None).await;
+    println!("without a fault:\n{summary}");
+    for guarantee in [FRAMES, ALIVE, DEAD] {
+        let verdict = summary.verdict(guarantee).expect("a verdict");
+        assert!(verdict.holds() && verdict.checked > 0, "{summary}");
     }
 }
 

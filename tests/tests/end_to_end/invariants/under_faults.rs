@@ -1,20 +1,20 @@
-//! Faults under a recorded load, judged by every promise.
+//! Faults under a recorded load, checked by every guarantee.
 #![allow(clippy::expect_used, clippy::print_stdout, reason = "a test fails by panicking, and prints its table")]
 
 use rollcall_tests::{
     Cut, FORMING_MAX, HttpCluster, ProcessCluster, Roll, eventually,
     history::{
-        CUT_OFF, History, KILL, Observed, ObservedPlan, Op, Phase, Promises, Recorder, RequestOutcome, sample_process,
+        CUT_OFF, History, KILL, Observed, ObservedPlan, Op, Phase, Guarantees, Recorder, RequestOutcome, sample_process,
         sample_roles,
     },
-    invariants::{Finding, Judgement, judge, resources_return},
+    invariants::{Finding, Summary, check, resources_released},
 };
 
 /// The grace of connections: long enough to resume on a slow machine, short enough to wait for.
 const GRACE_MS: u64 = 5_000;
 /// The TTL of HTTP sessions. The test can end only after the silent users are shown offline.
 const TTL_MS: u64 = 3_000;
-/// How long a debug build on a busy machine may take for what is promised within 5 s.
+/// How long a debug build on a busy machine may take for what is guaranteed within 5 s.
 const SLOW_US: u64 = 20_000_000;
 /// How long other nodes may take to replace a dead node on such a machine. The node stays dead for longer.
 const STAND_IN_US: u64 = 10_000_000;
@@ -29,8 +29,8 @@ const SAMPLES_AFTER_MAX: usize = 20;
 /// How many writes lie between two samples: one of each writer.
 const SAMPLE_EVERY: usize = 20;
 
-fn promises(fault: &str) -> Promises {
-    Promises {
+fn guarantees(fault: &str) -> Guarantees {
+    Guarantees {
         ttl_us: TTL_MS * 1_000,
         grace_us: GRACE_MS * 1_000,
         failover_us: STAND_IN_US,
@@ -38,32 +38,32 @@ fn promises(fault: &str) -> Promises {
         heal_us: SLOW_US,
         load_min: LOAD,
         required_faults: vec![fault.into()],
-        ..Promises::default()
+        ..Guarantees::default()
     }
 }
 
-/// Prints the table. If a promise is broken, saves the history and fails.
-fn must_hold(history: &History) -> Judgement {
-    let judgement = judge(history);
-    println!("{judgement}");
-    if judgement.finding() != Finding::Holds {
+/// Prints the table. If a guarantee is broken, saves the history and fails.
+fn must_hold(history: &History) -> Summary {
+    let summary = check(history);
+    println!("{summary}");
+    if summary.finding() != Finding::Holds {
         let (_, kept) = tempfile::Builder::new()
-            .prefix("rollcall-judged-")
+            .prefix("rollcall-checked-")
             .suffix(".jsonl")
             .tempfile()
             .and_then(|file| file.keep().map_err(|e| e.error))
             .expect("a file");
         history.keep(&kept).expect("a file");
-        panic!("kept as {}\n{judgement}", kept.display());
+        panic!("kept as {}\n{summary}", kept.display());
     }
-    judgement
+    summary
 }
 
-/// Checks that these promises were tested at all.
-fn must_have_tried(judgement: &Judgement, promises: &[&str]) {
-    for promise in promises {
-        let verdict = judgement.verdict(promise).expect("a promise of the table");
-        assert!(verdict.judged > 0, "never tried: {promise}\n{judgement}");
+/// Checks that these guarantees were tested at all.
+fn must_have_tried(summary: &Summary, guarantees: &[&str]) {
+    for guarantee in guarantees {
+        let verdict = summary.verdict(guarantee).expect("a guarantee of the table");
+        assert!(verdict.checked > 0, "never tried: {guarantee}\n{summary}");
     }
 }
 
@@ -79,12 +79,12 @@ async fn sample(recorder: &Recorder, cluster: &ProcessCluster, phase: Phase) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_node_under_a_recorded_load_breaks_no_promise() {
+async fn a_killed_node_under_a_recorded_load_breaks_no_guarantee() {
     let plan = ProcessCluster::plan(3).set("presence.grace_ms", GRACE_MS).set("presence.session_ttl_ms", TTL_MS);
     let mut cluster = plan.start().await;
     let addresses: Vec<(String, String)> =
         (0..cluster.len()).map(|at| (cluster.name(at).to_owned(), cluster.node(at).address.clone())).collect();
-    let recorder = Recorder::new(promises(KILL), &addresses);
+    let recorder = Recorder::new(guarantees(KILL), &addresses);
     let observed = Observed::begin(&recorder, &Roll::of(&cluster), &ObservedPlan::default()).await;
     observed.more(LOAD).await;
     for _ in 0..SAMPLES_BEFORE {
@@ -103,26 +103,26 @@ async fn a_killed_node_under_a_recorded_load_breaks_no_promise() {
     observed.more(LOAD).await;
     for _ in 0..SAMPLES_AFTER_MAX {
         sample(&recorder, &cluster, Phase::After).await;
-        if recorder.look(resources_return).holds() {
+        if recorder.look(resources_released).holds() {
             break;
         }
         observed.more(SAMPLE_EVERY).await;
     }
     observed.falls_silent();
     observed.all_are_shown_offline().await;
-    let judgement = must_hold(&observed.settle().await);
+    let summary = must_hold(&observed.settle().await);
     // These need a cut, or a longer time without faults. Chaos runs test them.
     let untried = [
         "no gap follows a snapshot",
         "revoked visibility stays revoked",
         "an isolated node rejects writes and reports stale",
     ];
-    let tried = judgement.verdicts.iter().map(|v| v.promise).filter(|promise| !untried.contains(promise));
-    must_have_tried(&judgement, &tried.collect::<Vec<_>>());
+    let tried = summary.verdicts.iter().map(|v| v.guarantee).filter(|guarantee| !untried.contains(guarantee));
+    must_have_tried(&summary, &tried.collect::<Vec<_>>());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_cut_off_under_a_recorded_load_breaks_no_promise() {
+async fn a_node_cut_off_under_a_recorded_load_breaks_no_guarantee() {
     let plan = HttpCluster::plan(3).with(|settings| {
         settings.presence.grace_ms = GRACE_MS;
         settings.presence.session_ttl_ms = TTL_MS;
@@ -132,7 +132,7 @@ async fn a_node_cut_off_under_a_recorded_load_breaks_no_promise() {
     let names = cluster.names();
     let addresses: Vec<(String, String)> =
         names.iter().enumerate().map(|(at, name)| (name.clone(), cluster.roll.address(at))).collect();
-    let recorder = Recorder::new(promises(CUT_OFF), &addresses);
+    let recorder = Recorder::new(guarantees(CUT_OFF), &addresses);
     let observed = Observed::begin(&recorder, &cluster.roll, &ObservedPlan::default()).await;
     observed.more(LOAD).await;
     cluster.cut_off(2, Cut::Silent);
@@ -147,7 +147,7 @@ async fn a_node_cut_off_under_a_recorded_load_breaks_no_promise() {
     cluster.links.heal();
     cluster.await_formed(FORMING_MAX).await;
     observed.more(LOAD).await;
-    let judgement = must_hold(&observed.settle().await);
-    must_have_tried(&judgement, &["an isolated node rejects writes and reports stale", "each user is linearizable"]);
+    let summary = must_hold(&observed.settle().await);
+    must_have_tried(&summary, &["an isolated node rejects writes and reports stale", "each user is linearizable"]);
     cluster.stop().await;
 }

@@ -4,7 +4,7 @@ use rollcall_tests::{FORMING_MAX, Load, LoadPlan, ProcessCluster, Roll};
 use serde_json::json;
 use std::time::Duration;
 
-/// Far longer than the promised second, for slow machines, but still tolerable for a client.
+/// Far longer than the guaranteed second, for slow machines, but still tolerable for a client.
 const FAILING_MAX: Duration = Duration::from_secs(10);
 /// A quarter of 8 × 3 replicas is 6, and one fewer is allowed.
 const SHARE_OF_FOUR: usize = 5;

@@ -1,6 +1,6 @@
 //! `rollcall rebalance` moves the surplus sockets of a node, and leaves gateways alone.
 
-use super::events::start;
+use crate::monitoring::events::start;
 use rollcall_tests::{FORMING_MAX, ProcessCluster, eventually};
 use serde_json::json;
 

@@ -1,6 +1,6 @@
 //! Five replicas: changing the replication factor under load, and losing two nodes at once.
 
-use super::events::{assert_ends, start};
+use crate::monitoring::events::{assert_ends, start};
 use rollcall_tests::{FORMING_MAX, Load, LoadPlan, ProcessCluster, Roll, Server, eventually};
 use serde_json::json;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 use rollcall_tests::{FORMING_MAX, Load, LoadPlan, ProcessCluster, Roll};
 use std::time::Duration;
 
-/// Far longer than the promised second, for slow machines.
+/// Far longer than the guaranteed second, for slow machines.
 const FAILING_MAX: Duration = Duration::from_secs(10);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

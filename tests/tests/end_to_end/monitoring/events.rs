@@ -4,14 +4,14 @@ use rollcall_tests::{Piped, ProcessCluster, eventually, exchange, now_ms};
 use serde_json::{Value, json};
 
 /// Starts a client command against n1.
-pub(super) fn start(cluster: &ProcessCluster, args: &[&str]) -> Piped {
+pub(crate) fn start(cluster: &ProcessCluster, args: &[&str]) -> Piped {
     let url = format!("http://{}", cluster.node(0).address);
     let key = cluster.keys.join("auth.key").display().to_string();
     Piped::start(&cluster.keys, &[args, &["--url", &url, "--auth-key", &key]].concat(), &[])
 }
 
 /// Waits for the end of a command, and checks its exit code and a part of its output.
-pub(super) fn assert_ends(mut command: Piped, code: i32, wanted: &str) -> Piped {
+pub(crate) fn assert_ends(mut command: Piped, code: i32, wanted: &str) -> Piped {
     let (status, output) = (command.finish(), command.output.to_string());
     assert!(status.code() == Some(code) && output.contains(wanted), "{status}, without {wanted:?}: {output}");
     command

@@ -27,7 +27,7 @@ async fn the_page_about_metrics_names_exactly_what_is_answered() {
     let told: BTreeSet<(&str, &str)> =
         answered.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' ')).collect();
     let mut named = BTreeSet::new();
-    for line in include_str!("../../docs/reference/metrics.md").lines().filter(|line| line.starts_with("| `rollcall_"))
+    for line in include_str!("../../../../docs/reference/metrics.md").lines().filter(|line| line.starts_with("| `rollcall_"))
     {
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();
         named.insert((cells[1].trim_matches('`'), cells[2]));

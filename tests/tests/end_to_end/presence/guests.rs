@@ -1,6 +1,6 @@
 //! The expiry of guests on whole nodes.
 
-use crate::reload_slips::Configured;
+use crate::settings::reload_mistakes::Configured;
 use rollcall_config::{Settings, settings::Retention};
 use rollcall_tests::{Client, FORMING_MAX, HttpCluster, Piped, Server, eventually, stored::log_rows};
 use serde_json::json;

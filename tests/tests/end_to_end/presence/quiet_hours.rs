@@ -2,11 +2,9 @@
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
-use crate::backup::{at, back_up};
+use crate::backups::round_trip::{at, back_up};
 use futures::future::join_all;
-use rollcall_tests::{
-    Client, Cut, FORMING_MAX, HttpCluster, MINUTE_MS, Piped, Server, daily_schedule, eventually, now_ms, this_minute,
-};
+use rollcall_tests::{Client, Cut, FORMING_MAX, HttpCluster, MINUTE_MS, Piped, Server, daily_schedule, eventually, now_ms, this_minute};
 use serde_json::{Value, json};
 use std::{fs, os::unix::fs::PermissionsExt as _, path::Path, time::Duration};
 
@@ -235,7 +233,7 @@ async fn explain_names_quiet_hours_and_a_snooze() {
 
 #[tokio::test]
 async fn a_fixed_offset_is_rejected_until_the_upgrade_is_finalized() {
-    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("compat/a715ca97/data");
+    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("compat/v8/data");
     let protect_keys = |data: &Path| {
         for key in ["auth.key", "cluster.key"] {
             fs::set_permissions(data.join(key), fs::Permissions::from_mode(0o600)).expect("a key");

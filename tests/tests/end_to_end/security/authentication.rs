@@ -191,10 +191,10 @@ async fn a_token_that_reaches_nowhere_opens_no_connection_either() {
     assert_eq!(browser.expect("an upgrade, to be told").frame().await["code"], "forbidden");
 }
 
-const EC_PRIVATE: &str = include_str!("keys/p256.pem");
-const EC_PUBLIC: &str = include_str!("keys/p256.pub.pem");
-const RSA_PRIVATE: &str = include_str!("keys/rsa2048.pem");
-const RSA_PUBLIC: &str = include_str!("keys/rsa2048.pub.pem");
+const EC_PRIVATE: &str = include_str!("../../keys/p256.pem");
+const EC_PUBLIC: &str = include_str!("../../keys/p256.pub.pem");
+const RSA_PRIVATE: &str = include_str!("../../keys/rsa2048.pem");
+const RSA_PUBLIC: &str = include_str!("../../keys/rsa2048.pub.pem");
 
 /// One key of each algorithm. Each has the algorithm as its name.
 fn every_key() -> [(&'static str, Algorithm, EncodingKey); 4] {

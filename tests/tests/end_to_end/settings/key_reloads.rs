@@ -8,7 +8,7 @@ use serde_json::json;
 use std::{fs, path::Path, time::Duration};
 use tokio::time::timeout;
 
-/// How long connections of a removed key may still last. This is promised, so the test checks the exact time.
+/// How long connections of a removed key may still last. This is guaranteed, so the test checks the exact time.
 const WITHDRAWN_MAX: Duration = Duration::from_secs(10);
 /// The names and secrets of two keys.
 const KEYS: [(&str, &str); 2] =

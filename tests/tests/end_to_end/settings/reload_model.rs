@@ -3,20 +3,15 @@
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
-use crate::{
-    certificates::Ca,
-    reload_slips::{audit_after, replace},
-};
 use axum::http::{HeaderMap, Uri};
+use crate::security::certificates::Ca;
 use futures::future::join_all;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use reqwest::{Method, Response};
 use rollcall_tests::{Claims, Piped, eventually, now_s};
-use std::{
-    fs,
-    sync::{Arc, Mutex},
-};
+use std::{fs, sync::{Arc, Mutex}};
+use super::reload_mistakes::{audit_after, replace};
 use tempfile::TempDir;
 
 const STEPS: usize = 60;

@@ -72,7 +72,7 @@ async fn read(clients: &[Client]) -> Vec<(String, Value)> {
 }
 
 /// Checks that the node refused properly or serves everything that was acknowledged. Returns whether it serves.
-async fn judge(place: &str, started: Result<Server, FailedStart>) -> bool {
+async fn check(place: &str, started: Result<Server, FailedStart>) -> bool {
     match started {
         Ok(server) => {
             let clients: Vec<Client> = (0..USERS).map(|n| server.client(&format!("user-{n}"), "user")).collect();
@@ -98,17 +98,17 @@ fn says_what_to_do(place: &str, printed: &str) {
 #[tokio::test]
 async fn an_undamaged_copy_serves_everything() {
     let started = small().start_on_copy(&written().killed.data, |_| {});
-    assert!(judge("undamaged", started).await, "it must start");
+    assert!(check("undamaged", started).await, "it must start");
 }
 
 /// Damages the database of a node that was stopped, and the journal of one that was killed. Either may serve everything or refuse to start.
-async fn judge_damaged(what: &str, damage: impl Fn(&Path, u64)) {
+async fn check_damaged(what: &str, damage: impl Fn(&Path, u64)) {
     let Written { stopped, killed, .. } = written();
     for (server, file) in [(stopped, "store/db"), (killed, "store/journal.0")] {
         let mut served = 0;
         for place in 0..PLACES {
             let started = small().start_on_copy(&server.data, |copy| damage(&copy.join(file), place));
-            served += u64::from(judge(&format!("{file} {what} at {place}/{PLACES}"), started).await);
+            served += u64::from(check(&format!("{file} {what} at {place}/{PLACES}"), started).await);
         }
         assert!(served < PLACES, "{file} {what}: not everything can be harmless");
     }
@@ -121,12 +121,12 @@ async fn a_truncated_store_is_refused_or_complete() {
         let length = file.metadata().expect("its length").len();
         file.set_len(length * place / PLACES).expect("truncated");
     };
-    judge_damaged("truncated", truncate).await;
+    check_damaged("truncated", truncate).await;
 }
 
 #[tokio::test]
 async fn a_flipped_bit_in_the_store_is_refused_or_harmless() {
-    judge_damaged("with a flipped bit", flip).await;
+    check_damaged("with a flipped bit", flip).await;
 }
 
 /// Flips one bit in a byte that is in use. `place` says how far into the file it is.

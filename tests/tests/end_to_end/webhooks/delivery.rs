@@ -182,7 +182,7 @@ async fn a_receiver_that_refuses_one_user_is_behind_until_it_takes_that_one() {
 }
 
 #[tokio::test]
-async fn after_a_reset_everybody_who_is_online_is_posted_once_whatever_partition_they_are_in() {
+async fn after_a_reset_every_user_who_is_online_is_posted_once_whatever_partition_they_are_in() {
     // The versions of another cluster, of which a user comes later.
     let elsewhere = Server::launch().set("cluster.partitions", 1).start();
     let newcomer = elsewhere.client("newcomer", "user");

@@ -41,7 +41,7 @@ fn the_only_import_cycles_are_the_known_ones() {
         assert!(graph.values().any(|used| !used.is_empty()), "no import was found in {folder}");
         found.extend(cycles(&graph).into_iter().map(|files| format!("{folder}: {files}")));
     }
-    let listed = read(root().join("tests/tests/structure/known_cycles.txt"));
+    let listed = read(root().join("tests/tests/quick/structure/known_cycles.txt"));
     let known: BTreeSet<String> = listed.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect();
     let only_in = |a: &BTreeSet<String>, b| Vec::from_iter(a.difference(b).cloned()).join("\n");
     assert!(

@@ -6,7 +6,7 @@
 use super::{
     Plan,
     nodes::Nodes,
-    redis::Redis,
+    references::redis::Redis,
     table::{Figure, Table},
 };
 

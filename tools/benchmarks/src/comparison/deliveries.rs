@@ -4,13 +4,10 @@
 //! Rollcall sends only the latest state to a friend who has not read the one before. What is skipped so is counted apart, and is no delivery.
 
 use super::{
-    Plan, bare_loop,
-    centrifugo::Centrifugo,
+    Plan,
     nodes::Nodes,
     pace::{Changer, drive},
-    redis::Redis,
-    reference::Reference,
-    subscribers::Audience,
+    references::{bare_loop, centrifugo::Centrifugo, redis::Redis, reference::Reference, subscribers::Audience},
     table::{Figure, Table},
 };
 use std::time::Duration;

@@ -3,9 +3,9 @@
 use super::{
     Plan,
     disk::syncs_per_s,
-    etcd::Etcd,
     nodes::{LONG_SESSION_TTL_MS, Nodes},
     pace::drive,
+    references::etcd::Etcd,
     table::{Figure, Table},
 };
 use std::time::Duration;

@@ -1,26 +1,20 @@
 //! What is compared, and how the turns go.
 //!
 //! Each scenario starts its servers on free ports of this machine, measures, and stops them, so that nothing idles beside what is being
-//! measured. The smoke test in `tests/tests/comparison.rs` runs the same code.
+//! measured. The smoke test in `tools/benchmarks/src/smoke_tests.rs` runs the same code.
 
-mod bare_loop;
-mod centrifugo;
 mod connects;
 mod crowd;
 mod deliveries;
 mod disk;
 mod durable;
-mod empty_route;
-mod etcd;
 mod growth;
 mod kills;
 mod nodes;
 mod pace;
 mod reads;
-mod redis;
-mod reference;
+mod references;
 mod scale;
-mod subscribers;
 mod table;
 
 use clap::ValueEnum;

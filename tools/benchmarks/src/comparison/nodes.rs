@@ -1,7 +1,7 @@
 //! Rollcall's nodes, and `rollcall bench` as the load on them.
 
 use super::Plan;
-use rollcall_tests::{ProcessCluster, StatusAnswer, processor_time, resident_kib};
+use rollcall_tests::{ProcessCluster, StatusAnswer, cpu_time, resident_kib};
 use serde_json::Value;
 use std::{
     collections::BTreeMap,
@@ -86,7 +86,7 @@ impl Nodes {
 
     /// The CPU time of all nodes.
     pub(super) fn used(&self) -> Duration {
-        self.processes().into_iter().map(processor_time).sum()
+        self.processes().into_iter().map(cpu_time).sum()
     }
 
     pub(super) fn memory_kib(&self) -> u64 {

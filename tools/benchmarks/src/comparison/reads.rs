@@ -2,8 +2,8 @@
 
 use super::{
     Plan,
-    empty_route::EmptyRoute,
     nodes::{Nodes, bench_command, figures},
+    references::empty_route::EmptyRoute,
     table::{Figure, Table},
 };
 use serde_json::Value;

@@ -1,13 +1,13 @@
 //! Members who are only counted: what each costs in memory, and what one more costs the room's home.
 //!
-//! They are connected to the nodes that are not the home, and first only connect. So the home's processor time is that of the room alone.
+//! They are connected to the nodes that are not the home, and first only connect. So the home's CPU time is that of the room alone.
 
-use crate::meter::{Meter, allow_files, micros_each};
+use super::meter::{Meter, allow_files, micros_each};
 use futures::future::join_all;
 use rollcall_tests::{
     Client, ProcessCluster, Roll, eventually,
     history::{RoomCrowd, RoomPlan},
-    invariants::{Finding, judge_rooms},
+    invariants::{Finding, check_rooms},
 };
 use std::{env, path::Path, process::Stdio, time::Duration};
 use tokio::{
@@ -44,6 +44,7 @@ impl Sockets {
     /// Opens `count` sockets at the node with this address, for users numbered from `first`.
     async fn open(program: &Path, cluster: &ProcessCluster, at: usize, first: usize, count: usize) -> Self {
         let mut process = Command::new(env::current_exe().expect("the current executable"))
+            .args(["rooms", "--program"])
             .arg(program)
             .args(["sockets", &cluster.node(at).address, &first.to_string(), &count.to_string()])
             .stdin(Stdio::piped())
@@ -167,8 +168,8 @@ pub(crate) async fn run(program: &Path, wanted: usize) -> bool {
         micros_each(home_used, count - half),
         micros_each(all_used, count - half)
     );
-    let judgement = judge_rooms(&crowd.settle(&service, PATIENCE).await);
+    let summary = check_rooms(&crowd.settle(&service, PATIENCE).await);
     let lost: usize = join_all(sockets.into_iter().map(Sockets::end)).await.into_iter().sum();
-    println!("{lost} connections were lost\n{judgement}");
-    holds && lost == 0 && count > 0 && judgement.finding() == Finding::Holds
+    println!("{lost} connections were lost\n{summary}");
+    holds && lost == 0 && count > 0 && summary.finding() == Finding::Holds
 }

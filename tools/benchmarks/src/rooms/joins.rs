@@ -3,13 +3,10 @@
 //! In a cycle, all users join their rooms and then leave them. The webhook receives every join before the first leave, so none is
 //! skipped. CPU time, proposals and disk writes are summed over all nodes, and are for one join together with its leave.
 
-use crate::{
-    meter::{Meter, allow_files, at_percent, micros_each},
-    requests::request,
-};
+use super::meter::{Meter, allow_files, at_percent, micros_each};
 use futures::{StreamExt, future::join, stream};
 use rollcall_tests::{
-    Client, FORMING_MAX, ProcessCluster, Receiver, Roll, Socket, eventually,
+    Client, FORMING_MAX, ProcessCluster, Receiver, Roll, Socket, eventually, request,
     room_events::{RoomChange, RoomModel, Seat, webhook_setting},
 };
 use serde_json::json;

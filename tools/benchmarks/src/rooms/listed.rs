@@ -1,11 +1,11 @@
 //! Listed members who change their state: what a change costs and how long it takes, and whether all end with the same list.
 
-use crate::meter::{Meter, allow_files, at_percent, micros_each};
+use super::meter::{Meter, allow_files, at_percent, micros_each};
 use rollcall_tests::{
     ProcessCluster, ReaderGroup, Roll, Speed,
     history::{Absence, RoomCrowd, RoomPlan},
-    invariants::{Finding, judge_rooms},
-    slow_way,
+    invariants::{Finding, check_rooms},
+    throttled_proxy,
 };
 use serde_json::json;
 use std::time::Duration;
@@ -97,7 +97,7 @@ async fn many(cluster: &ProcessCluster, meter: &Meter, members: usize, slow: usi
     for number in 0..members {
         let at = number % cluster.len();
         let via = if number < slow {
-            Some(slow_way(cluster.node(at).address.clone(), slow_speed.clone()).await)
+            Some(throttled_proxy(cluster.node(at).address.clone(), slow_speed.clone()).await)
         } else {
             None
         };
@@ -131,9 +131,9 @@ async fn many(cluster: &ProcessCluster, meter: &Meter, members: usize, slow: usi
     let home = history.lists.get("many");
     let equal = history.views.iter().filter(|view| view.list.is_some() && view.list.as_ref() == home).count();
     println!("{equal} of {members} have the same members and states as the home");
-    let judgement = judge_rooms(&history);
-    println!("{judgement}");
-    equal == members && judgement.finding() == Finding::Holds
+    let summary = check_rooms(&history);
+    println!("{summary}");
+    equal == members && summary.finding() == Finding::Holds
 }
 
 /// Runs the whole measurement. Returns whether everything held.

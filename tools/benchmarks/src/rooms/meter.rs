@@ -1,6 +1,6 @@
-//! The processor time and memory of nodes, and the limit on open files.
+//! The CPU time and memory of nodes, and the limit on open files.
 
-use rollcall_tests::{processor_time, resident_kib};
+use rollcall_tests::{cpu_time, resident_kib};
 use rustix::process::{Resource, getrlimit};
 use std::{
     process::{self, Command},
@@ -11,14 +11,14 @@ use tokio::time::sleep;
 /// How long nodes are watched before anything is measured, to know what they take when idle.
 const IDLE: Duration = Duration::from_secs(10);
 
-/// The processor time of some nodes beyond what they take when idle.
+/// The CPU time of some nodes beyond what they take when idle.
 pub(crate) struct Meter {
     processes: Vec<u32>,
-    /// The processor time that they take in each second when idle.
+    /// The CPU time that they take in each second when idle.
     idle: f64,
 }
 
-/// The processor time at one moment.
+/// The CPU time at one moment.
 pub(crate) struct Reading {
     at: Instant,
     used: Duration,
@@ -35,10 +35,10 @@ impl Meter {
     }
 
     pub(crate) fn read(&self) -> Reading {
-        Reading { at: Instant::now(), used: self.processes.iter().map(|process| processor_time(*process)).sum() }
+        Reading { at: Instant::now(), used: self.processes.iter().map(|process| cpu_time(*process)).sum() }
     }
 
-    /// The processor time since then.
+    /// The CPU time since then.
     pub(crate) fn since(&self, begun: &Reading) -> Duration {
         let used = self.read().used.saturating_sub(begun.used);
         Duration::from_secs_f64((used.as_secs_f64() - self.idle * begun.at.elapsed().as_secs_f64()).max(0.0))

@@ -4,7 +4,7 @@
 //! through its standard input: a line with the secret that signs tokens, then lines with the number of members who join next. It prints how
 //! many sockets are open, and at the end how many were lost.
 
-use crate::counted::ROOM;
+use super::counted::ROOM;
 use futures::{StreamExt, future, stream};
 use rollcall_tests::Roll;
 use std::{

@@ -1,27 +1,21 @@
 //! Kills nodes of a cluster while users change, are deleted and return. A receiver of webhooks that fails half of the time and a reader of
 //! everybody's changes must both end with what the homes hold.
 //!
-//! `cargo run --release -p rollcall-tests -F tools --example everybody -- target/release/rollcall`
+//! `just chaos change-feed`
 //!
 //! Prints a line for each kill, and what both were told. Exits with 1 if one of them lacks something. `--help` lists the options.
-#![allow(clippy::expect_used, clippy::print_stdout, reason = "a benchmark prints its results and panics on failure")]
 
-mod people;
 mod reader;
-mod told;
+mod received;
+mod users;
 
-use clap::Parser;
-use people::People;
+use clap::Args;
 use reader::Reader;
-use rollcall_tests::{FORMING_MAX, ProcessCluster, Receiver, Roll, use_program};
-use std::{
-    collections::BTreeMap,
-    path::{Path, PathBuf},
-    process::ExitCode,
-    time::Duration,
-};
+use received::{Received, differences};
+use rollcall_tests::{FORMING_MAX, ProcessCluster, Receiver, Roll};
+use std::{collections::BTreeMap, path::Path, process::ExitCode, time::Duration};
 use tokio::time::{Instant, sleep};
-use told::{Told, differences};
+use users::People;
 
 /// How long both may take to catch up. The pauses between tries of a webhook double, to an hour at most.
 const PATIENCE: Duration = Duration::from_secs(900);
@@ -31,11 +25,8 @@ const PAUSE: Duration = Duration::from_secs(2);
 const SHOWN_MAX: usize = 10;
 
 /// Checks that consumers of the change feed miss nothing while nodes are killed.
-#[derive(Debug, Parser)]
-#[command(arg_required_else_help = true)]
-struct Options {
-    /// The path of the `rollcall` binary.
-    program: PathBuf,
+#[derive(Debug, Args)]
+pub(crate) struct Options {
     /// How many users there are.
     #[arg(long, default_value_t = 200)]
     users: usize,
@@ -60,8 +51,8 @@ fn webhooks(receiver: &Receiver, folder: &Path) -> String {
 }
 
 /// What the receiver was told by the requests that it took. Each body must have an id of its own.
-fn taken(receiver: &Receiver) -> Told {
-    let (mut told, mut bodies) = (Told::default(), BTreeMap::new());
+fn taken(receiver: &Receiver) -> Received {
+    let (mut told, mut bodies) = (Received::default(), BTreeMap::new());
     for posted in receiver.posted() {
         let known = bodies.entry(posted.id).or_insert_with(|| posted.body.clone());
         assert_eq!(*known, posted.body, "another body has another id");
@@ -72,10 +63,7 @@ fn taken(receiver: &Receiver) -> Told {
     told
 }
 
-#[tokio::main]
-async fn main() -> ExitCode {
-    let options = Options::parse();
-    use_program(&options.program);
+pub(crate) async fn run(options: Options) -> ExitCode {
     let receiver = Receiver::start(|number, _| takes(number)).await;
     let folder = tempfile::tempdir().expect("a folder");
     let mut cluster = ProcessCluster::plan(3).set("webhooks", webhooks(&receiver, folder.path())).start().await;

@@ -1,6 +1,6 @@
 //! A backend that follows everybody with `GET /v1/events?watch=all`, and comes back to the next node when its stream ends.
 
-use crate::told::Told;
+use super::received::Received;
 use rollcall_tests::{Client, Roll};
 use std::{
     sync::{
@@ -16,7 +16,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 
 #[derive(Debug)]
 pub(crate) struct Reader {
-    told: Arc<Mutex<Told>>,
+    told: Arc<Mutex<Received>>,
     openings: Arc<AtomicUsize>,
     reading: JoinHandle<()>,
 }
@@ -24,12 +24,12 @@ pub(crate) struct Reader {
 impl Reader {
     pub(crate) fn start(roll: &Roll) -> Self {
         let nodes: Vec<Client> = (0..3).map(|at| roll.client(at, "the-reader", "service")).collect();
-        let (told, openings) = (Arc::<Mutex<Told>>::default(), Arc::<AtomicUsize>::default());
+        let (told, openings) = (Arc::<Mutex<Received>>::default(), Arc::<AtomicUsize>::default());
         let reading = tokio::spawn(follow(nodes, told.clone(), openings.clone()));
         Self { told, openings, reading }
     }
 
-    pub(crate) fn told(&self) -> Told {
+    pub(crate) fn told(&self) -> Received {
         assert!(!self.reading.is_finished(), "the reader is running");
         self.told.lock().expect("the reader is running").clone()
     }
@@ -46,7 +46,7 @@ impl Drop for Reader {
     }
 }
 
-async fn follow(nodes: Vec<Client>, told: Arc<Mutex<Told>>, openings: Arc<AtomicUsize>) {
+async fn follow(nodes: Vec<Client>, told: Arc<Mutex<Received>>, openings: Arc<AtomicUsize>) {
     let mut last: Option<String> = None;
     for node in nodes.iter().cycle() {
         // Without an id, everybody comes first.

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 
 /// The latest presence of each user that was named since the last reset.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Told {
+pub(crate) struct Received {
     latest: BTreeMap<String, Value>,
     /// How many presences came, and how many resets.
     pub(crate) presences: usize,
     pub(crate) resets: usize,
 }
 
-impl Told {
+impl Received {
     /// Takes what is in `data`. After a reset, a user that is not named is offline.
     pub(crate) fn take(&mut self, is_reset: bool, data: &Value) {
         if is_reset {
@@ -31,7 +31,7 @@ impl Told {
 }
 
 /// The users whose presence in `told` differs from what their homes hold.
-pub(crate) fn differences(told: &Told, held: &BTreeMap<String, Value>) -> Vec<String> {
+pub(crate) fn differences(told: &Received, held: &BTreeMap<String, Value>) -> Vec<String> {
     let differs = |(user, is): (&String, &Value)| {
         let told = told.latest.get(user);
         let is_same = match told {

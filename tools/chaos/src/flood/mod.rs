@@ -1,6 +1,6 @@
 //! Measures what a flood costs the clients that are served at the same time.
 //!
-//! `cargo run --release -p rollcall-tests -F tools --example flood -- [SOCKETS] [HALF_OPEN] [KINDS]`
+//! `just chaos flood [SOCKETS] [HALF_OPEN] [KINDS]`
 //!
 //! There is one server process. SOCKETS clients watch in groups of ten, and each group has a user whose status changes. Then another
 //! process floods the server ([`flood`]). It keeps HALF_OPEN connections that never finish a request, and sends garbage, malformed frames
@@ -10,9 +10,8 @@
 //! - An event was lost, or a socket was closed.
 //! - The p99 has more than doubled and risen by more than [`NOISE`].
 //! - The flood costs more memory than [`GROWTH_MAX_KIB`], or the second half of it [`CREEP_MAX_KIB`] more than the first.
-#![allow(clippy::expect_used, clippy::print_stdout, reason = "a benchmark prints its results and panics on failure")]
 
-mod flood;
+pub(crate) mod generator;
 
 use rollcall_tests::{ChangeRound, ReaderGroup, Server, resident_kib};
 use serde_json::json;
@@ -23,8 +22,8 @@ use std::{
 };
 use tokio::time::sleep;
 
-const SOCKETS: usize = 5_000;
-const HALF_OPEN: usize = 10_000;
+pub(crate) const SOCKETS: usize = 5_000;
+pub(crate) const HALF_OPEN: usize = 10_000;
 /// How many clients watch each user.
 const GROUP: usize = 10;
 /// The pause between two changes. It results in 20 changes and 200 events a second.
@@ -40,19 +39,19 @@ const SETTLING: Duration = Duration::from_secs(5);
 const GROWTH_MAX_KIB: u64 = 64 * 1_024;
 /// How much the memory may grow during the flood. The allocator's share varies by a few MiB.
 const CREEP_MAX_KIB: u64 = 8 * 1_024;
-/// The scheduling of the flood: it gets only idle processor time. A real attacker uses other machines, so the flood must not compete with
+/// The scheduling of the flood: it gets only idle CPU time. A real attacker uses other machines, so the flood must not compete with
 /// the server for the processor. The work that it causes in the server still counts.
 const FLOOD_SCHEDULED: [&str; 2] = ["--idle", "0"];
 
 /// The default traffic beside half-open connections.
-const KINDS: &str = "garbage,frames,requests,pings";
+pub(crate) const KINDS: &str = "garbage,frames,requests,pings";
 
 fn start_flood(server: &Server, half_open: usize, kinds: &str) -> Child {
     let mallory = server.client("mallory", "user");
     Command::new("chrt")
         .args(FLOOD_SCHEDULED)
         .arg(env::current_exe().expect("the current executable"))
-        .args(["--flood", &server.address, &half_open.to_string(), kinds, &mallory.token])
+        .args(["flood-generator", &server.address, &half_open.to_string(), kinds, &mallory.token])
         .stdin(Stdio::piped())
         .stdout(Stdio::inherit())
         .spawn()
@@ -70,18 +69,7 @@ fn tell(name: &str, audience: &ReaderGroup, server: &Server, round: ChangeRound)
     (round, memory, round.lost + round.late + round.refused + ends.len() == 0)
 }
 
-#[tokio::main]
-async fn main() -> ExitCode {
-    let args: Vec<String> = env::args().skip(1).collect();
-    if let [flag, address, half_open, kinds, token] = &args[..]
-        && flag == "--flood"
-    {
-        flood::run(address.parse().expect("an address"), half_open.parse().expect("a number"), kinds, token).await;
-        return ExitCode::SUCCESS;
-    }
-    let number = |at: usize, default| args.get(at).map_or(default, |n| n.parse().expect("a number"));
-    let (sockets, half_open): (usize, usize) = (number(0, SOCKETS), number(1, HALF_OPEN));
-    let kinds = args.get(2).map_or(KINDS, String::as_str);
+pub(crate) async fn run(sockets: usize, half_open: usize, kinds: &str) -> ExitCode {
     let server = Server::launch().set("presence.visibility", "everyone").start();
     let mut audience = ReaderGroup::gather(&server, sockets / GROUP, GROUP).await;
     println!("{sockets} sockets in groups of {GROUP}");

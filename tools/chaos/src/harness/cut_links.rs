@@ -1,14 +1,14 @@
 //! A fault that cuts single links between nodes and may stop one node. Nodes that still reach a majority must go on serving.
 
 use super::members::ClusterMembers;
-use crate::{
-    history::{Fault, LostPartitions, Micros, NO_QUORUM, Promises, Record},
-    wait::looked_for,
-};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rollcall_presence::{PartitionId, UserId, partition_of};
 use rollcall_testkit::reach::{READY_WITHIN, Reach, SERVES_WITHIN};
+use rollcall_tests::{
+    history::{Fault, Guarantees, LostPartitions, Micros, NO_QUORUM, Record},
+    looked_for,
+};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -65,8 +65,8 @@ impl CutLinks {
             .filter_map(|(one, other)| Some((usize::try_from(*one).ok()?, usize::try_from(*other).ok()?)))
     }
 
-    /// Lists the broken promises. Call it once the fault has lasted for [`SERVES_WITHIN`].
-    pub(super) async fn judge(&self, members: &ClusterMembers) -> Vec<String> {
+    /// Lists the broken guarantees. Call it once the fault has lasted for [`SERVES_WITHIN`].
+    pub(super) async fn check(&self, members: &ClusterMembers) -> Vec<String> {
         let until = Instant::now() + SERVES_WITHIN * (slack(members) - 1);
         loop {
             let wrong = self.wrong(members).await;
@@ -116,10 +116,10 @@ async fn is_ready(members: &ClusterMembers, at: usize) -> bool {
     timeout(ANSWER_MAX, asked).await.unwrap_or(false)
 }
 
-/// The factor by which this run extends the promised times.
+/// The factor by which this run extends the guaranteed times.
 fn slack(members: &ClusterMembers) -> u32 {
-    let given = members.recorder.look(|history| history.promises.heal_us);
-    u32::try_from(given / Promises::default().heal_us).unwrap_or(1).max(1)
+    let given = members.recorder.look(|history| history.guarantees.heal_us);
+    u32::try_from(given / Guarantees::default().heal_us).unwrap_or(1).max(1)
 }
 
 /// Waits until all nodes are ready again.
@@ -140,5 +140,5 @@ pub(super) async fn all_ready(members: &ClusterMembers) -> Result<(), String> {
     ready.await.ok_or_else(|| format!("not all nodes were ready {most:?} after the links were restored"))
 }
 
-/// The minimum duration of this fault in milliseconds. It cannot be judged earlier.
+/// The minimum duration of this fault in milliseconds. It cannot be checked earlier.
 pub(super) const HOLD_MS: u64 = SERVES_WITHIN.as_millis() as u64;

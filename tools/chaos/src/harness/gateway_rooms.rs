@@ -3,14 +3,11 @@
 //! A gateway has a stream in every partition. If it opens all of them again and no session is new, none of its leases has expired, and so
 //! every member must have stayed. Each stay has a room of its own, which no other node can announce to a new home.
 
-use crate::{
-    receiver::Receiver,
-    roll::Roll,
-    room_events::{RoomChange, RoomModel, webhook_setting},
-    socket::{Delivered, Socket},
-    wait::looked_for,
-};
 use rollcall_presence::{UserId, partition_of};
+use rollcall_tests::{
+    Delivered, Receiver, Roll, Socket, looked_for,
+    room_events::{RoomChange, RoomModel, webhook_setting},
+};
 use serde_json::{Value, json};
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -3,9 +3,9 @@
 //! Three of four have a session over HTTP and open a new one when it ends; every fourth has a connection instead. Every second user
 //! repeatedly falls silent for longer than a dead user may be shown online, and then comes back.
 
-use crate::{
+use rollcall_tests::{
+    Roll,
     history::{RecordedPerson, RecordedWriter, Recorder, RequestOutcome},
-    roll::Roll,
 };
 use std::{
     sync::{
@@ -37,8 +37,8 @@ pub(super) struct Heartbeats {
 impl Heartbeats {
     /// Starts `count` users that send a heartbeat every `pace`.
     pub(super) fn begin(recorder: &Recorder, roll: &Roll, count: usize, pace: Duration) -> Self {
-        let dead =
-            recorder.look(|history| Duration::from_micros(history.promises.death_us() + history.promises.delivery_us));
+        let dead = recorder
+            .look(|history| Duration::from_micros(history.guarantees.death_us() + history.guarantees.delivery_us));
         let (enough, over) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
         let users: Vec<String> = (0..count).map(|n| format!("heartbeats-{n:04}")).collect();
         let person = |(at, user): (usize, &String)| {

@@ -4,16 +4,18 @@ use super::{
     FaultKind, Injected, PlannedFault,
     cut_links::{self, CutLinks},
     delay::{Delay, SlowLink},
-    equipment::{FaultEquipment, signal},
+    host::{
+        equipment::{FaultEquipment, signal},
+        volume::SlowDisk,
+    },
     members::ClusterMembers,
     store_damage,
     stutter::Stutter,
-    volume::SlowDisk,
 };
-use crate::{
+use rollcall_tests::{
+    Socket,
     history::{FaultId, Micros},
-    socket::Socket,
-    wait::looked_for,
+    looked_for,
 };
 use serde_json::json;
 use std::time::Duration;
@@ -244,7 +246,7 @@ pub(super) async fn end(
 ) -> Result<Injected, String> {
     let Active { kind, fault, start, struck, held } = active;
     if let HeldFault::Links(cut) = &held {
-        cut.judge(members).await.into_iter().for_each(|wrong| members.find(wrong));
+        cut.check(members).await.into_iter().for_each(|wrong| members.find(wrong));
         if let Some(outage) = cut.outage(start, members.recorder.now()) {
             members.recorder.push(outage);
         }

@@ -1,12 +1,12 @@
 //! The kinds of faults: their names, what each needs from the machine, and how long each lasts.
 
 use super::cut_links::HOLD_MS;
-use crate::history::{CUT_ALL, CUT_OFF, KILL, PAUSE};
+use rollcall_tests::history::{CUT_ALL, CUT_OFF, KILL, PAUSE};
 use std::{fmt, str::FromStr};
 
 /// What a fault needs from the machine beyond processes and signals.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum MachineNeed {
+pub(crate) enum MachineNeed {
     /// A network namespace for each node, and nftables.
     Network,
     /// An ext4 file system on a loop device for each node.
@@ -18,7 +18,7 @@ pub enum MachineNeed {
 /// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[allow(missing_docs, reason = "the table below says what each is")]
-pub enum FaultKind {
+pub(crate) enum FaultKind {
     Kill,
     KillHome,
     KillAll,
@@ -152,7 +152,7 @@ const ROWS: [FaultRow; 29] = [
 
 impl FaultKind {
     /// All kinds, in the order of the table.
-    pub fn all() -> impl Iterator<Item = Self> {
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
         ROWS.iter().map(|row| row.kind)
     }
 
@@ -162,37 +162,37 @@ impl FaultKind {
 
     /// The name on the command line.
     #[must_use]
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         self.row().name
     }
 
     /// A short description.
     #[must_use]
-    pub fn what(self) -> &'static str {
+    pub(crate) fn what(self) -> &'static str {
         self.row().what
     }
 
     /// The name that histories use for it.
     #[must_use]
-    pub fn recorded(self) -> &'static str {
+    pub(crate) fn recorded(self) -> &'static str {
         self.row().recorded
     }
 
     /// What the machine must provide for it.
     #[must_use]
-    pub fn need(self) -> Option<MachineNeed> {
+    pub(crate) fn need(self) -> Option<MachineNeed> {
         self.row().need
     }
 
     /// The minimum duration in milliseconds.
     #[must_use]
-    pub fn hold_ms(self) -> u64 {
+    pub(crate) fn hold_ms(self) -> u64 {
         self.row().hold_ms
     }
 
     /// Whether it never overlaps with another fault, because it changes the members or hits all of them.
     #[must_use]
-    pub fn is_alone(self) -> bool {
+    pub(crate) fn is_alone(self) -> bool {
         matches!(
             self,
             Self::KillAll
@@ -209,20 +209,20 @@ impl FaultKind {
 
     /// Whether it takes effect at one moment, and checkers draw conclusions from it.
     #[must_use]
-    pub fn takes_effect_at_once(self) -> bool {
+    pub(crate) fn takes_effect_at_once(self) -> bool {
         [KILL, PAUSE, CUT_OFF, CUT_ALL].contains(&self.recorded())
     }
 
     /// Whether it hits the links between all nodes rather than single nodes, so that each node can have another fault as well.
     #[must_use]
-    pub fn spares_nodes(self) -> bool {
+    pub(crate) fn spares_nodes(self) -> bool {
         matches!(self, Self::Loss | Self::CutSockets | Self::CutBridge)
     }
 
     /// Whether it may overlap with `other`. Two faults with packet rules may not, since ending one removes the rules of both. Slow readers
     /// cannot connect while all client sockets are reset.
     #[must_use]
-    pub fn overlaps(self, other: Self) -> bool {
+    pub(crate) fn overlaps(self, other: Self) -> bool {
         let both_rule = self.need() == Some(MachineNeed::Network) && other.need() == Some(MachineNeed::Network);
         let no_readers = [self, other].contains(&Self::CutSockets) && [self, other].contains(&Self::SlowReaders);
         !self.is_alone() && !other.is_alone() && !both_rule && !no_readers
@@ -230,7 +230,7 @@ impl FaultKind {
 
     /// Whether a node may have to be started under a new name, which needs a further place.
     #[must_use]
-    pub fn takes_a_place(self) -> bool {
+    pub(crate) fn takes_a_place(self) -> bool {
         matches!(self, Self::TornTail | Self::FlippedBits | Self::Wiped | Self::JoinAndLeave)
     }
 
@@ -238,7 +238,7 @@ impl FaultKind {
     ///
     /// # Errors
     /// If a word is not the name of a kind.
-    pub fn list(words: &str) -> Result<Vec<Self>, String> {
+    pub(crate) fn list(words: &str) -> Result<Vec<Self>, String> {
         if words == "all" {
             return Ok(Self::all().collect());
         }

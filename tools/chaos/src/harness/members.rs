@@ -1,13 +1,10 @@
 //! The nodes of a run: which of them are members, which have a fault, and whether the cluster is whole.
 
 use super::Programs;
-use crate::{
-    client::Client,
-    cluster::ProcessCluster,
-    cluster_status::StatusAnswer,
+use rollcall_tests::{
+    Client, ProcessCluster, Roll, StatusAnswer,
     history::{History, RESTART, Recorder},
-    roll::Roll,
-    wait::looked_for,
+    looked_for,
 };
 use std::{
     cell::RefCell,

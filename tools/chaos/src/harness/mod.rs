@@ -1,17 +1,16 @@
-//! Chaos runs: a cluster of real processes serves a recorded load while faults come and go. After it has healed, the record is judged.
+//! Chaos runs: a cluster of real processes serves a recorded load while faults come and go. After it has healed, the record is checked.
 //!
 //! [`run`] does all of this from a [`ChaosPlan`] and returns a [`Report`]. The plan's seed determines which faults come when
 //! ([`Schedule`]), but not the exact course of the run. A fault that the host cannot inject is reported as not run.
 
 mod cut_links;
 mod delay;
-mod equipment;
 mod gateway_rooms;
 mod heartbeats;
+mod host;
 mod inject;
 mod kind;
 mod members;
-mod network;
 mod preload;
 mod programs;
 mod report;
@@ -19,56 +18,54 @@ mod run;
 mod schedule;
 mod store_damage;
 mod stutter;
-mod system;
-mod volume;
 
-pub use equipment::NotRun;
-pub use kind::{FaultKind, MachineNeed};
-pub use programs::Programs;
-pub use report::{Injected, Report, all_written_after};
-pub use run::run;
-pub use schedule::{FaultRound, PlannedFault, Schedule};
-pub use volume::Volumes;
+pub(crate) use host::equipment::NotRun;
+pub(crate) use host::volume::Volumes;
+pub(crate) use kind::{FaultKind, MachineNeed};
+pub(crate) use programs::Programs;
+pub(crate) use report::{Injected, Report, all_written_after};
+pub(crate) use run::run;
+pub(crate) use schedule::{FaultRound, PlannedFault, Schedule};
 
 use std::{path::PathBuf, time::Duration};
 
 /// The setting `presence.session_ttl_ms` of a run, short enough that a pause can outlast it.
-pub const TTL_MS: u64 = 10_000;
+pub(crate) const TTL_MS: u64 = 10_000;
 
 /// The size of the cluster, its load, and the faults to inject.
 #[derive(Debug, Clone)]
-pub struct ChaosPlan {
+pub(crate) struct ChaosPlan {
     /// The number of nodes, three to seven.
-    pub nodes: usize,
+    pub(crate) nodes: usize,
     /// New passes start until this much time has passed. There is at least one.
-    pub lasting: Duration,
+    pub(crate) lasting: Duration,
     /// If set, the exact number of passes, however long they take.
-    pub passes: Option<usize>,
+    pub(crate) passes: Option<usize>,
     /// The seed of the schedule.
-    pub seed: u64,
+    pub(crate) seed: u64,
     /// The kinds of faults in each pass.
-    pub kinds: Vec<FaultKind>,
+    pub(crate) kinds: Vec<FaultKind>,
     /// An earlier build of the program. The cluster starts with it, and every rolling restart changes to the other build.
-    pub previous: Option<PathBuf>,
+    pub(crate) previous: Option<PathBuf>,
     /// Whether two faults may overlap.
-    pub overlap: bool,
+    pub(crate) overlap: bool,
     /// The number of users who write and have connections.
-    pub writers: usize,
+    pub(crate) writers: usize,
     /// The number of users who stay online by heartbeats.
-    pub heartbeats: usize,
+    pub(crate) heartbeats: usize,
     /// The number of users whose memberships in groups change. There are no groups with fewer than two, or with a `previous` build, which
     /// may not support them.
-    pub group_members: usize,
+    pub(crate) group_members: usize,
     /// The number of gateways whose streams move between rooms that a webhook names.
-    pub room_gateways: usize,
+    pub(crate) room_gateways: usize,
     /// The number of users who are created before the first fault, and verified after the last.
-    pub preload: usize,
+    pub(crate) preload: usize,
     /// The setting `limits.resident_bytes` of the first node and every second one after it.
-    pub resident_bytes: Option<u64>,
+    pub(crate) resident_bytes: Option<u64>,
     /// How long a writer waits between an answer and its next request.
-    pub pace: Duration,
-    /// The factor that extends all promised times. 1 suits an optimised build on an idle machine.
-    pub slack: u64,
+    pub(crate) pace: Duration,
+    /// The factor that extends all guaranteed times. 1 suits an optimised build on an idle machine.
+    pub(crate) slack: u64,
 }
 
 impl Default for ChaosPlan {

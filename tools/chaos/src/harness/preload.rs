@@ -4,8 +4,8 @@
 //! but no session, which would expire within seconds.
 
 use super::members::ClusterMembers;
-use crate::{client::Client, wait::looked_for};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use rollcall_tests::{Client, looked_for};
 use serde_json::{Value, json};
 use std::{
     hash::{DefaultHasher, Hash as _, Hasher as _},

@@ -2,12 +2,12 @@
 //!
 //! The cluster starts with the previous build, as in a real upgrade. The upgrade is never finalized, so nodes can always go back.
 
-use crate::server::Launch;
+use rollcall_tests::Launch;
 use std::{fmt, path::PathBuf};
 
 /// The program under test, and perhaps an earlier build.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Programs {
+pub(crate) struct Programs {
     previous: Option<PathBuf>,
     /// Whether nodes are now started with the program under test. This matters only if there are two.
     upgraded: bool,

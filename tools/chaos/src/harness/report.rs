@@ -1,51 +1,51 @@
 //! The report of a run: the injected faults, how soon writes worked again, and the verdicts.
 
-use super::{FaultKind, Programs, equipment::NotRun};
-use crate::{
+use super::{FaultKind, Programs, host::equipment::NotRun};
+use rollcall_tests::{
     history::{History, Micros, OpKind, RequestOutcome},
-    invariants::{Finding, Judgement},
+    invariants::{Finding, Summary},
 };
 use std::{collections::BTreeMap, fmt, process::ExitCode};
 
 /// A fault that was injected and has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Injected {
+pub(crate) struct Injected {
     /// The kind of the fault.
-    pub kind: FaultKind,
+    pub(crate) kind: FaultKind,
     /// When it started, in microseconds.
-    pub start: Micros,
+    pub(crate) start: Micros,
     /// When its end began, in microseconds.
-    pub end: Micros,
+    pub(crate) end: Micros,
 }
 
 /// Everything that a run found out.
 #[derive(Debug)]
-pub struct Report {
+pub(crate) struct Report {
     /// All injected faults.
-    pub injected: Vec<Injected>,
+    pub(crate) injected: Vec<Injected>,
     /// The programs that nodes were restarted with.
-    pub programs: Programs,
+    pub(crate) programs: Programs,
     /// The kinds that the host cannot inject, and the reasons.
-    pub not_run: Vec<NotRun>,
+    pub(crate) not_run: Vec<NotRun>,
     /// What clients saw, and what else went wrong.
-    pub history: History,
+    pub(crate) history: History,
     /// The verdicts on this history.
-    pub judgement: Judgement,
+    pub(crate) summary: Summary,
 }
 
 impl Report {
     /// The overall result. A violation counts even in a run that proves nothing otherwise.
     #[must_use]
-    pub fn finding(&self) -> Finding {
-        match self.judgement.finding() {
+    pub(crate) fn finding(&self) -> Finding {
+        match self.summary.finding() {
             Finding::Holds if self.injected.is_empty() => Finding::Invalid,
             other => other,
         }
     }
 
-    /// 0 if every promise holds, 1 if one is broken, 2 if the run proves nothing.
+    /// 0 if every guarantee holds, 1 if one is broken, 2 if the run proves nothing.
     #[must_use]
-    pub fn exit_code(&self) -> ExitCode {
+    pub(crate) fn exit_code(&self) -> ExitCode {
         match self.finding() {
             Finding::Holds => ExitCode::SUCCESS,
             Finding::Violated => ExitCode::from(1),
@@ -57,7 +57,7 @@ impl Report {
 /// The time from `since` until every writing user has had a write acknowledged that started after `since`. `None` if this never happens for
 /// one of the users.
 #[must_use]
-pub fn all_written_after(history: &History, since: Micros) -> Option<Micros> {
+pub(crate) fn all_written_after(history: &History, since: Micros) -> Option<Micros> {
     let mut first: BTreeMap<&str, Option<Micros>> = BTreeMap::new();
     for op in history.ops.iter().filter(|op| op.kind == OpKind::SetStatus) {
         let first = first.entry(&op.user).or_default();
@@ -101,7 +101,7 @@ impl fmt::Display for Report {
         let (frames, connections) = (history.sightings.len(), history.links.iter().filter(|link| link.up).count());
         writeln!(f, "\n{} operations: {ok} acknowledged, {fail} rejected, {unknown} unknown", history.ops.len())?;
         writeln!(f, "{frames} presences received over {connections} watcher connections\n")?;
-        write!(f, "{}", self.judgement)?;
+        write!(f, "{}", self.summary)?;
         if self.injected.is_empty() {
             writeln!(f, "\ninvalid: nothing was injected")?;
         }
@@ -112,13 +112,13 @@ impl fmt::Display for Report {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::{judge, planted::holding};
+    use rollcall_tests::invariants::{check, sample::holding};
 
     fn report() -> Report {
         let history = holding();
-        let judgement = judge(&history);
+        let summary = check(&history);
         let (programs, injected) = (Programs::default(), vec![Injected { kind: FaultKind::Kill, start: 1, end: 2 }]);
-        Report { injected, programs, not_run: vec![], history, judgement }
+        Report { injected, programs, not_run: vec![], history, summary }
     }
 
     #[test]

@@ -2,24 +2,24 @@
 
 use super::{
     ChaosPlan, Injected, PlannedFault, Programs, Report, Schedule, TTL_MS,
-    equipment::{FaultEquipment, NotRun},
     gateway_rooms::GatewayRooms,
     heartbeats::Heartbeats,
+    host::{
+        equipment::{FaultEquipment, NotRun},
+        network::FaultyNetwork,
+    },
     inject::{self, Active},
     members::ClusterMembers,
-    network::FaultyNetwork,
     preload,
     schedule::FaultRound,
 };
-use crate::{
-    cluster::{PARTITIONS, ProcessCluster},
-    cluster_status::StatusAnswer,
+use rollcall_tests::{
+    PARTITIONS, ProcessCluster, Roll, StatusAnswer,
     history::{
-        GroupLoad, History, Observed, ObservedPlan, Phase, Promises, Record, RecordedWatcher, Recorder, sample_process,
-        sample_roles,
+        GroupLoad, Guarantees, History, Observed, ObservedPlan, Phase, Record, RecordedWatcher, Recorder,
+        sample_process, sample_roles,
     },
-    invariants::judge,
-    roll::Roll,
+    invariants::check,
 };
 use std::{
     collections::BTreeSet,
@@ -38,13 +38,13 @@ use tokio::{
 const GRACE_MS: u64 = 5_000;
 /// The interval between heartbeats. It is less than half of [`TTL_MS`].
 const HEARTBEAT_MS: u64 = 2_500;
-/// The setting `limits.history_entries`. It is large, since the judges look for every write of the run.
+/// The setting `limits.history_entries`. It is large, since the checks look for every write of the run.
 const HISTORY: usize = 200_000;
 /// The number of acknowledged writes before the first fault, and again after the last.
 const LOAD: usize = 200;
 /// How often a write without an answer is sent, always with the same idempotency key.
 const ATTEMPTS_MAX: u32 = 3;
-/// After this many rounds comes a pause without faults. Some promises start with the end of a fault and can only be judged if no other
+/// After this many rounds comes a pause without faults. Some guarantees start with the end of a fault and can only be checked if no other
 /// fault follows at once.
 const CALM_EVERY: usize = 6;
 /// How long writes continue in such a pause after the time allowed for healing.
@@ -59,11 +59,11 @@ const SPARE_PLACES: usize = 8;
 const SECONDS_A_PLACE: u64 = 15;
 const PLACES_MAX: usize = 250;
 
-/// Runs a plan and judges the result.
+/// Runs a plan and checks the result.
 ///
 /// # Panics
 /// If the cluster does not form, or the load does not start.
-pub async fn run(plan: &ChaosPlan) -> Report {
+pub(crate) async fn run(plan: &ChaosPlan) -> Report {
     let more = usize::try_from(plan.lasting.as_secs() / SECONDS_A_PLACE).unwrap_or(PLACES_MAX);
     let spare = if plan.kinds.iter().any(|kind| kind.takes_a_place()) { SPARE_PLACES + more } else { 0 };
     let (equipment, kinds, not_run) =
@@ -91,10 +91,10 @@ pub async fn run(plan: &ChaosPlan) -> Report {
     tokio::task::block_in_place(|| cluster.get_ready());
     let addresses: Vec<(String, String)> =
         (0..cluster.len()).map(|at| (cluster.name(at).to_owned(), cluster.node(at).address.clone())).collect();
-    let mut promises = promises(plan);
-    promises.required_faults =
+    let mut guarantees = guarantees(plan);
+    guarantees.required_faults =
         BTreeSet::from_iter(kinds.iter().map(|kind| kind.recorded().to_owned())).into_iter().collect();
-    let recorder = Recorder::new(promises, &addresses);
+    let recorder = Recorder::new(guarantees, &addresses);
     let mut roll = Roll::of(&cluster);
     roll.has_gateways = plan.previous.is_none();
     let mut members = ClusterMembers::new(cluster, recorder, roll, programs);
@@ -107,10 +107,10 @@ pub async fn run(plan: &ChaosPlan) -> Report {
     Running { plan, rooms, equipment, members, injected: Vec::new() }.run(&kinds, not_run).await
 }
 
-/// The promises that the run is judged by: its settings, and the default times multiplied by the slack.
-fn promises(plan: &ChaosPlan) -> Promises {
-    let usual = Promises::default();
-    Promises {
+/// The guarantees that the run is checked by: its settings, and the default times multiplied by the slack.
+fn guarantees(plan: &ChaosPlan) -> Guarantees {
+    let usual = Guarantees::default();
+    Guarantees {
         ttl_us: TTL_MS * 1_000,
         grace_us: GRACE_MS * 1_000,
         failover_us: usual.failover_us * plan.slack,
@@ -176,8 +176,8 @@ impl Running<'_> {
             self.members.failures.extend((!has_resumed).then(|| "no gateway in rooms has resumed".into()));
         }
         let names = self.members.names(&self.members.all());
-        let promises = recorder.look(|history| history.promises.clone());
-        recorder.push(Record::Promises(Promises { nodes: names, ..promises }));
+        let guarantees = recorder.look(|history| history.guarantees.clone());
+        recorder.push(Record::Guarantees(Guarantees { nodes: names, ..guarantees }));
         let history = observed.settle_with(&heartbeats.users, &[watcher]).await;
         over.store(true, Ordering::Relaxed);
         let ended = [heartbeats.end().await, joined("a watcher", watching).await, joined("a monitor", looking).await];
@@ -203,20 +203,20 @@ impl Running<'_> {
         let ClusterMembers { programs, findings, failures, .. } = self.members;
         history.findings.extend(findings);
         history.failures.extend(failures);
-        let judgement = judge(&history);
-        Report { injected: self.injected, programs, not_run, history, judgement }
+        let summary = check(&history);
+        Report { injected: self.injected, programs, not_run, history, summary }
     }
 
     /// The time to heal, and then to deliver what is written after that.
     fn calm(&self) -> Duration {
-        let bounds = self.members.recorder.look(|history| history.promises.heal_us + history.promises.delivery_us);
+        let bounds = self.members.recorder.look(|history| history.guarantees.heal_us + history.guarantees.delivery_us);
         Duration::from_micros(bounds) + CALM_WRITES
     }
 
     /// The time within which a dead user must be shown offline to every watcher.
     fn death(&self) -> Duration {
-        let promises = self.members.recorder.look(|history| history.promises.clone());
-        Duration::from_micros(promises.death_after_outage_us() + promises.delivery_us)
+        let guarantees = self.members.recorder.look(|history| history.guarantees.clone());
+        Duration::from_micros(guarantees.death_after_outage_us() + guarantees.delivery_us)
     }
 
     async fn passes(&mut self, kinds: &[super::FaultKind], users: &[String]) {

@@ -11,27 +11,27 @@ const JITTER_MS: u64 = 2_000;
 
 /// One planned fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct PlannedFault {
+pub(crate) struct PlannedFault {
     /// The kind of the fault.
-    pub kind: FaultKind,
+    pub(crate) kind: FaultKind,
     /// A random number that chooses the node to hit.
-    pub draw: u64,
+    pub(crate) draw: u64,
     /// How long the fault lasts, in milliseconds.
-    pub hold_ms: u64,
+    pub(crate) hold_ms: u64,
 }
 
 /// One fault, or two that overlap.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FaultRound {
+pub(crate) struct FaultRound {
     /// The pause before the round, in milliseconds.
-    pub rest_ms: u64,
+    pub(crate) rest_ms: u64,
     /// The faults. A second one starts while the first lasts.
-    pub steps: Vec<PlannedFault>,
+    pub(crate) steps: Vec<PlannedFault>,
 }
 
 /// Draws passes. Each pass has every kind once, in a random order.
 #[derive(Debug)]
-pub struct Schedule {
+pub(crate) struct Schedule {
     kinds: Vec<FaultKind>,
     overlap: bool,
     rng: ChaCha8Rng,
@@ -40,12 +40,12 @@ pub struct Schedule {
 impl Schedule {
     /// Creates a schedule for these kinds.
     #[must_use]
-    pub fn new(kinds: &[FaultKind], overlap: bool, seed: u64) -> Self {
+    pub(crate) fn new(kinds: &[FaultKind], overlap: bool, seed: u64) -> Self {
         Self { kinds: kinds.to_vec(), overlap, rng: ChaCha8Rng::seed_from_u64(seed) }
     }
 
     /// Draws the next pass.
-    pub fn pass(&mut self) -> Vec<FaultRound> {
+    pub(crate) fn pass(&mut self) -> Vec<FaultRound> {
         let mut kinds = self.kinds.clone();
         kinds.shuffle(&mut self.rng);
         let mut rounds: Vec<FaultRound> = Vec::new();

@@ -1,6 +1,6 @@
 //! Pauses a process for most of every second, as a throttled container or a busy hypervisor does.
 
-use super::equipment::signal;
+use super::host::equipment::signal;
 use std::{
     sync::mpsc::{self, RecvTimeoutError},
     thread::{self, JoinHandle},

@@ -1,10 +1,10 @@
 //! Rooms that lose their home, a node full of members, both in one, or a link, while their members change their state.
 
-use crate::meter::allow_files;
+use rollcall_node::admin::open_files;
 use rollcall_tests::{
     Client, Cut, FORMING_MAX, HttpCluster, ProcessCluster, Roll, StatusAnswer, eventually,
     history::{RoomCrowd, RoomPlan},
-    invariants::{Finding, judge_rooms},
+    invariants::{Finding, check_rooms},
 };
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -68,19 +68,19 @@ impl Load {
         }
     }
 
-    /// Judges what everybody was shown, and prints it. Returns whether every promise was kept.
+    /// Checks what everybody was shown, and prints it. Returns whether every guarantee was kept.
     async fn ends(self, name: &str, service: &Client) -> bool {
         let (living, mortal, changes) = (self.living.len(), self.mortal.len(), self.changes);
         let history = self.crowd.settle(service, PATIENCE).await;
         let away = history.views.iter().flat_map(|view| &view.absences).filter(|absence| absence.to <= history.end);
         let longest = Duration::from_micros(away.map(|absence| absence.to - absence.from).max().unwrap_or_default());
-        let judgement = judge_rooms(&history);
+        let summary = check_rooms(&history);
         println!(
             "{name}: {living} members stayed and {mortal} were killed, {changes} changes; longest disconnect {longest:.1?}"
         );
-        println!("{judgement}");
-        let is_tried = judgement.verdicts.iter().all(|v| v.judged > 0 || (mortal == 0 && v.promise.contains("dead")));
-        is_tried && judgement.finding() == Finding::Holds
+        println!("{summary}");
+        let is_tried = summary.verdicts.iter().all(|v| v.checked > 0 || (mortal == 0 && v.guarantee.contains("dead")));
+        is_tried && summary.finding() == Finding::Holds
     }
 }
 
@@ -131,9 +131,9 @@ async fn cut(members: usize) -> bool {
     holds
 }
 
-/// Runs all faults, one after the other. Returns whether every promise was kept in each.
+/// Runs all faults, one after the other. Returns whether every guarantee was kept in each.
 pub(crate) async fn run(members: usize) -> bool {
-    allow_files(FILES);
+    open_files::raise();
     let mut holds = true;
     {
         let mut cluster = ProcessCluster::of(3).await;

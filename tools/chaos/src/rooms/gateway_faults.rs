@@ -2,7 +2,7 @@
 //!
 //! Users are numbered and leave in that order, so one number says who is gone.
 
-use crate::gateway_process::{GatewayProcess, Plan};
+use super::gateway_process::{GatewayProcess, Plan};
 use rollcall_tests::{
     Client, ProcessCluster, Receiver, eventually_within,
     room_events::{RoomChange, RoomModel, webhook_setting},

@@ -35,7 +35,12 @@ impl GatewayProcess {
     /// Returns when all users have joined their rooms.
     pub(crate) async fn start(program: &Path, plan: &Plan) -> Self {
         let mut command = Command::new(env::current_exe().expect("the current executable"));
-        command.arg(program).arg("gateway").stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
+        command
+            .args(["rooms", "gateway", "--program"])
+            .arg(program)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .kill_on_drop(true);
         let mut this = Self { child: command.spawn().expect("a process"), resume: String::new() };
         this.send(serde_json::to_string(plan).expect("JSON")).await;
         let mut output = BufReader::new(this.child.stdout.take().expect("a pipe")).lines();

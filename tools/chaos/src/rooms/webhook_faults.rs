@@ -1,6 +1,6 @@
 //! Checks a room webhook while users move, nodes are killed and the receiver fails half of its requests.
 
-use crate::{
+use super::{
     meter::allow_files,
     webhook_users::{Crowd, GRACE_MS, NODES, Position},
 };

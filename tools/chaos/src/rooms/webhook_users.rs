@@ -1,9 +1,8 @@
 //! Users who move between rooms, reconnect and sometimes vanish, and the record of their stays.
 
-use crate::requests::{idle, request};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rollcall_tests::{Roll, Socket, now_ms, room_events::Stay};
+use rollcall_tests::{Roll, Socket, idle, now_ms, request, room_events::Stay};
 use serde_json::json;
 use std::{
     ops::Range,

@@ -1,16 +1,10 @@
 //! Retries and splitting of room events.
 
-use super::{Backend, CALLS, enter};
-use crate::webhooks::PATIENCE;
-use rollcall_tests::{
-    eventually_within,
-    room_events::{RoomChange, RoomModel},
-};
+use crate::webhooks::delivery::PATIENCE;
+use rollcall_tests::{eventually_within, room_events::{RoomChange, RoomModel}};
 use serde_json::Value;
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering::SeqCst},
-};
+use std::sync::{Arc, atomic::{AtomicBool, Ordering::SeqCst}};
+use super::{Backend, CALLS, enter};
 
 #[tokio::test]
 async fn a_rejected_request_is_repeated_under_the_same_id() {

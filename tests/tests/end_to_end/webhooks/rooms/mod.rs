@@ -9,12 +9,9 @@ mod failures;
 mod gateways;
 mod resets;
 
-use crate::webhooks::PATIENCE;
-use rollcall_tests::{
-    Claims, Launch, Receiver, Server, Socket, eventually, eventually_within,
-    room_events::{RoomChange, RoomModel, webhook_setting},
-};
+use rollcall_tests::{Claims, Launch, Receiver, Server, Socket, eventually, eventually_within, room_events::{RoomChange, RoomModel, webhook_setting}};
 use serde_json::{Value, json};
+use super::delivery::PATIENCE;
 use tempfile::TempDir;
 
 /// The fields of a webhook for the rooms `call-*`.

@@ -3,11 +3,10 @@
 //! It runs with its memory engine and the JSON protocol, without history. Nothing is on disk.
 
 use super::{
-    crowd::Crowd,
-    pace::Changer,
     reference::{Reference, directory},
     subscribers::{Audience, CONNECTING, Changes, Heard, channel},
 };
+use crate::comparison::{crowd::Crowd, pace::Changer};
 use futures::{SinkExt as _, StreamExt as _, stream};
 use rollcall_tests::{Claims, eventually, free_address};
 use serde_json::json;
@@ -27,14 +26,14 @@ const MESSAGE_MAX_BYTES: usize = 1 << 20;
 /// tungstenite clears this much before each read, and by default 128 KiB.
 const READ_BUFFER_BYTES: usize = 4_096;
 
-pub(super) struct Centrifugo {
-    pub(super) server: Reference,
+pub(crate) struct Centrifugo {
+    pub(crate) server: Reference,
     address: SocketAddr,
 }
 
 impl Centrifugo {
     /// Starts a server that uses only the loopback interface. Returns `None` if Centrifugo is not installed.
-    pub(super) async fn start() -> Option<Self> {
+    pub(crate) async fn start() -> Option<Self> {
         let (directory, address) = (directory(), free_address().parse::<SocketAddr>().expect("an address"));
         let config = json!({
             "http_server": {"address": address.ip().to_string(), "port": address.port()},
@@ -52,13 +51,13 @@ impl Centrifugo {
     }
 
     /// Connects all users, and subscribes them to their friends.
-    pub(super) async fn gather(&self, crowd: &Crowd) -> Audience {
+    pub(crate) async fn gather(&self, crowd: &Crowd) -> Audience {
         let started = Instant::now();
         let connecting = crowd.friends.iter().enumerate().map(|(user, friends)| self.connect(channel(user), friends));
         Audience::new(started, stream::iter(connecting).buffer_unordered(CONNECTING).collect().await, listen)
     }
 
-    pub(super) async fn publishers(&self, count: usize, crowd: &Crowd, heard: &Heard) -> Vec<Publisher> {
+    pub(crate) async fn publishers(&self, count: usize, crowd: &Crowd, heard: &Heard) -> Vec<Publisher> {
         let mut publishers = Vec::new();
         for changes in Changes::split(count, crowd.people(), heard) {
             publishers.push(Publisher { socket: self.connect("publisher".into(), &[]).await, changes });
@@ -109,7 +108,7 @@ async fn listen(mut socket: Socket, heard: Arc<Heard>) {
 }
 
 /// Publishes over a WebSocket, which is how the clients of `rollcall bench` set their status.
-pub(super) struct Publisher {
+pub(crate) struct Publisher {
     socket: Socket,
     changes: Changes,
 }

@@ -6,13 +6,13 @@ use tokio::{net::TcpListener, task::JoinHandle};
 /// What `rollcall bench` wants to read when it opens a session.
 const ANSWER: &str = r#"{"session":"none"}"#;
 
-pub(super) struct EmptyRoute {
-    pub(super) url: String,
+pub(crate) struct EmptyRoute {
+    pub(crate) url: String,
     serving: JoinHandle<()>,
 }
 
 impl EmptyRoute {
-    pub(super) async fn start() -> Self {
+    pub(crate) async fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let url = format!("http://{}", listener.local_addr().expect("its address"));
         let router = Router::new().fallback(|| async { ([(CONTENT_TYPE, "application/json")], ANSWER) });

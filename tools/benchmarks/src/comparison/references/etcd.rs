@@ -1,9 +1,7 @@
 //! etcd with three members, as Rollcall has three nodes. Each put is on the disks of most members before the answer.
 
-use super::{
-    pace::Changer,
-    reference::{Reference, directory},
-};
+use super::reference::{Reference, directory};
+use crate::comparison::pace::Changer;
 use futures::future::try_join_all;
 use rollcall_tests::{eventually, free_address};
 use std::{
@@ -27,14 +25,14 @@ struct Member {
     peer: String,
 }
 
-pub(super) struct Etcd {
+pub(crate) struct Etcd {
     servers: Vec<Reference>,
     urls: Vec<String>,
 }
 
 impl Etcd {
     /// Starts the members and waits until they take writes. Returns `None` if etcd is not installed.
-    pub(super) async fn start() -> Option<Self> {
+    pub(crate) async fn start() -> Option<Self> {
         let members: Vec<Member> = (1..=3)
             .map(|n| Member {
                 name: format!("m{n}"),
@@ -72,7 +70,7 @@ impl Etcd {
     }
 
     /// Connections that are spread over the members, and that put to random ones of `keys` keys.
-    pub(super) async fn connect(&self, count: usize, keys: usize) -> Vec<Putter> {
+    pub(crate) async fn connect(&self, count: usize, keys: usize) -> Vec<Putter> {
         let mut putters = Vec::new();
         for n in 0..count {
             putters.push(Putter::connect(&self.urls[n % self.urls.len()], keys).await.expect("a connection"));
@@ -81,7 +79,7 @@ impl Etcd {
     }
 
     /// Puts each of `keys` keys once.
-    pub(super) async fn preload(&self, connections: usize, keys: usize) {
+    pub(crate) async fn preload(&self, connections: usize, keys: usize) {
         let share = |(first, mut putter): (usize, Putter)| {
             tokio::spawn(async move {
                 for key in (first..keys).step_by(connections) {
@@ -93,7 +91,7 @@ impl Etcd {
     }
 
     /// The CPU time of all members.
-    pub(super) fn used(&self) -> Duration {
+    pub(crate) fn used(&self) -> Duration {
         self.servers.iter().map(Reference::used).sum()
     }
 }
@@ -112,7 +110,7 @@ struct Put {
 struct Written {}
 
 /// A connection that puts values under random keys.
-pub(super) struct Putter {
+pub(crate) struct Putter {
     grpc: Grpc<Channel>,
     keys: u64,
     random: RandomState,

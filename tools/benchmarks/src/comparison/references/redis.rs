@@ -5,11 +5,10 @@
 //! cost this program, which shares the processor with the server, several times as much for each message.
 
 use super::{
-    crowd::Crowd,
-    pace::Changer,
     reference::{Reference, directory},
     subscribers::{Audience, CONNECTING, Changes, Heard, channel},
 };
+use crate::comparison::{crowd::Crowd, pace::Changer};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rollcall_tests::{eventually, free_address};
 use std::{io, sync::Arc, time::Duration};
@@ -22,14 +21,14 @@ use tokio::{
 /// How many seconds a presence is kept without a further change.
 const EXPIRY_S: &str = "90";
 
-pub(super) struct Redis {
-    pub(super) server: Reference,
+pub(crate) struct Redis {
+    pub(crate) server: Reference,
     address: String,
 }
 
 impl Redis {
     /// Starts a server that writes nothing to disk. Returns `None` if Redis is not installed.
-    pub(super) async fn start() -> Option<Self> {
+    pub(crate) async fn start() -> Option<Self> {
         let (directory, address) = (directory(), free_address());
         let port = address.rsplit(':').next().expect("a port");
         let options = ["--port", port, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no"];
@@ -38,16 +37,16 @@ impl Redis {
         Some(Self { server, address })
     }
 
-    pub(super) fn used(&self) -> Duration {
+    pub(crate) fn used(&self) -> Duration {
         self.server.used()
     }
 
-    pub(super) fn memory_kib(&self) -> u64 {
+    pub(crate) fn memory_kib(&self) -> u64 {
         self.server.memory_kib()
     }
 
     /// Connects everybody, and subscribes them to their friends.
-    pub(super) async fn gather(&self, crowd: &Crowd) -> Audience {
+    pub(crate) async fn gather(&self, crowd: &Crowd) -> Audience {
         let started = Instant::now();
         let subscribing = crowd.friends.iter().map(|friends| self.subscribe(friends));
         let connections = stream::iter(subscribing).buffer_unordered(CONNECTING).try_collect().await;
@@ -70,13 +69,13 @@ impl Redis {
         Ok(connection)
     }
 
-    pub(super) async fn connect(&self) -> io::Result<BufReader<TcpStream>> {
+    pub(crate) async fn connect(&self) -> io::Result<BufReader<TcpStream>> {
         let stream = TcpStream::connect(&self.address).await?;
         stream.set_nodelay(true)?;
         Ok(BufReader::with_capacity(1_024, stream))
     }
 
-    pub(super) async fn publishers(&self, count: usize, crowd: &Crowd, heard: &Heard) -> Vec<Publisher> {
+    pub(crate) async fn publishers(&self, count: usize, crowd: &Crowd, heard: &Heard) -> Vec<Publisher> {
         let mut publishers = Vec::new();
         for changes in Changes::split(count, crowd.people(), heard) {
             publishers.push(Publisher { connection: self.connect().await.expect("a connection"), changes });
@@ -109,7 +108,7 @@ fn command(parts: &[&str]) -> String {
 }
 
 /// A connection of the app's backend.
-pub(super) struct Publisher {
+pub(crate) struct Publisher {
     connection: BufReader<TcpStream>,
     changes: Changes,
 }

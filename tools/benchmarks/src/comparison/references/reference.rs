@@ -1,6 +1,6 @@
 //! A server of somebody else, started for one measurement.
 
-use rollcall_tests::{Reaper, processor_time, resident_kib};
+use rollcall_tests::{Reaper, cpu_time, resident_kib};
 use std::{
     io::ErrorKind,
     path::{Path, PathBuf},
@@ -10,19 +10,19 @@ use std::{
 use tempfile::TempDir;
 
 /// The server. It ends when this is dropped or this program dies, and its directory is removed.
-pub(super) struct Reference {
+pub(crate) struct Reference {
     child: Child,
     reaper: Reaper,
 }
 
 /// A directory that is removed by the [`Reaper`] of a server.
-pub(super) fn directory() -> PathBuf {
+pub(crate) fn directory() -> PathBuf {
     TempDir::with_prefix("rollcall-compare-").expect("a directory").keep()
 }
 
 impl Reference {
     /// Starts `program` in `directory`. Returns `None` if it is not installed.
-    pub(super) fn start(program: &str, directory: &Path, args: &[String]) -> Option<Self> {
+    pub(crate) fn start(program: &str, directory: &Path, args: &[String]) -> Option<Self> {
         let mut reaper = Reaper::new(directory);
         let mut command = Command::new(program);
         command.current_dir(directory).args(args).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
@@ -39,11 +39,11 @@ impl Reference {
         }
     }
 
-    pub(super) fn used(&self) -> Duration {
-        processor_time(self.child.id())
+    pub(crate) fn used(&self) -> Duration {
+        cpu_time(self.child.id())
     }
 
-    pub(super) fn memory_kib(&self) -> u64 {
+    pub(crate) fn memory_kib(&self) -> u64 {
         resident_kib(self.child.id())
     }
 }

@@ -3,11 +3,13 @@
 use super::{
     super::Plan,
     cluster::{NODES, ScaleCluster},
-    graph::{Graph, OBSERVERS},
-    ids::{id, mix},
     pipeline::{Bulk, request},
     results::{Results, Target},
     sockets::Sockets,
+    users::{
+        graph::{Graph, OBSERVERS},
+        ids::{id, mix},
+    },
 };
 use rollcall_tests::{Launch, now_ms};
 use std::{fs, path::PathBuf};

@@ -11,7 +11,7 @@ use super::{
     results::{Results, Target},
 };
 use rollcall_tests::{
-    Client, ClusterPlan, Launch, Place, ProcessCluster, Roll, StatusAnswer, processor_time, program, resident_kib,
+    Client, ClusterPlan, Launch, Place, ProcessCluster, Roll, StatusAnswer, cpu_time, program, resident_kib,
 };
 use serde_json::Value;
 use std::{
@@ -364,8 +364,8 @@ impl<'a> ScaleCluster<'a> {
     }
 
     pub(super) fn usage(&self) -> Usage {
-        let nodes = self.processes().map(processor_time).collect();
-        Usage { at: Instant::now(), nodes, generator: processor_time(std::process::id()) }
+        let nodes = self.processes().map(cpu_time).collect();
+        Usage { at: Instant::now(), nodes, generator: cpu_time(std::process::id()) }
     }
 
     /// The resident memory of all running nodes in KB.

@@ -3,9 +3,9 @@
 use super::{
     super::Plan,
     cluster::{LOG_FILTER, NODES, ScaleCluster, time_until},
-    graph::{Graph, OBSERVERS},
     results::{Results, Target},
     sockets::Sockets,
+    users::graph::{Graph, OBSERVERS},
 };
 use rollcall_tests::now_ms;
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};

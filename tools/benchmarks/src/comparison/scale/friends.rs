@@ -5,10 +5,10 @@
 use super::{
     super::Plan,
     cluster::{ScaleCluster, cluster_plan, reusable_places, time_until},
-    ids::{id, in_key_order, mix},
     memory::Baseline,
     pipeline::{Bulk, request, with_progress},
     results::{Results, Target},
+    users::ids::{id, in_key_order, mix},
 };
 use rollcall_tests::{Place, ProcessCluster};
 use std::{

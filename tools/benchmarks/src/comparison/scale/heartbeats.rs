@@ -6,12 +6,12 @@
 use super::{
     super::Plan,
     cluster::{NODES, ScaleCluster},
-    ids::{id, in_key_order},
     pipeline::{Bulk, Counts, PROGRESS_INTERVAL, Pipeline, request},
     results::{
         Results,
         Target::{self, AtMost},
     },
+    users::ids::{id, in_key_order},
 };
 use futures::{StreamExt as _, stream};
 use rollcall_tests::{Roll, now_ms};

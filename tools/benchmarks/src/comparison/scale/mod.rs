@@ -10,13 +10,10 @@ mod cluster;
 pub(super) mod failover;
 pub(super) mod friends;
 pub(super) mod gateways;
-mod graph;
 pub(super) mod groups;
 pub(super) mod heartbeats;
-mod ids;
 mod memory;
 mod pipeline;
-mod population;
 mod probe;
 pub(super) mod reconnects;
 pub(super) mod repartition;
@@ -24,6 +21,7 @@ mod results;
 mod sockets;
 mod storage;
 pub(super) mod storm;
+mod users;
 mod view;
 
 use super::Plan;
@@ -355,7 +353,7 @@ impl ScalePlan {
 pub(super) async fn measure(plan: &Plan, results: &mut Results) {
     let has_any = |parts: &[Part]| parts.iter().any(|part| plan.scale.has(*part));
     if has_any(&[Part::Sessions, Part::Writes, Part::Restart, Part::Backup, Part::Small, Part::Soak, Part::Join]) {
-        population::measure(plan, results).await;
+        users::population::measure(plan, results).await;
     }
     if has_any(&[Part::Contacts, Part::CatchUp]) {
         storage::contacts(plan, results).await;

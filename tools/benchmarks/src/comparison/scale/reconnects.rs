@@ -3,13 +3,13 @@
 use super::{
     super::Plan,
     cluster::{LOG_FILTER, NODES, ScaleCluster},
-    graph::Graph,
     pipeline::PROGRESS_INTERVAL,
     results::{
         Results,
         Target::{self, AtLeast, AtMost},
     },
     sockets::Sockets,
+    users::graph::Graph,
 };
 use rollcall_tests::now_ms;
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};

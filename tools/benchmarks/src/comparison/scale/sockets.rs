@@ -5,9 +5,9 @@
 
 use super::{
     cluster::{NODES, ScaleCluster, time_until},
-    graph::Graph,
     pipeline::PROGRESS_INTERVAL,
     probe::probe_user,
+    users::graph::Graph,
     view::View,
 };
 use futures::StreamExt as _;

@@ -1,13 +1,12 @@
 //! The networks, disks and clocks that the chosen faults need, as far as the host can provide them.
 
 use super::{
-    FaultKind,
-    kind::MachineNeed,
     network::FaultyNetwork,
     system::{is_left_over, own_name, run},
     volume::Volumes,
 };
-use crate::place::Place;
+use crate::harness::{FaultKind, kind::MachineNeed};
+use rollcall_tests::Place;
 use std::{collections::BTreeSet, env, fs, path::PathBuf};
 
 /// Where Debian installs the library, below the architecture's directory.
@@ -17,7 +16,7 @@ const PREFIX: &str = "rollcall-clocks-";
 
 /// One file for each node, which tells libfaketime how far the node's clock is off.
 #[derive(Debug)]
-pub(super) struct Clocks {
+pub(crate) struct Clocks {
     preloaded: PathBuf,
     root: PathBuf,
 }
@@ -43,7 +42,7 @@ impl Clocks {
     }
 
     /// Sets the wall clock of the node at `at` off by this many seconds. The monotonic clock is never changed.
-    pub(super) fn set(&self, at: usize, seconds: i64) -> Result<(), String> {
+    pub(crate) fn set(&self, at: usize, seconds: i64) -> Result<(), String> {
         // Renaming the file keeps readers from seeing a half-written one.
         let new = self.root.join("new");
         fs::write(&new, format!("{seconds:+}\n"))
@@ -73,19 +72,19 @@ impl Drop for Clocks {
 
 /// What was set up for the run. Only what a chosen fault needs is set up.
 #[derive(Debug, Default)]
-pub(super) struct FaultEquipment {
-    pub(super) network: Option<FaultyNetwork>,
-    pub(super) volumes: Option<Volumes>,
-    pub(super) clocks: Option<Clocks>,
+pub(crate) struct FaultEquipment {
+    pub(crate) network: Option<FaultyNetwork>,
+    pub(crate) volumes: Option<Volumes>,
+    pub(crate) clocks: Option<Clocks>,
     nodes: usize,
 }
 
 /// A kind of fault that the host cannot run, and the reason.
-pub type NotRun = (FaultKind, String);
+pub(crate) type NotRun = (FaultKind, String);
 
 impl FaultEquipment {
     /// Sets up what `kinds` need for `nodes` nodes and `users` preloaded users. Also returns the kinds that can run, and those that cannot.
-    pub(super) fn make(kinds: &[FaultKind], nodes: usize, users: usize) -> (Self, Vec<FaultKind>, Vec<NotRun>) {
+    pub(crate) fn make(kinds: &[FaultKind], nodes: usize, users: usize) -> (Self, Vec<FaultKind>, Vec<NotRun>) {
         let mut equipment = Self { nodes, ..Self::default() };
         let needs: BTreeSet<MachineNeed> = kinds.iter().filter_map(|kind| kind.need()).collect();
         let mut missing: Vec<(MachineNeed, String)> = Vec::new();
@@ -107,12 +106,12 @@ impl FaultEquipment {
     }
 
     /// How many nodes there is room for, including nodes that join later.
-    pub(super) fn nodes(&self) -> usize {
+    pub(crate) fn nodes(&self) -> usize {
         self.nodes
     }
 
     /// The place of every node.
-    pub(super) fn places(&self) -> Vec<Place> {
+    pub(crate) fn places(&self) -> Vec<Place> {
         (0..self.nodes).map(|at| self.place(at)).collect()
     }
 
@@ -128,6 +127,6 @@ impl FaultEquipment {
 }
 
 /// Sends a signal to a process that this run started.
-pub(super) fn signal(name: &str, process: u32) -> Result<(), String> {
+pub(crate) fn signal(name: &str, process: u32) -> Result<(), String> {
     run("sh", &["-c", "kill -s \"$1\" \"$2\"", "signal", name, &process.to_string()]).map(drop)
 }

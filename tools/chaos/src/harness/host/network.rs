@@ -4,10 +4,8 @@
 //! node and match the sender's address among the peers, so client traffic is affected only when a fault asks for it. All names start with
 //! `rollcall-<process id>-<number>-`. Dropping this value removes them, and a new network removes what killed runs have left.
 
-use super::{
-    delay::{Delay, SlowLink},
-    system::{as_root, is_left_over, own_name, run},
-};
+use super::system::{as_root, is_left_over, own_name, run};
+use crate::harness::delay::{Delay, SlowLink};
 use std::path::Path;
 
 const PREFIX: &str = "rollcall-";
@@ -21,7 +19,7 @@ const DELAY_PORT: u16 = 7_702;
 
 /// The namespaces, links and bridges of one run. Nodes are counted from 0.
 #[derive(Debug)]
-pub(super) struct FaultyNetwork {
+pub(crate) struct FaultyNetwork {
     /// `rollcall-<process id>-<number>`.
     name: String,
     nodes: usize,
@@ -32,7 +30,7 @@ impl FaultyNetwork {
     ///
     /// # Errors
     /// Why the host cannot have one.
-    pub(super) fn new(nodes: usize) -> Result<Self, String> {
+    pub(crate) fn new(nodes: usize) -> Result<Self, String> {
         as_root()?;
         run("nft", &["--version"])?;
         sweep();
@@ -95,22 +93,22 @@ impl FaultyNetwork {
     }
 
     /// The IP address at which the nodes reach this process.
-    pub(super) fn host(&self) -> String {
+    pub(crate) fn host(&self) -> String {
         format!("{}.254", self.subnet("clients"))
     }
 
     /// The address where the node at `at` listens for clients.
-    pub(super) fn http(&self, at: usize) -> String {
+    pub(crate) fn http(&self, at: usize) -> String {
         format!("{}:{CLIENTS_PORT}", self.address("clients", at))
     }
 
     /// The address where the node at `at` listens for other nodes.
-    pub(super) fn peer(&self, at: usize) -> String {
+    pub(crate) fn peer(&self, at: usize) -> String {
         format!("{}:{PEERS_PORT}", self.address("peers", at))
     }
 
     /// The command prefix that starts a program in the node's namespace.
-    pub(super) fn within(&self, at: usize) -> Vec<String> {
+    pub(crate) fn within(&self, at: usize) -> Vec<String> {
         vec!["nsenter".into(), format!("--net={}", self.file(at))]
     }
 
@@ -119,12 +117,12 @@ impl FaultyNetwork {
     }
 
     /// Drops all packets from the node at `from` to the node at `to`.
-    pub(super) fn cut(&self, from: usize, to: usize) -> Result<(), String> {
+    pub(crate) fn cut(&self, from: usize, to: usize) -> Result<(), String> {
         self.rule(to, &format!("add rule inet chaos in ip saddr {} counter drop", self.address("peers", from)))
     }
 
     /// Cuts all links between `some` and `others`, in both directions.
-    pub(super) fn part(&self, some: &[usize], others: &[usize]) -> Result<(), String> {
+    pub(crate) fn part(&self, some: &[usize], others: &[usize]) -> Result<(), String> {
         for (one, other) in some.iter().flat_map(|one| others.iter().map(move |other| (*one, *other))) {
             self.cut(one, other)?;
             self.cut(other, one)?;
@@ -133,7 +131,7 @@ impl FaultyNetwork {
     }
 
     /// Drops this percentage of the packets that the node at `to` receives from other nodes.
-    pub(super) fn lose(&self, to: usize, percent: u32) -> Result<(), String> {
+    pub(crate) fn lose(&self, to: usize, percent: u32) -> Result<(), String> {
         let peers = self.subnet("peers");
         self.rule(
             to,
@@ -142,12 +140,12 @@ impl FaultyNetwork {
     }
 
     /// Answers every client packet to the node at `to` with a reset.
-    pub(super) fn reset_clients(&self, to: usize) -> Result<(), String> {
+    pub(crate) fn reset_clients(&self, to: usize) -> Result<(), String> {
         self.rule(to, &format!("add rule inet chaos in tcp dport {CLIENTS_PORT} counter reject with tcp reset"))
     }
 
     /// Delays all traffic between the node at `one` and `others` until the rules are removed. Returns the proxies that do this.
-    pub(super) fn delay(&self, one: usize, others: &[usize], link: SlowLink) -> Result<Vec<Delay>, String> {
+    pub(crate) fn delay(&self, one: usize, others: &[usize], link: SlowLink) -> Result<Vec<Delay>, String> {
         let mut delays = Vec::new();
         for at in others.iter().chain([&one]) {
             delays.push(Delay::begin(Path::new(&self.file(*at)), DELAY_PORT, self.peer(*at), link.clone())?);
@@ -170,7 +168,7 @@ impl FaultyNetwork {
     }
 
     /// Removes all rules at the node at `at`. Returns how many packets they hit.
-    pub(super) fn heal(&self, at: usize) -> Result<u64, String> {
+    pub(crate) fn heal(&self, at: usize) -> Result<u64, String> {
         let listed = run("ip", &["netns", "exec", &self.space(at), "nft", "list", "chain", "inet", "chaos", "in"])?;
         self.rule(at, "flush table inet chaos")?;
         Ok(packets(&listed))

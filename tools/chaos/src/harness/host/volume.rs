@@ -4,7 +4,7 @@
 //! killed runs have left.
 
 use super::system::{as_root, is_left_over, own_name, run};
-use crate::wait::poll;
+use rollcall_tests::poll;
 use std::{
     env,
     fs::{self, File},
@@ -30,7 +30,7 @@ const GOES_ON: Duration = Duration::from_millis(50);
 
 /// A disk that is being slowed down.
 #[derive(Debug)]
-pub(super) struct SlowDisk {
+pub(crate) struct SlowDisk {
     /// Dropping this ends the slowdown.
     over: mpsc::Sender<()>,
     thread: JoinHandle<Result<u32, String>>,
@@ -41,7 +41,7 @@ impl SlowDisk {
     ///
     /// # Errors
     /// If `fsfreeze` failed.
-    pub(super) fn end(self) -> Result<u32, String> {
+    pub(crate) fn end(self) -> Result<u32, String> {
         drop(self.over);
         self.thread.join().unwrap_or_else(|_| Err("a slow disk panicked".into()))
     }
@@ -49,7 +49,7 @@ impl SlowDisk {
 
 /// The disks of a run. Nodes are counted from 0.
 #[derive(Debug)]
-pub struct Volumes {
+pub(crate) struct Volumes {
     root: PathBuf,
 }
 
@@ -58,7 +58,7 @@ impl Volumes {
     ///
     /// # Errors
     /// Why the host cannot have them.
-    pub fn new(nodes: usize, users: usize) -> Result<Self, String> {
+    pub(crate) fn new(nodes: usize, users: usize) -> Result<Self, String> {
         as_root()?;
         sweep();
         let bytes = DISK_BYTES + BYTES_PER_USER * users as u64;
@@ -83,7 +83,7 @@ impl Volumes {
     }
 
     /// Where a node on this disk keeps its data.
-    pub fn data(&self, at: usize) -> PathBuf {
+    pub(crate) fn data(&self, at: usize) -> PathBuf {
         self.point(at).join("data")
     }
 
@@ -96,7 +96,7 @@ impl Volumes {
     /// # Errors
     /// If the kernel refuses.
     #[expect(unsafe_code, reason = "the ioctl that cuts the power has no safe wrapper")]
-    pub fn cut_power(&self, at: usize) -> Result<(), String> {
+    pub(crate) fn cut_power(&self, at: usize) -> Result<(), String> {
         const EXT4_IOC_SHUTDOWN: libc::c_ulong = 0x8004_587d;
         let no_log_flush: u32 = 2;
         let root = File::open(self.point(at)).map_err(|e| e.to_string())?;
@@ -109,7 +109,7 @@ impl Volumes {
     ///
     /// # Errors
     /// If it cannot be unmounted or mounted, or the image is still in use.
-    pub fn remount(&self, at: usize) -> Result<(), String> {
+    pub(crate) fn remount(&self, at: usize) -> Result<(), String> {
         // A process that another test has just forked holds copies of this test's descriptors until it calls `exec`.
         let unmount = || run("umount", &[&self.point(at).to_string_lossy()]);
         poll(|| unmount().ok()).map_or_else(unmount, Ok)?;
@@ -124,7 +124,7 @@ impl Volumes {
     ///
     /// # Errors
     /// If some space is left.
-    pub fn fill(&self, at: usize) -> Result<(), String> {
+    pub(crate) fn fill(&self, at: usize) -> Result<(), String> {
         let free = run("df", &["--output=avail", "-B1", &self.point(at).to_string_lossy()])?;
         let bytes = free.lines().last().unwrap_or_default().trim().to_owned();
         run("fallocate", &["-l", &bytes, &self.point(at).join(FILLER).to_string_lossy()]).map(drop).or_else(|_| {
@@ -138,12 +138,12 @@ impl Volumes {
     ///
     /// # Errors
     /// If the file cannot be removed.
-    pub fn free(&self, at: usize) -> Result<(), String> {
+    pub(crate) fn free(&self, at: usize) -> Result<(), String> {
         fs::remove_file(self.point(at).join(FILLER)).map_err(|e| e.to_string())
     }
 
     /// Makes the disk stop again and again, until the returned value is ended or dropped.
-    pub(super) fn slow_down(&self, at: usize) -> SlowDisk {
+    pub(crate) fn slow_down(&self, at: usize) -> SlowDisk {
         let (over, is_over) = mpsc::channel::<()>();
         let point = self.point(at).to_string_lossy().into_owned();
         let thread = thread::spawn(move || {
@@ -163,7 +163,7 @@ impl Volumes {
     ///
     /// # Errors
     /// If the kernel refuses.
-    pub(super) fn freeze(&self, at: usize) -> Result<(), String> {
+    pub(crate) fn freeze(&self, at: usize) -> Result<(), String> {
         run("fsfreeze", &["-f", &self.point(at).to_string_lossy()]).map(drop)
     }
 
@@ -171,7 +171,7 @@ impl Volumes {
     ///
     /// # Errors
     /// If the disk was not frozen.
-    pub(super) fn thaw(&self, at: usize) -> Result<(), String> {
+    pub(crate) fn thaw(&self, at: usize) -> Result<(), String> {
         run("fsfreeze", &["-u", &self.point(at).to_string_lossy()]).map(drop)
     }
 }

@@ -1,9 +1,7 @@
 //! A gateway that keeps state only for sampled watchers, so that it can hold millions of watches beside the nodes.
 
-use super::super::{
-    ids::{id, mix, user_of},
-    sockets::lock,
-};
+use super::super::sockets::lock;
+use crate::comparison::scale::users::ids::{id, mix, user_of};
 use hdrhistogram::Histogram;
 use rollcall_client::{Frame, Presence, Server, Socket, SocketEvent, Status};
 use rollcall_tests::{Roll, now_ms};

@@ -4,13 +4,13 @@ use super::{
     super::{
         cluster::time_until,
         friends::changed_once,
-        ids::{id, in_key_order, user_of},
         pipeline::{Bulk, request, with_progress},
         results::Target::{self, AtLeast, AtMost},
         sockets::lock,
     },
     Run,
 };
+use crate::comparison::scale::users::ids::{id, in_key_order, user_of};
 use rollcall_tests::{MINUTE_MS, daily_schedule, now_ms};
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 use tokio::time::{Instant, sleep_until};

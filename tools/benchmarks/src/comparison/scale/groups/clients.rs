@@ -6,13 +6,13 @@
 use super::{
     super::{
         cluster::{ScaleCluster, time_until},
-        ids::id,
         pipeline::PROGRESS_INTERVAL,
         results::{Results, Target},
         sockets::{CONNECT_TIMEOUT, Opened, lock, upgrade},
     },
     workload::Workload,
 };
+use crate::comparison::scale::users::ids::id;
 use futures::{SinkExt as _, StreamExt as _};
 use rollcall_client::{Frame, Presence, command};
 use std::{

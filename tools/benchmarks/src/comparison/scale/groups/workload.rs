@@ -2,9 +2,9 @@
 
 use super::super::{
     cluster::ScaleCluster,
-    ids::id,
     pipeline::{Bulk, request},
 };
+use crate::comparison::scale::users::ids::id;
 
 /// The friends of each user in the reference: the mean of the Facebook graph of snap.stanford.edu.
 pub(super) const FRIENDS: usize = 44;

@@ -4,13 +4,14 @@
 //! `library/generator.mjs` does the same with the JavaScript client.
 
 use super::{
-    super::{ScalePlan, ids::id, sockets::lock},
+    super::{ScalePlan, sockets::lock},
     SOCKETS,
     clients::Client,
     dialer::{DialOptions, Dialer},
     round::{Counts, Round, Storm},
 };
-use rollcall_tests::{Claims, processor_time};
+use crate::comparison::scale::users::ids::id;
+use rollcall_tests::{Claims, cpu_time};
 use serde::{Deserialize, Serialize};
 use std::{
     env,
@@ -168,11 +169,6 @@ impl Generators {
     }
 
     pub(super) fn cpu_time(&self) -> Duration {
-        self.simulated
-            .iter()
-            .chain(&self.library)
-            .filter_map(|generator| generator.process.id())
-            .map(processor_time)
-            .sum()
+        self.simulated.iter().chain(&self.library).filter_map(|generator| generator.process.id()).map(cpu_time).sum()
     }
 }

@@ -1,10 +1,8 @@
 //! HAProxy processes in front of the nodes. There are several, since one has too few file descriptors.
 
-use super::super::{
-    super::reference::directory,
-    cluster::{ScaleCluster, time_until},
-};
-use rollcall_tests::{DEADLINE, Reaper, free_address, processor_time};
+use super::super::cluster::{ScaleCluster, time_until};
+use crate::comparison::references::reference::directory;
+use rollcall_tests::{DEADLINE, Reaper, cpu_time, free_address};
 use rustix::process::{Resource, getrlimit};
 use std::{
     fs,
@@ -104,7 +102,7 @@ impl Proxies {
 
     /// Since the last start.
     pub(super) fn cpu_time(&self) -> Duration {
-        self.all.iter().filter_map(|proxy| proxy.process.as_ref()?.id()).map(processor_time).sum()
+        self.all.iter().filter_map(|proxy| proxy.process.as_ref()?.id()).map(cpu_time).sum()
     }
 }
 
@@ -134,7 +132,7 @@ mod tests {
 
     #[test]
     fn the_deployed_configuration_gets_a_server_for_each_node() {
-        let template = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/haproxy.cfg"));
+        let template = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/haproxy.cfg"));
         assert!(["${BIND", "${MAXCONN"].iter().all(|variable| template.contains(variable)));
         let addresses = |port| (1..=6).map(|n| format!("host{n}:{port}")).collect::<Vec<_>>();
         let config = with_servers(template, &addresses(1), &addresses(2), "127.0.1.1");

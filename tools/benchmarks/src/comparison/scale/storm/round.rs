@@ -1,6 +1,7 @@
 //! A storm, and what the clients have seen in it.
 
-use super::super::{RetryPolicy, ids::user_of, sockets::lock};
+use super::super::{RetryPolicy, sockets::lock};
+use crate::comparison::scale::users::ids::user_of;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -3,18 +3,20 @@
 //! A viewer has a socket and watches its contacts. Each of them has the viewer as a contact too, so every watch needs a real permission
 //! check. Viewer `v` watches a run of consecutive users that starts where that of `v - 1` ends, and wraps around.
 
-use super::{
-    super::Plan,
-    cluster::{NODES, ScaleCluster},
-    ids::{id, in_key_order},
-    pipeline::{Bulk, request},
-    probe::probe_user,
+use super::ids::{id, in_key_order};
+use crate::comparison::{
+    Plan,
+    scale::{
+        cluster::{NODES, ScaleCluster},
+        pipeline::{Bulk, request},
+        probe::probe_user,
+    },
 };
 
 /// The viewers on each node that also watch probe users. Together they watch the one of every partition.
 const OBSERVERS_PER_NODE: usize = 4;
 /// The first viewers are the observers.
-pub(super) const OBSERVERS: usize = OBSERVERS_PER_NODE * NODES;
+pub(crate) const OBSERVERS: usize = OBSERVERS_PER_NODE * NODES;
 /// The limit of a bulk update of contacts.
 const CONTACTS_PER_REQUEST: usize = 1_000;
 /// Contacts that are imported at a time. More would only add latency.
@@ -23,20 +25,20 @@ const CONTACTS_IN_FLIGHT: usize = 16_000;
 const DEPTH: usize = 16;
 
 #[derive(Clone, Copy)]
-pub(super) struct Graph {
-    pub(super) viewers: usize,
-    pub(super) watches_each: usize,
+pub(crate) struct Graph {
+    pub(crate) viewers: usize,
+    pub(crate) watches_each: usize,
     /// Distinct watched users.
-    pub(super) watched: usize,
+    pub(crate) watched: usize,
     /// Whether each of them has an HTTP session.
-    pub(super) online: bool,
+    pub(crate) online: bool,
     /// The partitions whose probe user is watched: all or none.
-    pub(super) probes: u16,
+    pub(crate) probes: u16,
 }
 
 impl Graph {
     /// Starts a cluster with these users. They are imported unless `--keep` has them from an earlier run.
-    pub(super) async fn start_cluster<'a>(&self, plan: &'a Plan, log_filter: &str) -> ScaleCluster<'a> {
+    pub(crate) async fn start_cluster<'a>(&self, plan: &'a Plan, log_filter: &str) -> ScaleCluster<'a> {
         let Self { viewers, watches_each, watched, online, probes } = *self;
         assert!(viewers >= OBSERVERS, "--sockets must be at least {OBSERVERS}");
         assert!((watches_each..=viewers * watches_each).contains(&watched), "too few or too many watched users");
@@ -50,22 +52,22 @@ impl Graph {
         cluster
     }
 
-    pub(super) fn viewer_id(&self, viewer: usize) -> String {
+    pub(crate) fn viewer_id(&self, viewer: usize) -> String {
         id(self.watched + viewer)
     }
 
     /// The partitions whose probe users a viewer watches.
-    pub(super) fn probes_of(&self, viewer: usize) -> impl Iterator<Item = u16> {
+    pub(crate) fn probes_of(&self, viewer: usize) -> impl Iterator<Item = u16> {
         (0..self.probes).filter(move |partition| usize::from(*partition) % OBSERVERS_PER_NODE == viewer / NODES)
     }
 
     /// The watches of all viewers.
-    pub(super) fn watches(&self) -> usize {
+    pub(crate) fn watches(&self) -> usize {
         self.viewers * self.watches_each + usize::from(self.probes) * NODES
     }
 
     /// Each watched user also gets `others` contacts among the watched users.
-    pub(super) async fn import(&self, cluster: &ScaleCluster<'_>, others: usize) {
+    pub(crate) async fn import(&self, cluster: &ScaleCluster<'_>, others: usize) {
         let (nodes, connections) = (&cluster.running, cluster.plan.scale.connections);
         let token = nodes.token("importer", "service");
         let ids: Vec<String> = (0..self.watched + self.viewers).map(id).collect();

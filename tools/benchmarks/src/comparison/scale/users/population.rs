@@ -1,13 +1,16 @@
 //! The large cluster: opening its sessions, write throughput, restarts, and adding a node.
 
-use super::{
-    super::{Plan, table::median},
-    Part, ScalePlan,
-    cluster::{NODES, ScaleCluster, number},
-    results::{
-        Results,
-        Target::{self, AtLeast, AtMost},
+use crate::comparison::{
+    Plan,
+    scale::{
+        Part, ScalePlan,
+        cluster::{NODES, ScaleCluster, number},
+        results::{
+            Results,
+            Target::{self, AtLeast, AtMost},
+        },
     },
+    table::median,
 };
 use tokio::time::{Instant, sleep, timeout};
 

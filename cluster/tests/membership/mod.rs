@@ -1,0 +1,9 @@
+//! Forming, changing and recovering a cluster.
+
+mod duplicates;
+mod forming;
+mod joining;
+mod leaving;
+mod move_reports;
+mod recovering;
+mod zones;

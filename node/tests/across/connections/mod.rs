@@ -1,0 +1,9 @@
+//! Connections across nodes.
+
+mod admission;
+mod ending;
+mod open_rounds;
+mod rebalancing;
+mod resuming;
+mod stopping;
+mod watching;

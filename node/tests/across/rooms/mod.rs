@@ -1,0 +1,6 @@
+//! Rooms across nodes.
+
+pub(crate) mod fencing;
+mod grace;
+mod members;
+mod rejoins;

@@ -1,0 +1,6 @@
+//! Sessions and their owners.
+
+mod attachments;
+mod fencing;
+mod leases;
+mod occupancy;

@@ -1,0 +1,8 @@
+//! The status that a user shows.
+
+mod dnd;
+mod expiry;
+mod history;
+mod invisibility;
+mod offline_texts;
+mod public_presence;

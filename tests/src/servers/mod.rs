@@ -1,0 +1,14 @@
+//! Nodes and clusters under test.
+
+pub(crate) mod cluster;
+pub(crate) mod cluster_status;
+pub(crate) mod in_process;
+pub(crate) mod output;
+pub(crate) mod place;
+pub(crate) mod ports;
+pub(crate) mod program;
+pub(crate) mod reaper;
+pub(crate) mod roll;
+pub(crate) mod server;
+mod signals;
+pub(crate) mod stage;

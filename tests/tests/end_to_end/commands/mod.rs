@@ -1,0 +1,13 @@
+//! The commands of the CLI.
+
+mod basics;
+mod bench;
+mod compact;
+mod dev;
+mod explain;
+mod import;
+mod replay;
+mod replay_faults;
+mod replay_on_cluster;
+mod status_wait;
+mod user_commands;

@@ -1,0 +1,4 @@
+//! Gateways and their streams.
+
+mod failures;
+mod leases;

@@ -1,0 +1,4 @@
+//! Group membership and rosters.
+
+mod failover;
+mod membership;

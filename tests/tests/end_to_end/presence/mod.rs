@@ -1,0 +1,11 @@
+//! Sessions, statuses and retention.
+
+mod grace;
+mod grace_sessions;
+mod guests;
+mod last_seen;
+mod liveness;
+mod quiet_hours;
+mod races;
+mod retention;
+mod updates;

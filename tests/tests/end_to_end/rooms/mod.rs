@@ -1,0 +1,4 @@
+//! Rooms during failures.
+
+mod failover;
+mod reads;

@@ -1,0 +1,11 @@
+//! Tokens, scopes, bans, TLS and secrets.
+
+mod audit_log;
+mod authentication;
+mod bans;
+pub(crate) mod certificates;
+mod ignored_claims;
+mod monitor_scope;
+mod private_files;
+mod secrets;
+mod tls;

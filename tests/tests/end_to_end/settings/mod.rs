@@ -1,0 +1,8 @@
+//! Configuration checks and reloads.
+
+mod config_check;
+mod differing_settings;
+mod key_reloads;
+pub(crate) mod reload_mistakes;
+mod reload_model;
+mod runtime_settings;

@@ -1,0 +1,5 @@
+//! Restarts and damaged data directories.
+
+mod bad_start;
+mod damaged_files;
+mod restart;

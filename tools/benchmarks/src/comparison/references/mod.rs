@@ -1,0 +1,9 @@
+//! The systems that Rollcall is compared with.
+
+pub(crate) mod bare_loop;
+pub(crate) mod centrifugo;
+pub(crate) mod empty_route;
+pub(crate) mod etcd;
+pub(crate) mod redis;
+pub(crate) mod reference;
+pub(crate) mod subscribers;

@@ -1,0 +1,6 @@
+//! The facilities of the host that inject faults.
+
+pub(crate) mod equipment;
+pub(crate) mod network;
+mod system;
+pub(crate) mod volume;
