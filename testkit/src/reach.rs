@@ -1,4 +1,4 @@
-//! Which nodes still reach each other when single links are cut, and what the cluster promises then. Pure.
+//! Which nodes still reach each other when single links are cut, and what the cluster guarantees then. Pure.
 
 use std::{collections::BTreeSet, time::Duration};
 

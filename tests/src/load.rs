@@ -212,8 +212,8 @@ mod tests {
     use super::*;
     use crate::invariants::sample::{holding, presence, write};
 
-    /// What is left of a history that keeps every guarantee if nobody is ever offline, with `plant` applied.
-    fn faults(plant: impl FnOnce(&mut LoadResult)) -> Vec<&'static str> {
+    /// What is left of a history that keeps every guarantee if nobody is ever offline, with `mutate` applied.
+    fn faults(mutate: impl FnOnce(&mut LoadResult)) -> Vec<&'static str> {
         let mut history = holding();
         history.guarantees.required_faults.clear();
         history.faults.clear();
@@ -224,7 +224,7 @@ mod tests {
         history.pages.retain(|pages| pages.user == "alice");
         history.pages[0].entries.retain(|entry| entry.version != 4);
         let mut result = LoadResult { history, foreign: Vec::new(), users: 1, reconnects: 0, not_resumed: 0 };
-        plant(&mut result);
+        mutate(&mut result);
         result.faults().into_keys().collect()
     }
 

@@ -152,10 +152,10 @@ async fn rows_that_wait_for_their_removal_are_not_copied() {
 #[test]
 fn a_copy_that_would_take_too_long_is_given_up_early() {
     let compaction = Compaction::new(Duration::from_secs(10), 1 << 22);
-    let (soon, judged) =
+    let (soon, midway) =
         (Duration::from_millis(COMPACTION_ESTIMATE_AFTER_MS - 1), Duration::from_millis(COMPACTION_ESTIMATE_AFTER_MS));
     assert!(compaction.rewrite.check_duration(soon, 1, 1_000).is_ok());
-    assert!(compaction.rewrite.check_duration(judged, 500, 1_000).is_ok());
-    let rejected = compaction.rewrite.check_duration(judged, 100, 1_000).unwrap_err().to_string();
+    assert!(compaction.rewrite.check_duration(midway, 500, 1_000).is_ok());
+    let rejected = compaction.rewrite.check_duration(midway, 100, 1_000).unwrap_err().to_string();
     assert!(rejected.contains("about 20 s, above the limit of 10 s"), "{rejected}");
 }

@@ -1,4 +1,4 @@
-//! Judges a lane by its progress.
+//! Decides from its progress whether a lane is alive.
 //!
 //! The dialer of a Raft lane gives up when it receives nothing, even after a ping. A ping can wait behind a large append, so the acceptor
 //! reports when bytes arrive that complete no request yet.

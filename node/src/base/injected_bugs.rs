@@ -1,6 +1,6 @@
 //! Injected bugs, which prove that the tests detect such bugs.
 //!
-//! They exist only in builds with debug assertions or the feature `planted-faults`, so no release contains them. Only tests inject one.
+//! They exist only in builds with debug assertions or the feature `injected-bugs`, so no release contains them. Only tests inject one.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
@@ -74,7 +74,7 @@ pub const ALL: [(&str, InjectedBug); 20] = [
 ];
 
 /// Whether bugs can be injected in this build.
-pub const IS_BUILT_IN: bool = cfg!(any(debug_assertions, feature = "planted-faults"));
+pub const IS_BUILT_IN: bool = cfg!(any(debug_assertions, feature = "injected-bugs"));
 
 const NONE: u8 = u8::MAX;
 

@@ -9,11 +9,11 @@ use serde_json::json;
 /// Microseconds in a millisecond.
 pub(crate) const MS: Micros = 1_000;
 
-/// Changes the history with `plant`, and returns the first violation that `checker` finds then.
-pub(crate) fn broken_by(checker: fn(&RoomHistory) -> Verdict, plant: impl FnOnce(&mut RoomHistory)) -> String {
+/// Changes the history with `mutate`, and returns the first violation that `checker` finds then.
+pub(crate) fn broken_by(checker: fn(&RoomHistory) -> Verdict, mutate: impl FnOnce(&mut RoomHistory)) -> String {
     let mut history = holding();
     assert!(checker(&history).holds(), "the invariant holds without the injected bug");
-    plant(&mut history);
+    mutate(&mut history);
     let verdict = checker(&history);
     assert!(!verdict.holds(), "the injected bug is detected: {verdict:?}");
     verdict.violations[0].0.clone()

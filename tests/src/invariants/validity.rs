@@ -58,10 +58,10 @@ mod tests {
     use super::*;
     use crate::invariants::sample::holding;
 
-    fn reason(plant: impl FnOnce(&mut History)) -> String {
+    fn reason(mutate: impl FnOnce(&mut History)) -> String {
         let mut history = holding();
         assert_eq!(validity(&history), [] as [String; 0]);
-        plant(&mut history);
+        mutate(&mut history);
         validity(&history).join("; ")
     }
 

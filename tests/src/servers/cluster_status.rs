@@ -310,7 +310,7 @@ mod tests {
     fn each_thing_that_is_missing_is_seen() {
         let even = ["n1", "n2", "n3", "n1", "n2", "n3"];
         assert!(verdict(cluster(&["n1", "n1", "n1", "n1", "n2", "n3"])).is_err(), "four of six");
-        let planted: [fn(&mut Value); 6] = [
+        let mutations: [fn(&mut Value); 6] = [
             |c| c["healthy"] = json!(false),
             |c| c["moves"] = json!([{"partition": 1}]),
             |c| c["nodes"][2]["state"] = json!("joining"),
@@ -318,10 +318,10 @@ mod tests {
             |c| c["partitions"][0]["replicas"] = json!(["n1", "n2", "n9"]),
             |c| c["partitions"][3]["healthy"] = json!(false),
         ];
-        for (number, plant) in planted.into_iter().enumerate() {
+        for (number, mutate) in mutations.into_iter().enumerate() {
             let mut ill = cluster(&even);
             assert_eq!(verdict(ill.clone()), Ok(()));
-            plant(&mut ill);
+            mutate(&mut ill);
             assert!(verdict(ill).is_err(), "{number}");
         }
     }

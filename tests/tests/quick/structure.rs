@@ -471,9 +471,9 @@ fn injected_bugs_are_in_no_program_unless_asked_for() {
         let features = parsed.get("features").and_then(toml::Value::as_table);
         assert!(features.is_none_or(|f| !f.contains_key("default")), "{} has default features", manifest.display());
         // A dependency that enabled this feature would enable it for the binary, too.
-        let declared = |line: &&str| line.starts_with("planted-faults = [") || line.starts_with("required-features = ");
+        let declared = |line: &&str| line.starts_with("injected-bugs = [") || line.starts_with("required-features = ");
         let text = read(&manifest);
-        let mut lines = text.lines().filter(|l| !l.starts_with('#') && l.contains("planted-faults"));
+        let mut lines = text.lines().filter(|l| !l.starts_with('#') && l.contains("injected-bugs"));
         assert!(lines.all(|line| declared(&line)), "{} enables the injected bugs", manifest.display());
     }
 }

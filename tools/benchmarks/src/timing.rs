@@ -24,7 +24,7 @@ pub(crate) const SAMPLES: usize = 10_000;
 const USERS_PER_KIND: usize = 50;
 /// How many changes the history of each existing user has.
 const CHANGES: usize = 20;
-/// The limit for differences between medians, in microseconds. The guarantee is 50 µs. On the loopback interface a planted early return saves
+/// The limit for differences between medians, in microseconds. The guarantee is 50 µs. On the loopback interface an injected early return saves
 /// about that much, and it must be found.
 const LIMIT_US: f64 = 20.0;
 const KINDS: [&str; 4] = ["unknown", "blocks the viewer", "blocked by the viewer", "not a contact"];

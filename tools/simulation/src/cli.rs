@@ -143,7 +143,7 @@ const QUICK_TESTS: &[Test] = &[
 
 /// The tests of `cargo test-extended`, which sets the environment variable `EXTENDED_TESTS`.
 const TESTS: &[Test] = &[
-    ("kept_and_fresh_seeds_break_no_guarantee", false, || run_seeds(&Args::default())),
+    ("regression_and_new_seeds_violate_no_invariant", false, || run_seeds(&Args::default())),
     ("a_seed_gives_the_same_run_in_another_process", false, || is_deterministic(seed_base(), Scope::Consensus)),
     ("every_injected_bug_is_caught", true, || bugs::are_caught(Scope::Consensus)),
     ("whole_nodes_violate_no_invariant", false, || run_seeds(&Args { scope: Scope::WholeNodes, ..Args::default() })),

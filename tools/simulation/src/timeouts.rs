@@ -1,4 +1,4 @@
-//! Unequal election timeouts, and the faults and reads that expose a lease which outlasts the voters' guarantees.
+//! Unequal election timeouts, and the faults and reads that expose a lease which outlasts the voters' promises.
 //!
 //! The timeouts come from a random stream of their own, and only some seeds draw them. The other seeds run with the default
 //! timeout on every node.
@@ -47,8 +47,8 @@ enum Initial {
 pub(crate) struct Timeouts {
     rng: SeededRng,
     initial: Initial,
-    /// The nodes whose responses carry no guarantee, as those of protocol version 4. One bit for each node number.
-    without_guarantees: u64,
+    /// The nodes whose responses carry no promise, as those of protocol version 4. One bit for each node number.
+    without_promises: u64,
 }
 
 impl Timeouts {
@@ -57,8 +57,8 @@ impl Timeouts {
         matches!(seed % 8, 0 | 1 | 6).then(|| {
             let rng = SeededRng::new(seed ^ STREAM);
             let initial = rng.one(&[Initial::AllLong, Initial::FounderLong, Initial::Drawn]).unwrap_or(Initial::Drawn);
-            let without_guarantees = rng.one(&[0, 0, u64::MAX, rng.within(0..u64::MAX)]).unwrap_or(0);
-            Self { rng, initial, without_guarantees }
+            let without_promises = rng.one(&[0, 0, u64::MAX, rng.within(0..u64::MAX)]).unwrap_or(0);
+            Self { rng, initial, without_promises }
         })
     }
 
@@ -71,9 +71,9 @@ impl Timeouts {
         }
     }
 
-    /// Whether the guarantees of node `n` reach its leaders.
-    pub(crate) fn sends_guarantees(&self, n: u64) -> bool {
-        self.without_guarantees >> (n % 64) & 1 == 0
+    /// Whether the promises of node `n` reach its leaders.
+    pub(crate) fn sends_promises(&self, n: u64) -> bool {
+        self.without_promises >> (n % 64) & 1 == 0
     }
 }
 

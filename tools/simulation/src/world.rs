@@ -360,8 +360,8 @@ impl World {
         if let Some(timeouts) = &self.timeouts {
             options.election_ms = timeouts.election_ms(n, dir == self.dir(n, 0));
             self.note(format_args!("n{n} has an election timeout of {} ms", options.election_ms));
-            if !timeouts.sends_guarantees(n) {
-                self.net.strip_guarantees(name(n));
+            if !timeouts.sends_promises(n) {
+                self.net.strip_promises(name(n));
             }
         }
         options

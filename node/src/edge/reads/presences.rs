@@ -125,7 +125,7 @@ impl<'a> Reads<'a> {
         scope: &GroupScope,
         users: &[UserId],
     ) -> Result<Vec<VisiblePresence>, ServiceError> {
-        #[cfg(feature = "planted-faults")]
+        #[cfg(feature = "injected-bugs")]
         if let Some(early) = self.early_return(viewer, users).await? {
             return Ok(early);
         }
@@ -204,7 +204,7 @@ impl<'a> Reads<'a> {
 
     /// The injected bug that the response time measurement must catch: subjects that the viewer blocks are not requested at all, so
     /// the response comes early.
-    #[cfg(feature = "planted-faults")]
+    #[cfg(feature = "injected-bugs")]
     async fn early_return(
         &self,
         viewer: &Viewer,

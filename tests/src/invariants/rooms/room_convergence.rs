@@ -49,7 +49,7 @@ mod tests {
     use serde_json::json;
 
     /// Breaks a list.
-    type Plant = fn(&mut RoomList);
+    type Mutation = fn(&mut RoomList);
 
     #[test]
     fn a_history_that_holds_passes() {
@@ -65,14 +65,14 @@ mod tests {
 
     #[test]
     fn every_difference_from_the_home_is_seen() {
-        let faults: [(Plant, &str); 4] = [
+        let faults: [(Mutation, &str); 4] = [
             (|held| drop(held.members.insert("m-carol".into(), json!({"user": "carol"}))), "still lists"),
             (|held| drop(held.members.remove("m-bob")), "does not list"),
             (|held| drop(held.members.insert("m-bob".into(), json!({"user": "bob", "state": {}}))), "but the home"),
             (|held| held.total = 3, "the total 3"),
         ];
-        for (plant, said) in faults {
-            let told = broken_by(room_convergence, |h| plant(h.views[0].list.as_mut().expect("a list")));
+        for (mutate, said) in faults {
+            let told = broken_by(room_convergence, |h| mutate(h.views[0].list.as_mut().expect("a list")));
             assert!(told.contains(said), "{told}");
         }
     }

@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn a_grant_without_an_answer_excuses_what_follows_soon_and_not_for_ever() {
-        let plant = |h: &mut History, revoked_ms: Micros| {
+        let mutate = |h: &mut History, revoked_ms: Micros| {
             calm(h);
             h.sightings.retain(|s| s.presence.as_ref().is_none_or(|p| p.version > 0));
             for op in &mut h.ops {
@@ -201,9 +201,9 @@ mod tests {
             h.ops.sort_by_key(|op| op.end);
         };
         let mut history = holding();
-        plant(&mut history, 28_000);
+        mutate(&mut history, 28_000);
         assert!(lasting_revocation(&history).holds(), "it may take effect after the revoke");
-        let told = broken_by(lasting_revocation, |h| plant(h, 31_000));
+        let told = broken_by(lasting_revocation, |h| mutate(h, 31_000));
         assert!(told.contains("still holds alice"), "{told}");
     }
 

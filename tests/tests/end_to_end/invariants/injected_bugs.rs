@@ -1,4 +1,4 @@
-//! Faults that are planted in the nodes. The checker of a certain guarantee must catch each of them, and the same run without a fault must
+//! Bugs that are injected into the nodes. The checker of a certain guarantee must catch each of them, and the same run without a fault must
 //! keep every guarantee.
 //!
 //! A run creates the situations in which the faults matter, in an order that depends on its seed: all users resume at another node, a
@@ -187,7 +187,7 @@ async fn someone_at_home(cluster: &HttpCluster, home: usize) -> String {
     }
 }
 
-/// Lets runs follow one another, since a planted fault applies to the whole process.
+/// Lets runs follow one another, since an injected bug applies to the whole process.
 static TURN: Mutex<()> = Mutex::const_new(());
 
 /// Performs and checks the run of this seed, with the named fault if there is one.
@@ -199,7 +199,7 @@ async fn run(seed: u64, fault: Option<&str>) -> Summary {
     });
     let _turn = TURN.lock().await;
     let cluster = plan.start().await;
-    let _planted = fault.map(|name| injected_bugs::inject(name).expect("a fault of this name"));
+    let _injected = fault.map(|name| injected_bugs::inject(name).expect("a fault of this name"));
     let mut staged = Staged::begin(cluster, seed).await;
     let begun = staged.recorder.now();
     staged.observed.more(LOAD).await;

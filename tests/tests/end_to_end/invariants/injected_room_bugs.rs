@@ -1,4 +1,4 @@
-//! Faults that are planted in what nodes do for rooms. The checker of a certain guarantee must catch each of them, and the same run without a
+//! Bugs that are injected into what nodes do for rooms. The checker of a certain guarantee must catch each of them, and the same run without a
 //! fault must keep every guarantee.
 //!
 //! In a run, the home of a room is cut off together with some of the members. Part of them are lost for good at that moment; the others go
@@ -29,7 +29,7 @@ const FRAMES: &str = "room frames converge to the actual members";
 const ALIVE: &str = "connected members never leave a room";
 const DEAD: &str = "disconnected members leave a room in time, exactly once";
 
-/// Lets runs follow one another, since a planted fault applies to the whole process.
+/// Lets runs follow one another, since an injected bug applies to the whole process.
 static TURN: Mutex<()> = Mutex::const_new(());
 
 fn room(number: usize) -> String {
@@ -52,7 +52,7 @@ async fn run(fault: Option<&str>) -> Summary {
     let grace_ms = u64::try_from(GRACE.as_millis()).expect("a short time");
     let _turn = TURN.lock().await;
     let cluster = HttpCluster::plan(NODES).with(move |settings| settings.presence.grace_ms = grace_ms).start().await;
-    let _planted = fault.map(|name| injected_bugs::inject(name).expect("a fault of this name"));
+    let _injected = fault.map(|name| injected_bugs::inject(name).expect("a fault of this name"));
     let alone = home(&cluster, 0).await;
     let (ping_every, silence_max) = (Duration::from_secs(1), Duration::from_secs(5));
     let mut crowd = RoomCrowd::new(&cluster.roll, RoomPlan { grace: GRACE, late: LATE, ping_every, silence_max });
