@@ -1,7 +1,7 @@
 //! A few seconds of `just compare`, on Rollcall alone: the quick scenarios give all their figures. Redis and etcd are left out, since
 //! they are installed where the table is made, and not where tests run.
 
-use crate::comparison::{Crowd, Plan, ScalePlan, Scenario, Sizes, compare};
+use crate::comparison::{Crowd, Plan, ScalePlan, Scenario, compare};
 use clap::{Parser as _, ValueEnum as _};
 use std::time::Duration;
 
@@ -18,13 +18,12 @@ async fn the_comparison_measures_every_row() {
         people: 30,
         changes_per_s: 50,
         settling: Duration::ZERO,
-        sizes: Sizes { rings: vec![(12, 4)], nodes: vec![1] },
         ..Plan::of(crowd)
     };
     let scenarios = Scenario::value_variants().iter().copied();
     // These have figures only after many seconds, and other tests look at what they measure.
     let scenarios =
-        scenarios.filter(|one| !one.is_large() && !matches!(one, Scenario::Idle | Scenario::Kills | Scenario::Disk));
+        scenarios.filter(|one| !one.is_large() && !matches!(one, Scenario::Idle | Scenario::Kills));
     let scenarios: Vec<Scenario> = scenarios.collect();
     let table = compare(&plan, &scenarios).await;
     let printed = table.to_string();
@@ -39,13 +38,10 @@ async fn the_comparison_measures_every_row() {
             .any(|row| what.starts_with(row));
         assert!(value.is_finite() && (value > 0.0 || may_be_nothing), "{what}: {value}");
         assert!(printed.contains(what), "{printed}");
-        let has_floor = row.figure.beside == "a bare loop" || row.figure.beside == "an empty route";
+        let has_floor = row.figure.beside == "a bare loop";
         assert_eq!(row.reference().is_some(), has_floor, "{what}");
     }
     assert!(table.rows.len() > 20, "{printed}");
-    for size in ["12 users with 4 friends", "1 nodes"] {
-        assert!(printed.contains(size), "growth is measured for {size}: {printed}");
-    }
 }
 
 /// Runs a large scenario with few users. Checks that every result is reached, whatever its target.

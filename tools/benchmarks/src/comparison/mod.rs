@@ -1,4 +1,4 @@
-//! What is compared, and how the turns go.
+//! The scenarios, and the order of their rounds.
 //!
 //! Each scenario starts its servers on free ports of this machine, measures, and stops them, so that nothing idles beside what is being
 //! measured. The smoke test in `tools/benchmarks/src/smoke_tests.rs` runs the same code.
@@ -8,11 +8,9 @@ mod crowd;
 mod deliveries;
 mod disk;
 mod durable;
-mod growth;
 mod kills;
 mod nodes;
 mod pace;
-mod reads;
 mod references;
 mod scale;
 mod table;
@@ -22,7 +20,6 @@ use rollcall_tests::program;
 use std::{path::PathBuf, time::Duration};
 
 pub(crate) use crowd::Crowd;
-pub(crate) use growth::Sizes;
 pub(crate) use scale::ScalePlan;
 pub(crate) use table::Table;
 
@@ -39,22 +36,14 @@ pub(crate) enum Scenario {
     Deliveries,
     /// A connection storm and the memory per user, beside Redis
     Connects,
-    /// Plain reads over HTTP, beside a route that does nothing
-    Reads,
     /// Write failover time after a node is killed
     Kills,
-    /// Disk space per write, and what is left after the users are deleted
-    Disk,
-    /// Scaling with users, friends and nodes
-    Growth,
     /// A million users: throughput, recovery and disk space beside their targets; runs only if named
     Scale,
     /// `kill -9` of a node with a third of the sockets and millions of watches, once per round; runs only if named
     Failover,
     /// A million HTTP sessions with heartbeats across a `kill -9`: memory, rate and expiry; runs only if named
     Heartbeats,
-    /// Full announcements during ten minutes of reconnects; runs only if named
-    Reconnects,
     /// Onboarding, and rosters of small and large groups: time, disk space, memory and latency; runs only if named
     Groups,
     /// All sockets drop and resume: lost sessions, waits of writes, and CPU time per connection; runs only if named
@@ -78,7 +67,6 @@ impl Scenario {
             Self::Scale
                 | Self::Failover
                 | Self::Heartbeats
-                | Self::Reconnects
                 | Self::Groups
                 | Self::Storm
                 | Self::Gateways
@@ -121,8 +109,6 @@ pub(crate) struct Plan {
     pub(crate) kills: usize,
     /// How long servers may come to rest before anything is measured.
     pub(crate) settling: Duration,
-    /// How many users, friends and nodes there are where growth is measured.
-    pub(crate) sizes: Sizes,
     /// The parts and sizes of the scale scenario.
     pub(crate) scale: ScalePlan,
 }
@@ -146,7 +132,6 @@ impl Plan {
             changes_per_s: 300,
             kills: 20,
             settling: Duration::from_secs(10),
-            sizes: Sizes::default(),
             scale: ScalePlan::default(),
         }
     }
@@ -169,23 +154,18 @@ pub(crate) async fn compare(plan: &Plan, scenarios: &[Scenario]) -> Table {
                 Scenario::Idle => durable::idle(plan, &mut table).await,
                 Scenario::Deliveries => deliveries::measure(plan, &mut table).await,
                 Scenario::Connects => connects::measure(plan, &mut table).await,
-                Scenario::Reads => reads::measure(plan, &mut table).await,
-                Scenario::Disk => disk::measure(plan, &mut table).await,
-                // One round takes minutes, and its sizes explain each other.
-                Scenario::Growth if round == 1 => growth::measure(plan, &mut table).await,
                 // Its kills are its rounds.
                 Scenario::Kills if round == 1 => kills::measure(plan, &mut table).await,
                 Scenario::Scale => scale::measure(plan, &mut table.scale).await,
                 Scenario::Failover => scale::failover::measure(plan, &mut table.scale).await,
                 Scenario::Heartbeats => scale::heartbeats::measure(plan, &mut table.scale).await,
-                Scenario::Reconnects => scale::reconnects::measure(plan, &mut table.scale).await,
                 Scenario::Groups => scale::groups::measure(plan, &mut table.scale).await,
                 Scenario::Storm => scale::storm::measure(plan, &mut table.scale).await,
                 Scenario::Gateways => scale::gateways::measure(plan, &mut table.scale).await,
                 Scenario::Import => scale::friends::import_only(plan).await,
                 Scenario::Repartition => scale::repartition::measure(plan, &mut table.scale).await,
                 Scenario::StormGenerator => scale::storm::run_generator(),
-                Scenario::Growth | Scenario::Kills => {}
+                Scenario::Kills => {}
             }
         }
     }

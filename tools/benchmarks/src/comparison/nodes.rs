@@ -95,11 +95,6 @@ impl Nodes {
 
     /// Runs `rollcall bench` on all nodes. It says on standard error which phase begins.
     pub(super) async fn bench(&self, args: &[&str]) -> Benched {
-        self.bench_with(args, |_| ()).await
-    }
-
-    /// Like [`bench`](Self::bench), and calls `at_phase` with the name of each phase that begins.
-    pub(super) async fn bench_with(&self, args: &[&str], mut at_phase: impl FnMut(&str)) -> Benched {
         let urls: Vec<String> = self.cluster.addresses().iter().map(|address| format!("http://{address}")).collect();
         let mut running = bench_command(&self.load, &urls, args)
             .arg("--auth-key")
@@ -115,7 +110,6 @@ impl Nodes {
                 eprintln!("  {line}");
                 continue;
             }
-            at_phase(&line);
             memory_kib.insert(line.clone(), self.memory_kib());
             begun.push((line, Reading { at: Instant::now(), used: self.used() }));
         }
@@ -134,7 +128,7 @@ impl Nodes {
 }
 
 /// `rollcall bench` on the servers with these addresses.
-pub(super) fn bench_command(program: &Path, urls: &[String], args: &[&str]) -> Command {
+fn bench_command(program: &Path, urls: &[String], args: &[&str]) -> Command {
     let mut command = Command::new(program);
     command.args(["bench", "--json", "--url", &urls[0], "--nodes", &urls.join(",")]).args(args);
     for name in ["ROLLCALL_URL", "ROLLCALL_TOKEN", "ROLLCALL_CA_FILE"] {
@@ -145,7 +139,7 @@ pub(super) fn bench_command(program: &Path, urls: &[String], args: &[&str]) -> C
 }
 
 /// What a benchmark prints in the end, or `null` if it fails.
-pub(super) async fn figures(running: &mut tokio::process::Child) -> Value {
+async fn figures(running: &mut tokio::process::Child) -> Value {
     let mut printed = String::new();
     running.stdout.take().expect("a pipe").read_to_string(&mut printed).await.expect("text");
     running.wait().await.expect("its end");

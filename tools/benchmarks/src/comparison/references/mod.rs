@@ -2,7 +2,6 @@
 
 pub(crate) mod bare_loop;
 pub(crate) mod centrifugo;
-pub(crate) mod empty_route;
 pub(crate) mod etcd;
 pub(crate) mod redis;
 pub(crate) mod reference;

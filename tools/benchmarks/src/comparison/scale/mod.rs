@@ -4,7 +4,6 @@
 //!
 //! The other large scenarios use the same cluster and results, but can fail on such a timeout.
 
-mod budget;
 mod catch_up;
 mod cluster;
 pub(super) mod failover;
@@ -15,7 +14,6 @@ pub(super) mod heartbeats;
 mod memory;
 mod pipeline;
 mod probe;
-pub(super) mod reconnects;
 pub(super) mod repartition;
 mod results;
 mod sockets;
@@ -54,8 +52,6 @@ pub(crate) enum Part {
     CatchUp,
     /// The disk space of history
     History,
-    /// Writes and connects with a budget for a fifth of the users, against --previous
-    Budget,
 }
 
 // The parts and sizes of a run. Not a doc comment, which clap would show as the description of the whole command.
@@ -98,16 +94,10 @@ pub(crate) struct ScalePlan {
     /// History entries of each of them
     #[arg(long, default_value_t = 200)]
     history: usize,
-    /// Users of the part `budget`, who have 44 contacts each
-    #[arg(long, default_value_t = 200_000)]
-    budget_users: usize,
-    /// The binary of the previous release. It creates those users, and is measured before the cluster is upgraded
-    #[arg(long, value_name = "FILE")]
-    previous: Option<PathBuf>,
     /// Time limit for a startup or a catch-up; adding a node gets five times as long
     #[arg(long, default_value_t = 180)]
     deadline_seconds: u64,
-    /// Keep the data directories and node logs in this directory. `failover` and `reconnects` reuse the users of an earlier run with the
+    /// Keep the data directories and node logs in this directory. `failover` reuses the users of an earlier run with the
     /// same sizes, and `storm`, `gateways` and `repartition` start on a copy of them. For other scenarios it must not hold an earlier run
     #[arg(long, value_name = "DIR")]
     keep: Option<PathBuf>,
@@ -124,12 +114,12 @@ pub(crate) struct ScalePlan {
 }
 
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Options of failover, reconnects, storm and gateways")]
+#[command(next_help_heading = "Options of failover, storm and gateways")]
 struct SocketOptions {
-    /// WebSocket clients [default: 12000 for failover, 15000 for reconnects, 18000 for storm]
+    /// WebSocket clients [default: 12000 for failover, 18000 for storm]
     #[arg(long)]
     sockets: Option<usize>,
-    /// Contacts that each of them watches [default: 100 for failover, 15 for reconnects]
+    /// Contacts that each of them watches [default: 100]
     #[arg(long)]
     watches: Option<usize>,
     /// Open no sessions for the watched users, which shortens the setup
@@ -141,10 +131,7 @@ struct SocketOptions {
     /// The clients of a killed node reconnect only after its restart
     #[arg(long)]
     stay_away: bool,
-    /// The rate of `reconnects`
-    #[arg(long, default_value_t = 50, value_parser = value_parser!(u32).range(1..))]
-    reconnects_per_s: u32,
-    /// The duration of `reconnects`, and of the changes in `gateways`
+    /// The duration of the changes in `gateways`
     #[arg(long, default_value_t = 600)]
     steady_seconds: u64,
 }
@@ -357,9 +344,6 @@ pub(super) async fn measure(plan: &Plan, results: &mut Results) {
     }
     if has_any(&[Part::Contacts, Part::CatchUp]) {
         storage::contacts(plan, results).await;
-    }
-    if plan.scale.has(Part::Budget) {
-        budget::measure(plan, results).await;
     }
     if plan.scale.has(Part::History) {
         storage::history(plan, results).await;
