@@ -3,13 +3,19 @@
 #   docker run -p 127.0.0.1:7700:7700 -v rollcall:/var/lib/rollcall rollcall
 FROM rust:1.95-bookworm AS build
 WORKDIR /src
-# hadolint ignore=DL3008
-RUN apt-get update && apt-get install --yes --no-install-recommends llvm-22 && rm -rf /var/lib/apt/lists/*
+# --build-arg PGO=true adds profile-guided optimization, which doubles the build time: docs/decisions/0014-build-profiles.md.
+ARG PGO=false
+RUN case "$PGO" in \
+        true) rustup component add llvm-tools ;; \
+        false) ;; \
+        *) echo "PGO must be true or false" >&2 && exit 1 ;; \
+    esac
 COPY . .
 # The build context has no git directory. Pass --build-arg BUILD_COMMIT="$(git rev-parse HEAD)" to record the commit.
 ARG BUILD_COMMIT
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
-    deploy/program && cp target/dist/rollcall /usr/bin/rollcall
+    if [ "$PGO" = true ]; then deploy/program; else cargo build --locked --profile dist -p rollcall; fi \
+    && cp target/dist/rollcall /usr/bin/rollcall
 
 FROM debian:bookworm-slim
 # CA certificates for outgoing HTTPS.
