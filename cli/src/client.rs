@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_for_long_work_also_lasts_until_it_is_cleaned_up() {
+    fn a_token_for_a_long_job_stays_valid_through_its_cleanup() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("auth.key");
         std::fs::write(&file, [b'k'; 32]).unwrap();

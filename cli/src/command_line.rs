@@ -438,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn somebody_or_something_is_watched() {
+    fn watch_requires_either_users_rooms_and_groups_or_all() {
         for good in [
             &["bob"][..],
             &["--room", "a", "--room", "b"],

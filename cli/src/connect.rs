@@ -277,7 +277,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn what_is_typed_becomes_a_frame() {
+    fn typed_input_becomes_a_frame() {
         let frame = |line: &str| match parse_input(line) {
             Some(Input::Frame(json)) => serde_json::from_str::<serde_json::Value>(&json).unwrap(),
             other => panic!("{other:?}"),

@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_in_use_is_named_with_its_node() {
+    fn the_error_for_a_port_in_use_names_the_node() {
         let mut plans = plans(&options(2, 0)).unwrap();
         check_ports_free(&plans).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -364,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_node_founds_and_the_others_join_it() {
+    fn the_first_node_bootstraps_and_the_others_join_it() {
         let plans = plans(&options(3, 7_700)).unwrap();
         let keys = ["dev/auth.key".into(), "dev/cluster.key".into()];
         let first = arguments(&plans[0], true, &plans, &keys);
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_founds_a_second_cluster_beside_what_is_left_of_the_first() {
+    fn no_node_bootstraps_a_second_cluster_while_data_of_the_first_remains() {
         let directory = tempfile::tempdir().unwrap();
         let plans = plans(&DevOptions { data_dir: directory.path().into(), ..options(3, 7_700) }).unwrap();
         let founders = || (0..3).filter(|at| bootstraps(*at, &plans)).collect::<Vec<_>>();
@@ -388,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn free_ports_are_all_different_and_ports_that_do_not_exist_are_refused() {
+    fn free_ports_are_distinct_and_out_of_range_ports_are_rejected() {
         let plans_of = |port| plans(&options(9, port));
         let free = plans_of(0).unwrap();
         let ports: std::collections::BTreeSet<&String> = free.iter().flat_map(|p| [&p.http, &p.peer]).collect();

@@ -382,7 +382,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn three_words_say_how_it_is() {
+    fn health_is_healthy_degraded_or_down() {
         let whole = cluster(|_| {});
         assert_eq!((whole.health(), whole.has_no_spare(), whole.problems()), (Health::Healthy, false, Vec::new()));
         let missing = cluster(|status| status["nodes"][1]["state"] = "unreachable".into());
@@ -427,7 +427,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn only_nodes_that_are_up_meet_an_expectation() {
+    fn only_nodes_that_are_up_count_toward_the_expected_number() {
         assert_eq!([2, 3].map(|expected| cluster(|_| {}).node_shortage(expected)), [None, None]);
         let drained = cluster(|status| status["nodes"][2]["state"] = "drained".into());
         assert_eq!(drained.node_shortage(3).unwrap(), "2 of 3 expected nodes up: n3 is drained");
@@ -436,7 +436,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_node_that_is_being_removed_does_not_remain() {
+    fn a_node_that_is_being_removed_is_not_counted_as_remaining() {
         let remaining =
             |state: &str| cluster(|status| status["nodes"][2]["state"] = state.into()).remaining_without("n1");
         assert_eq!(["up", "drained", "removed", "unreachable"].map(remaining), [2, 2, 1, 1]);
@@ -468,14 +468,14 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn who_leads_what_nobody_can_take_over_is_known() {
+    fn partitions_whose_leader_has_no_successor_are_counted() {
         assert_eq!(cluster(|_| {}).without_successor("n1"), 0);
         let drained = cluster(|status| [1, 2].iter().for_each(|at| status["nodes"][at]["state"] = "drained".into()));
         assert_eq!((drained.without_successor("n1"), drained.without_successor("n2")), (1, 0));
     }
 
     #[test]
-    fn a_zone_that_must_not_be_lost_is_named() {
+    fn a_zone_whose_loss_would_break_a_quorum_is_reported_as_critical() {
         let in_zones =
             |zones: [&str; 3]| cluster(|status| (0..3).for_each(|at| status["nodes"][at]["zone"] = zones[at].into()));
         assert!(in_zones(["a", "b", "c"]).critical_zones().is_empty());
@@ -505,7 +505,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_drained_node_is_not_missed_and_one_alone_has_no_spare() {
+    fn a_drained_node_does_not_degrade_health_and_a_single_node_has_no_spare() {
         assert_eq!(cluster(|status| status["nodes"][2]["state"] = "drained".into()).health(), Health::Healthy);
         let all = cluster(|status| (0..3).for_each(|at| status["nodes"][at]["state"] = "drained".into()));
         assert_eq!((all.health(), all.problems().len()), (Health::Down, 1), "no node accepts new clients");

@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn percentiles_are_of_all_values() {
+    fn percentiles_include_all_recorded_values() {
         let mut latency = Latency::default();
         for us in 1..=1_000 {
             latency.record(us * 1_000);

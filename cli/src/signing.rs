@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_sign_says_what_to_set() {
+    fn a_configuration_that_cannot_sign_reports_what_to_set() {
         let folder = Folder::new();
         let narrow = folder.signing(&folder.key("spring", "HS256", "['user']"), None).unwrap();
         let said = narrow.signer("admin").err().unwrap().to_string();
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_signs_as_the_original_however_it_was_saved() {
+    fn a_key_file_gives_the_same_secret_despite_a_bom_quotes_or_whitespace() {
         let folder = Folder::new();
         let signed = |name: &str| folder.signing("", Some(name)).unwrap().signer("").unwrap().secret.clone();
         let plain = signed("other");
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_that_are_meant_for_something_else_do_not_keep_a_named_key_from_signing() {
+    fn invalid_unrelated_settings_do_not_prevent_signing_with_an_explicit_key() {
         let folder = Folder::new();
         let options = SigningOptions { auth_key: Some(folder.at("other")), config: None };
         let environment = [("ROLLCALL_AUTH__KEYS".into(), "nonsense".into())];

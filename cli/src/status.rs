@@ -397,7 +397,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waiting_ends_when_the_replicas_have_what_was_committed_and_none_is_reported() {
+    fn waiting_ends_when_the_replicas_have_caught_up_and_none_is_reported_as_lagging() {
         let mut catch_up = CatchUp::default();
         let mut observe = |committed: u64, applied: u64, warnings: &[&str]| {
             catch_up.observe(&crate::health::tests::cluster(|status| {
@@ -429,14 +429,14 @@ mod tests {
     }
 
     #[test]
-    fn the_answer_in_json_also_says_how_the_cluster_is() {
+    fn the_json_output_includes_the_cluster_health() {
         let json: serde_json::Value =
             serde_json::from_str(&with_health("{\"healthy\":true}\n", Health::Degraded)).unwrap();
         assert_eq!(json, serde_json::json!({ "healthy": true, "health": "degraded" }));
     }
 
     #[test]
-    fn what_is_not_known_is_no_zero() {
+    fn unknown_values_are_not_shown_as_zero() {
         let cluster = r#"{"cluster_id":"c","version":"0.1.0","healthy":false,"nodes_up":null,"nodes_total":2,
             "ring":{"partitions":2,"replication":1,"epoch":1},"moves":[],
             "nodes":[{"name":"n1","state":"up","http":"127.0.0.1:7700","peer":null,"version":"0.2.0","uptime_s":5,
@@ -475,7 +475,7 @@ mod tests {
     }
 
     #[test]
-    fn moves_and_spans_read_at_a_glance() {
+    fn moves_and_durations_are_formatted_readably() {
         let cluster = r#"{"cluster_id":"c","version":"0.1.0","healthy":true,"nodes_up":1,"nodes_total":1,
             "ring":{"partitions":1,"replication":3,"epoch":7},"nodes":[],"partitions":[],
             "moves":[{"partition":9,"from":"n1","to":"n4","state":"catching_up","done_percent":40}]}"#;

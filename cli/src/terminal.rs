@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_cannot_steer_the_terminal() {
+    fn text_cannot_inject_terminal_control_sequences() {
         let hostile = r#"{"user":"bob","status":"online","text":"\u001b[2Jhi","devices":[],"version":3,"stale":false}"#;
         assert!(!line(&serde_json::from_str(hostile).unwrap(), 0).contains("\u{1b}[2J"));
     }

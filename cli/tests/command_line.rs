@@ -34,7 +34,7 @@ fn help_names_every_command_that_works() {
 }
 
 #[test]
-fn unknown_words_are_bad_usage() {
+fn unknown_arguments_are_a_usage_error() {
     for args in [["--no-such-option"].as_slice(), &["dance"], &["serve", "--partitions", "8"], &["token"]] {
         let output = rollcall(args);
         assert_eq!(output.status.code(), Some(2), "{args:?}: {output:?}");
@@ -43,7 +43,7 @@ fn unknown_words_are_bad_usage() {
 }
 
 #[test]
-fn bad_settings_are_bad_usage_for_every_client() {
+fn bad_settings_are_a_usage_error_for_every_client() {
     let clients: [&[&str]; 8] = [
         &["token", "bob"],
         &["status"],

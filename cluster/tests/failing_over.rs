@@ -17,7 +17,7 @@ async fn three(partitions: u16) -> TestCluster {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_killed_node_is_declared_dead_its_partitions_are_led_on_and_it_takes_its_share_again() {
+async fn a_killed_node_is_declared_dead_fails_over_and_regains_its_share_after_a_restart() {
     let several = three(8).await;
     for user in 0..20 {
         several.write(user).await;
@@ -41,7 +41,7 @@ async fn a_killed_node_is_declared_dead_its_partitions_are_led_on_and_it_takes_i
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_whole_cluster_restarts_with_all_it_had() {
+async fn a_whole_cluster_restarts_without_data_loss() {
     let several = three(8).await;
     for user in 0..20 {
         several.write(user).await;
@@ -57,7 +57,7 @@ async fn a_whole_cluster_restarts_with_all_it_had() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_is_cut_off_says_that_it_is_and_is_back_after_the_cut() {
+async fn an_isolated_node_reports_its_isolation_and_recovers_when_the_network_heals() {
     let several = three(4).await;
     let quorum_contact = several.get(3).quorum_contact();
     support::until("it is confirmed", || quorum_contact.borrow().confirmed).await;
@@ -76,7 +76,7 @@ async fn a_node_that_is_cut_off_says_that_it_is_and_is_back_after_the_cut() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_placement_leader_that_reaches_one_other_gives_way_to_those_who_reach_one_another() {
+async fn a_placement_leader_that_reaches_only_one_peer_is_replaced_by_the_majority() {
     let several = TestCluster::new(4);
     tokio::join!(several.start(1), several.start(2), several.start(3), several.start(4), several.start(5));
     several.settled(5, 3, 0).await;
@@ -113,7 +113,7 @@ async fn a_placement_leader_that_reaches_one_other_gives_way_to_those_who_reach_
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_home_whose_clock_has_leapt_reads_by_no_lease_until_a_quorum_confirms_it() {
+async fn a_home_serves_no_lease_reads_after_a_clock_jump_until_a_quorum_confirms_it() {
     let several = three(1).await;
     let (home, _) = several.home(PartitionId(0)).unwrap();
     let home = several.running().into_iter().find(|cluster| cluster.identity().node == home).unwrap();
@@ -129,7 +129,7 @@ async fn a_home_whose_clock_has_leapt_reads_by_no_lease_until_a_quorum_confirms_
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_broken_link_makes_nobody_dead() {
+async fn one_broken_link_gets_no_node_declared_dead() {
     let several = three(4).await;
     let leader = several.get(1).placement_leader().unwrap();
     let others: Vec<_> = (1..=3).map(node).filter(|name| *name != leader).collect();

@@ -8,7 +8,7 @@ use crate::support::{
 use rollcall_cluster::StartError;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn three_nodes_form_lose_one_and_take_it_back() {
+async fn three_nodes_form_a_cluster_and_a_lost_node_rejoins() {
     let several = TestCluster::over_sockets(8);
     tokio::join!(several.start(1), several.start(2), several.start(3));
     several.settled(3, 3, 0).await;
@@ -28,7 +28,7 @@ async fn three_nodes_form_lose_one_and_take_it_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_whole_cluster_restarts_and_a_wrong_key_is_refused() {
+async fn a_whole_cluster_restarts_and_a_wrong_key_is_rejected() {
     let several = TestCluster::over_sockets(4);
     tokio::join!(several.start(1), several.start(2), several.start(3));
     several.settled(3, 3, 0).await;

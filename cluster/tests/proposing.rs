@@ -44,7 +44,7 @@ async fn commands_keep_the_order_they_were_proposed_in() {
 
 // Uses one thread, so that all fifty are proposed before the first response makes room.
 #[tokio::test]
-async fn more_writes_than_allowed_are_refused_at_once() {
+async fn writes_beyond_the_limit_are_rejected_immediately() {
     let bench = TestNode::new(1);
     let mut options = bench.options();
     options.writes_in_flight = 10;
@@ -63,7 +63,7 @@ async fn more_writes_than_allowed_are_refused_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_read_after_an_answer_sees_the_write() {
+async fn a_read_after_an_acknowledged_write_sees_it() {
     let bench = TestNode::new(2);
     let cluster = bench.start().await;
     for n in 0..50 {
@@ -78,7 +78,7 @@ async fn a_read_after_an_answer_sees_the_write() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_repeated_key_has_one_effect_also_after_a_restart() {
+async fn a_repeated_idempotency_key_takes_effect_once_even_after_a_restart() {
     let bench = TestNode::new(1);
     let cluster = bench.start().await;
     let keyed = |term| {

@@ -11,7 +11,7 @@ const CALLS: u64 = 200;
 const AT_ONCE: usize = 4;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_log_that_grew_is_cut_and_the_state_survives() {
+async fn a_grown_log_is_purged_and_the_state_survives() {
     let bench = TestNode::new(1);
     let cluster = bench.start().await;
     for first in (0..CALLS).step_by(AT_ONCE) {

@@ -28,7 +28,7 @@ async fn write(bench: &TestNode, cluster: &Cluster, at: UnixMs) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn time_is_put_right_though_nobody_writes_and_each_time_is_another_one() {
+async fn partition_time_is_corrected_without_writes_and_each_correction_is_recorded() {
     let (bench, ahead_ms) = (TestNode::new(1), Arc::new(AtomicU64::new(0)));
     let shown = Arc::clone(&ahead_ms);
     let wall_clock: WallClock = Arc::new(move || right_ms() + shown.load(Ordering::SeqCst));

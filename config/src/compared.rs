@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn the_order_of_a_list_is_no_difference() {
+    fn list_order_is_ignored_in_comparisons() {
         let with = |origins: &[&str]| {
             let mut settings = Settings::default();
             settings.http.allowed_origins = origins.iter().map(|origin| (*origin).to_owned()).collect();

@@ -247,7 +247,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_filter_names_levels() {
+    fn a_log_filter_must_name_valid_levels() {
         for good in [
             "info",
             "warn,openraft=error,rollcall=info",

@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_containers_are_told_of_services_is_known_whatever_follows_rollcall_in_their_name() {
+    fn injected_container_variables_are_recognized_for_any_rollcall_service_name() {
         for service in
             ["ROLLCALL", "ROLLCALL_PEERS", "ROLLCALL_HTTP", "ROLLCALL__TWO", "ROLLCALL_SERVICE", "ROLLCALL_7"]
         {
@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_and_their_misspellings_are_not() {
+    fn settings_and_their_misspellings_are_not_treated_as_injected() {
         for (name, value) in [
             ("ROLLCALL_PRESENCE_GRACE_MS", "5"),
             ("ROLLCALL_PRESENCE__GRACE_MS", "5"),

@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn quantities_have_the_unit_that_is_written() {
+    fn quantities_are_parsed_with_their_unit_suffix() {
         let of = |unit| Constraint::Integer { min: 0, max: u64::MAX, unit };
         for (text, unit, wanted) in [
             ("20s", "ms", Some(20_000)),
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn the_words_of_a_key_may_have_any_case() {
+    fn keywords_in_an_auth_key_are_case_insensitive() {
         let written =
             r#"keys = [{ kid = "A", algorithm = "hs256", file = "F", default = "yes", scopes = ["User", "x"] }]"#;
         let meaning =
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn words_may_have_any_case_and_lists_may_be_text() {
+    fn keywords_are_case_insensitive_and_lists_may_be_strings() {
         let visibility = Constraint::OneOf(&["contacts", "everyone"]);
         assert_eq!(normalize(&visibility, Value::from("Everyone ")).as_str(), Some("everyone"));
         assert_eq!(normalize(&visibility, Value::from("nobody")).as_str(), Some("nobody"));

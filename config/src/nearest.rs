@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_misspelt_setting_is_known_again() {
+    fn a_misspelled_setting_is_matched_to_the_nearest_name() {
         let file = Origin::File("f".into());
         let environment = Origin::Environment("v".into());
         for (given, meant) in [

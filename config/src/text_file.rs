@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_around_a_secret_or_a_line_of_pem_is_left_out() {
+    fn padding_around_a_secret_or_a_pem_line_is_stripped() {
         for text in ["k=1", "\"k=1\"\r\n", "“k=1”", "\u{feff}\"k=1\",,\n", " 'k=1' ; ", "\u{200b}k=1\u{200b}"] {
             assert_eq!(bare_secret(text.as_bytes()).as_deref(), Some("k=1"), "{text:?}");
         }
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn every_way_of_saving_a_text_gives_the_same_text() {
+    fn every_supported_file_encoding_decodes_to_the_same_text() {
         let text = "[node]\r\nname = \"é\"\n";
         let units: Vec<u16> = text.encode_utf16().collect();
         let little: Vec<u8> = units.iter().flat_map(|unit| unit.to_le_bytes()).collect();

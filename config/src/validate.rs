@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_names_both_values_and_the_rule() {
+    fn an_error_names_both_values_and_the_rule() {
         assert_eq!(
             rejection(|s| s.cluster.election_ms = 300),
             "cluster.election_ms (300) must be at least 3 × cluster.heartbeat_ms (200)"
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_joins_says_where_it_can_be_dialled() {
+    fn a_joining_node_must_advertise_a_dialable_address() {
         let join = |s: &mut Settings| {
             s.peer.listen = "0.0.0.0:7701".into();
             s.cluster.join = vec!["10.0.0.1:7701".into()];
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn a_webhook_has_a_name_of_its_own_an_address_and_a_secret() {
+    fn a_webhook_needs_a_unique_name_a_url_and_a_secret() {
         let hook = |name: &str, url: &str| Webhook {
             name: name.into(),
             url: url.into(),
@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_out_of_bounds_is_named_with_its_bound() {
+    fn an_out_of_range_value_is_reported_with_its_limit() {
         assert_eq!(rejection(|s| s.cluster.partitions = 1_025), "cluster.partitions (1025) must be 1 to 1024");
         assert_eq!(rejection(|s| s.cluster.partitions = 0), "cluster.partitions (0) must be 1 to 1024");
         assert_eq!(rejection(|s| s.cluster.replication = 2), "cluster.replication (2) must be 1 or 3 or 5");
@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn every_broken_rule_is_named_at_once() {
+    fn all_violated_rules_are_reported_together() {
         let rejection = rejection(|s| {
             s.limits.sessions = 0;
             s.cluster.replication = 4;
@@ -359,14 +359,14 @@ mod tests {
     }
 
     #[test]
-    fn the_files_of_a_certificate_come_together() {
+    fn certificate_files_must_be_set_together() {
         let alone = rejection(|s| s.http.certificate = Some("c.pem".into()));
         assert_eq!(alone, "http.certificate (\"c.pem\"), http.private_key (none) must be set together or not at all");
         assert!(rejection(|s| s.peer.private_key = Some("k".into())).contains("peer.authorities (none)"));
     }
 
     #[test]
-    fn keys_have_one_name_each_and_one_default_at_most() {
+    fn key_ids_are_unique_and_at_most_one_key_is_the_default() {
         let key = |kid: &str, default| AuthKey { default, ..AuthKey::new(kid, Algorithm::HS256, "k") };
         assert!(rejection(|s| s.auth.keys = vec![key("a", false), key("a", false)]).contains("must be unique"));
         assert!(rejection(|s| s.auth.keys = vec![key("a", true), key("b", true)]).contains("\"a\" and \"b\""));

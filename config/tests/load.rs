@@ -31,14 +31,14 @@ fn from_environment(pairs: &[(&str, &str)]) -> Result<Loaded, LoadError> {
 }
 
 #[test]
-fn nothing_given_is_all_defaults() {
+fn an_empty_configuration_yields_the_defaults() {
     let loaded = load(None, variables(&[("PATH", "/bin"), ("HOME", "/")]), []).unwrap();
     assert_eq!(loaded.settings, Settings::default());
     assert!(loaded.effective.iter().all(|e| e.origin == Origin::Default));
 }
 
 #[test]
-fn file_environment_and_options_win_in_this_order() {
+fn options_override_the_environment_which_overrides_the_file() {
     let file = file(
         "[presence]\ngrace_ms = 1\nflush_ms = 1\nping_interval_ms = 60\nvisibility = 'everyone'\n[node]\nname = 'file'\n",
     );
@@ -56,7 +56,7 @@ fn file_environment_and_options_win_in_this_order() {
 }
 
 #[test]
-fn a_text_that_looks_like_a_number_stays_a_text() {
+fn a_string_that_looks_like_a_number_stays_a_string() {
     let loaded = from_environment(&[("ROLLCALL_NODE__NAME", "77"), ("ROLLCALL_AUTH__ISSUER", "true")]).unwrap();
     assert_eq!(loaded.settings.node.name, "77");
     assert_eq!(loaded.settings.auth.issuer.as_deref(), Some("true"));
@@ -106,7 +106,7 @@ fn a_provider_needs_an_issuer_and_an_audience() {
 }
 
 #[test]
-fn an_empty_variable_takes_an_optional_setting_back() {
+fn an_empty_variable_unsets_an_optional_setting() {
     let file = file("[auth]\nissuer = 'somebody'\n");
     let loaded = load(Some(&file.path), variables(&[("ROLLCALL_AUTH__ISSUER", "")]), []).unwrap();
     assert_eq!(loaded.settings.auth.issuer, None);
@@ -114,13 +114,13 @@ fn an_empty_variable_takes_an_optional_setting_back() {
 }
 
 #[test]
-fn client_variables_are_no_settings() {
+fn client_variables_are_not_settings() {
     let loaded = from_environment(&[("ROLLCALL_URL", "http://x"), ("ROLLCALL_TOKEN", "t")]).unwrap();
     assert_eq!(loaded.settings, Settings::default());
 }
 
 #[test]
-fn what_kubernetes_tells_of_services_is_no_setting() {
+fn kubernetes_service_variables_are_not_settings() {
     let injected = [
         ("ROLLCALL_SERVICE_HOST", "10.96.0.12"),
         ("ROLLCALL_SERVICE_PORT_HTTP", "7700"),
@@ -131,7 +131,7 @@ fn what_kubernetes_tells_of_services_is_no_setting() {
 }
 
 #[test]
-fn an_unknown_key_is_refused_with_the_nearest_one() {
+fn an_unknown_key_is_rejected_with_the_nearest_match() {
     for (name, meant) in [
         ("ROLLCALL_PRESENCE_GRACE_MS", "ROLLCALL_PRESENCE__GRACE_MS"),
         ("ROLLCALL_PRESENCE__GRACEMS", "ROLLCALL_PRESENCE__GRACE_MS"),
@@ -145,7 +145,7 @@ fn an_unknown_key_is_refused_with_the_nearest_one() {
 }
 
 #[test]
-fn an_unknown_key_is_named_with_its_place() {
+fn an_unknown_key_is_reported_with_its_source() {
     let bad = file("[presence]\ngrace = 5\n");
     let rejection = load(Some(&bad.path), [], []).unwrap_err().to_string();
     assert!(
@@ -170,7 +170,7 @@ fn an_unknown_key_is_named_with_its_place() {
 }
 
 #[test]
-fn a_value_of_another_type_is_named_with_its_place() {
+fn a_value_of_the_wrong_type_is_reported_with_its_source() {
     for (name, value) in [
         ("ROLLCALL_PRESENCE__GRACE_MS", "soon"),
         ("ROLLCALL_PRESENCE__GRACE_MS", "-1"),
@@ -191,7 +191,7 @@ fn a_value_of_another_type_is_named_with_its_place() {
 }
 
 #[test]
-fn values_are_taken_for_what_they_mean_in_a_file_and_in_the_environment() {
+fn values_are_parsed_leniently_in_a_file_and_in_the_environment() {
     let text = "\u{feff}[presence]\r\ngrace_ms = \"20s\"\r\nvisibility = 'Everyone'\r\n[limits]\r\nstore_cache_bytes = '64MB'\r\n\
                 [cluster]\r\npartitions = '8'\r\njoin = 'a:1, b:2'\r\n";
     let variables = variables(&[("ROLLCALL_PRESENCE__SESSION_TTL_MS", "5m"), ("ROLLCALL_LOG__FORMAT", "JSON")]);
@@ -203,7 +203,7 @@ fn values_are_taken_for_what_they_mean_in_a_file_and_in_the_environment() {
 }
 
 #[test]
-fn all_that_is_wrong_is_said_at_once() {
+fn all_errors_are_reported_together() {
     let text = "[presence]\ngrace = 5\nsession_ttl_ms = 'soon'\n[htpp]\nlisten = 'x'\n[cluster]\nreplication = 2\n\
         [log]\nformat = 'xml'\n[limits]\nrooms = 16.5\n";
     let rejection =
@@ -225,7 +225,7 @@ fn all_that_is_wrong_is_said_at_once() {
 }
 
 #[test]
-fn a_file_that_is_no_text_says_how_to_save_it() {
+fn the_error_for_a_non_text_file_explains_how_to_save_it() {
     let file = file("");
     fs::write(&file.path, b"[node]\nname = \"caf\xE9\"\n").unwrap();
     let rejection = load(Some(&file.path), [], []).unwrap_err().to_string();
@@ -233,7 +233,7 @@ fn a_file_that_is_no_text_says_how_to_save_it() {
 }
 
 #[test]
-fn a_broken_rule_says_where_the_values_come_from() {
+fn a_violated_rule_is_reported_with_the_sources_of_its_values() {
     let rejection = from_environment(&[("ROLLCALL_CLUSTER__ELECTION_MS", "300")]).unwrap_err().to_string();
     assert_eq!(
         rejection,
@@ -243,7 +243,7 @@ fn a_broken_rule_says_where_the_values_come_from() {
 }
 
 #[test]
-fn a_file_that_is_missing_or_no_toml_is_refused() {
+fn a_missing_file_or_invalid_toml_is_rejected() {
     let missing = PathBuf::from("there-is-no-such-file.toml");
     assert!(matches!(load(Some(&missing), [], []), Err(LoadError::Unreadable { .. })));
     let rejection = load(Some(&file("[presence\n").path), [], []).unwrap_err().to_string();
@@ -251,7 +251,7 @@ fn a_file_that_is_missing_or_no_toml_is_refused() {
 }
 
 #[test]
-fn text_without_quotes_is_refused_with_what_to_write() {
+fn an_unquoted_string_is_rejected_with_a_suggested_fix() {
     for (line, wanted) in [
         ("flush_ms = 20s # soon", "strings must be quoted: flush_ms = \"20s\""),
         ("visibility = everyone", "strings must be quoted: visibility = \"everyone\""),
@@ -265,7 +265,7 @@ fn text_without_quotes_is_refused_with_what_to_write() {
 }
 
 #[test]
-fn old_line_ends_and_spaces_that_do_not_break_are_taken_for_plain_ones() {
+fn legacy_line_endings_and_non_breaking_spaces_are_normalized() {
     let file = file("[presence]\rflush_ms\u{a0}= 7\r[node]\rname = 'n1'\u{a0}\r[auth]\rissuer = 'a\u{a0}b'\r");
     let settings = load(Some(&file.path), [], []).unwrap().settings;
     assert_eq!((settings.presence.flush_ms, settings.node.name.as_str()), (7, "n1"));
@@ -289,7 +289,7 @@ fn a_default_heartbeat_follows_a_shorter_ttl() {
 }
 
 #[test]
-fn a_raised_limit_raises_those_that_came_out_of_it() {
+fn raising_a_limit_raises_the_defaults_derived_from_it() {
     let raised = [
         ("ROLLCALL_LIMITS__USER_REQUESTS_PER_S", "50000"),
         ("ROLLCALL_LIMITS__USER_REQUESTS_BURST", "60000"),
@@ -311,7 +311,7 @@ fn a_raised_limit_raises_those_that_came_out_of_it() {
 }
 
 #[test]
-fn certificates_of_peers_come_together_or_not_at_all() {
+fn peer_certificate_settings_must_be_set_together_or_not_at_all() {
     let rejection = from_environment(&[("ROLLCALL_PEER__CERTIFICATE", "peer.pem")]).unwrap_err().to_string();
     let rule = "peer.certificate (\"peer.pem\"), peer.private_key (none), peer.authorities (none) must be set together";
     assert!(rejection.starts_with(rule), "{rejection}");

@@ -12,7 +12,7 @@ fn in_repository(path: &str) -> String {
 }
 
 #[test]
-fn the_reference_page_is_what_the_declarations_say() {
+fn the_reference_page_matches_the_declarations() {
     assert!(
         in_repository("../docs/reference/settings.md") == reference::page(),
         "docs/reference/settings.md is old; {AGAIN}"
@@ -20,7 +20,7 @@ fn the_reference_page_is_what_the_declarations_say() {
 }
 
 #[test]
-fn the_example_file_is_what_the_declarations_say() {
+fn the_example_file_matches_the_declarations() {
     assert!(in_repository("rollcall.example.toml") == reference::example(), "the example file is old; {AGAIN}");
 }
 
@@ -31,7 +31,7 @@ fn the_example_file_loads_as_the_defaults() {
 }
 
 #[test]
-fn what_the_example_file_comments_out_loads_too() {
+fn the_commented_out_settings_of_the_example_file_also_load() {
     let dir = tempfile::TempDir::new().unwrap();
     let path = dir.path().join("rollcall.toml");
     let is_setting = |line: &str| line.starts_with('[') || line.split(' ').nth(1) == Some("=");
@@ -47,7 +47,7 @@ fn what_the_example_file_comments_out_loads_too() {
 }
 
 #[test]
-fn every_setting_stands_in_page_and_example() {
+fn every_setting_appears_in_the_reference_page_and_the_example_file() {
     let (page, example) = (in_repository("../docs/reference/settings.md"), in_repository("rollcall.example.toml"));
     for row in table() {
         let default = reference::default_of(row);

@@ -56,7 +56,7 @@ async fn with_history() -> SingleHome {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn pages_end_where_history_is_too_old() {
+async fn history_pages_omit_expired_entries() {
     let single_home = with_history().await;
     assert_eq!(page(&single_home, None, 100).await, [8, 7, 6, 5, 4, 3, 2, 1, 0]);
     single_home.advance(AGE_MS / 2);
@@ -68,7 +68,7 @@ async fn pages_end_where_history_is_too_old() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_too_old_is_dropped_of_users_who_do_nothing_more_and_nothing_else_is() {
+async fn the_sweep_drops_only_the_expired_history_of_inactive_users() {
     let single_home = with_history().await;
     single_home.advance(AGE_MS / 2);
     let sweeping = tokio::spawn(drop_expired(vec![single_home.home.clone()]));
@@ -89,7 +89,7 @@ async fn until(what: &str, condition: impl Fn() -> bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_too_old_by_a_clock_that_nobody_confirms() {
+async fn no_history_expires_while_the_clock_is_unconfirmed() {
     let single_home = with_history().await;
     let hands = single_home.hands.clone();
     hands.is_unsure.store(true, Ordering::Relaxed);
@@ -104,7 +104,7 @@ async fn nothing_is_too_old_by_a_clock_that_nobody_confirms() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_ahead_comes_back_and_is_forgotten_though_nobody_writes() {
+async fn the_sweep_corrects_future_timestamps_without_any_client_write() {
     let single_home = SingleHome::start_with_one_clock(rules()).await;
     let partition = single_home.cluster.partition(PartitionId(0));
     let ahead_until = || partition.read(|view| view.ahead_until()).unwrap();
@@ -123,7 +123,7 @@ async fn what_was_ahead_comes_back_and_is_forgotten_though_nobody_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_key_and_the_mark_of_a_deletion_do_not_outlive_their_time() {
+async fn the_idempotency_key_and_the_mark_of_a_deletion_are_dropped_when_they_expire() {
     let single_home = with_history().await;
     let key = Some(RequestKey { key: "a-key".into(), digest: [1; 32] });
     single_home.home.serve(HomeRequest::Write { user: alice(), intent: Intent::DeleteUser, key }).await.unwrap();

@@ -32,7 +32,7 @@ async fn online() -> SingleHome {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_that_is_not_heard_again_holds_up_a_new_home_for_less_than_a_minute() {
+async fn a_silent_client_stalls_alive_until_on_a_new_home_for_less_than_a_minute() {
     let mut single_home = online().await;
     let group = single_home.cluster.partition(PartitionId(0)).clone();
     single_home.take_over(group, |_| ()).await;
@@ -51,7 +51,7 @@ async fn a_client_that_is_not_heard_again_holds_up_a_new_home_for_less_than_a_mi
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn replicas_know_that_a_partition_is_alive_although_nobody_is_heard_for_long() {
+async fn replicas_learn_that_a_partition_is_alive_even_without_recent_heartbeats() {
     let mut single_home = online().await;
     let home = single_home.home.clone();
     assert_eq!(home.last_seen(false).await.concat().len(), 1);
@@ -76,7 +76,7 @@ async fn a_machine_that_starts_in_1970_still_knows_until_when_its_users_were_onl
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_session_that_ends_while_a_home_takes_over_is_not_waited_for() {
+async fn a_new_home_does_not_wait_for_a_session_that_ends_during_the_takeover() {
     let mut single_home = online().await;
     let inner = single_home.cluster.partition(PartitionId(0)).clone();
     let group = ObservedGroup::new(inner);

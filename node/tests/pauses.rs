@@ -11,7 +11,7 @@ use rollcall_presence::{Intent, ManualStatus, Meta, Status, UserId, Visibility, 
 const PAUSE_MS: u64 = 60_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_status_expires_at_its_time_although_the_process_stood_still_and_no_session_does() {
+async fn a_process_pause_counts_toward_status_expiry_but_not_session_expiry() {
     let rules = HomeConfig {
         visibility: Some(Visibility::Everyone),
         session_ttl_ms: PAUSE_MS / 2,

@@ -161,7 +161,7 @@ impl Stage {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_session_that_opened_without_anybody_knowing_ends_after_its_grace() {
+async fn a_session_opened_with_an_unknown_outcome_ends_after_its_grace_period() {
     let stage = Stage::new().await;
     stage.connect_into_the_unknown(None).await;
     // The history shows that the session opened, and that it ended.
@@ -177,7 +177,7 @@ async fn a_session_that_opened_without_anybody_knowing_ends_after_its_grace() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_resume_that_nobody_knows_of_takes_nothing_from_the_one_that_came_after() {
+async fn a_resume_with_an_unknown_outcome_does_not_affect_a_later_resume() {
     let stage = Stage::new().await;
     let (welcome, first) = stage.connect(None).await.unwrap();
     stage.connect_into_the_unknown(welcome.resume.clone()).await;
@@ -195,7 +195,7 @@ async fn a_resume_that_nobody_knows_of_takes_nothing_from_the_one_that_came_afte
 
 /// No client uses this session, so without a timer it would stay forever.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_session_over_http_that_opened_after_its_client_had_given_up_ends_after_its_time() {
+async fn an_http_session_opened_after_its_client_gave_up_ends_after_its_ttl() {
     let stage = Stage::new().await;
     let intent = Intent::OpenSession {
         session: SessionId::new("late").unwrap(),

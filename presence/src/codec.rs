@@ -130,7 +130,7 @@ mod tests {
     const WIDE: Option<[u64; 32]> = None;
 
     #[test]
-    fn few_bytes_cannot_claim_much_memory() {
+    fn a_short_input_cannot_cause_a_large_allocation() {
         let listed = |count: usize| decode::<Vec<Option<[u64; 32]>>>(&encode(&vec![WIDE; count]));
         assert_eq!(listed(900).map(|list| list.len()), Ok(900));
         assert_eq!(listed(1_000), Err(CodecError::Malformed), "over 256 KiB of a thousand bytes");

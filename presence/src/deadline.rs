@@ -104,7 +104,7 @@ mod tests {
     use alloc::vec;
 
     #[test]
-    fn what_is_due_comes_in_order_of_time() {
+    fn due_deadlines_are_returned_in_time_order() {
         let mut deadlines = Deadlines::new(0, 100);
         deadlines.set("b", 200);
         deadlines.set("a", 150);
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn time_that_stands_still_moves_what_was_set_before_and_not_what_is_set_meanwhile() {
+    fn a_pause_postpones_existing_deadlines_but_not_those_set_during_it() {
         let mut deadlines = Deadlines::new(0, 100);
         deadlines.set("before", 500);
         for now in 1..=100 {
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_than_asked_for_come_at_once() {
+    fn a_tick_returns_no_more_deadlines_than_requested() {
         let mut deadlines = Deadlines::new(0, 100);
         for key in 0..10 {
             deadlines.set(key, 50);

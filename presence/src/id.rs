@@ -297,7 +297,7 @@ mod tests {
     use alloc::string::ToString;
 
     #[test]
-    fn user_id_takes_what_the_contract_allows() {
+    fn user_id_accepts_the_values_that_the_contract_allows() {
         for good in ["a", "A.b_c~d:e@f+g-h", "auth0|5f7c8e", "YW5hIGI=", "|", "=", "Me", "...", &"x".repeat(128)] {
             assert!(UserId::new(good).is_ok(), "{good}");
         }
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_room_is_anything_that_a_path_can_name() {
+    fn a_room_id_is_any_name_that_fits_in_a_url_path() {
         for good in ["chat-42", "doc:7", "a|b=c", "me", &"x".repeat(128)] {
             assert!(RoomId::new(good).is_ok(), "{good}");
         }

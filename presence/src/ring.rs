@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn users_keep_their_partition_for_ever() {
+    fn the_partition_of_a_user_never_changes() {
         let at = |u: &str| partition_of(&UserId::new(u).unwrap(), 32).0;
         assert_eq!([at("alice"), at("bob"), at("carol"), at("dave")], GOLDEN, "changing the hash loses every user");
     }
@@ -168,7 +168,7 @@ mod tests {
     const PARTITIONS: u16 = 1_024;
 
     #[test]
-    fn nodes_share_partitions_and_replicas_within_a_fifth() {
+    fn partitions_and_replicas_are_balanced_within_20_percent() {
         for n in [3, 4, 5] {
             let (first, all) = (imbalance_percent(n, 1), imbalance_percent(n, 3));
             assert!(first.max(all) <= 20, "{n} nodes: {first} % of partitions, {all} % of replicas");

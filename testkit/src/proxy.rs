@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_direction_is_cut_and_held_and_the_other_goes_on() {
+    async fn a_one_way_cut_buffers_one_direction_and_passes_the_other() {
         let links = Links::default();
         let (mut near, mut far, _listener) = pair(&links).await;
         passes(&mut near, &mut far).await;
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_direction_from_the_dialled_node_is_another_one() {
+    async fn the_direction_from_the_dialed_node_is_cut_independently() {
         let links = Links::default();
         let (mut near, mut far, _listener) = pair(&links).await;
         links.cut_one_way("b", "a", Cut::Silent);
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_broken_link_loses_bytes_and_ends_and_refuses_new_connections() {
+    async fn a_broken_link_drops_bytes_and_closes_existing_and_new_connections() {
         let links = Links::default();
         let (mut near, mut far, listener) = pair(&links).await;
         links.cut("a", "b", Cut::Broken);
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_silent_cut_takes_a_new_connection_and_lets_it_through_when_it_heals() {
+    async fn a_silent_cut_accepts_a_new_connection_and_forwards_it_after_healing() {
         let links = Links::default();
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address").to_string();

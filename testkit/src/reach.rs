@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn a_majority_that_reaches_one_another_is_found_also_where_one_of_it_is_held_by_another() {
+    fn a_mutually_reachable_majority_is_found_despite_partial_connectivity() {
         let reach = cut();
         assert_eq!((reach.largest(&[1, 2, 3, 4, 5]), reach.leads_placement()), (3, true));
         assert!(reach.serves(&[1, 2, 5]) && reach.serves(&[2, 3, 5]) && !reach.serves(&[1, 3, 5]));
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn at_least_two_links_are_cut_and_a_third_is_left() {
+    fn at_least_two_links_and_at_most_two_thirds_are_cut() {
         for nodes in 3..=7 {
             let nodes: Vec<u64> = (1..=nodes).collect();
             let all = nodes.len() * (nodes.len() - 1) / 2;

@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_somebody_notices_of_a_disturbed_cluster_is_a_fault() {
+    fn any_client_visible_anomaly_is_reported_as_a_fault() {
         assert_eq!(faults(|_| ()), [] as [&str; 0]);
         assert_eq!(faults(|r| r.foreign.push("500".into())), ["responses conform to the API"]);
         assert_eq!(faults(|r| r.history.quiet_at = None), ["the load proves something"]);
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_while_a_node_is_away_is_timed() {
+    fn client_wait_times_during_a_node_outage_are_measured() {
         let mut history = holding();
         history.ops = vec![
             write(1, 1_000, RequestOutcome::Ok, Some(2), "n1"),

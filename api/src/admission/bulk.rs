@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_limit_counts_work_and_canceled_calls_leave_nothing() {
+    async fn the_limit_counts_work_and_canceled_calls_leave_no_state() {
         let queue = BulkQueue::new(1_000);
         for (work, running) in [(50, 20), (500, 2), (5_000, 1), (Work::read(1).0, 25)] {
             let mut job = Box::pin(join_all((0..25).map(|_| call(&queue, "job", work, pending()))));

@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn one_users_requests_are_refused_beyond_the_burst_and_nobody_elses() {
+    fn requests_beyond_the_burst_are_rejected_for_that_user_only() {
         let rates = RateLimits::new(&slow());
         let (alice, bob, service) = (identity("alice", false), identity("bob", false), identity("alice", true));
         let rejected = (0..5).filter(|_| rates.user(&alice, Cost::ids(0)).is_err()).count();
@@ -385,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_are_charged_and_not_requests_alone() {
+    fn user_ids_are_charged_as_well_as_requests() {
         let rates = RateLimits::new(&slow());
         let alice = identity("alice", false);
         assert!(rates.user(&alice, Cost::ids(8)).is_ok());
@@ -408,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn following_contacts_costs_as_many_ids_as_there_are() {
+    fn following_contacts_is_charged_one_id_per_contact() {
         let limits = Limits { user_ids_per_s: 1, user_ids_burst: 1_000, ..Limits::default() };
         let (rates, alice) = (RateLimits::new(&limits), identity("alice", false));
         let open = |who: &Identity| rates.user(who, Cost { contacts: true, ..Cost::default() });
@@ -425,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn users_named_in_answers_use_up_the_ids_of_the_next_requests() {
+    fn users_returned_in_responses_are_charged_to_the_id_quota() {
         let limits = Limits { user_ids_per_s: 1, user_ids_burst: 1_000, ..Limits::default() };
         let (rates, alice) = (RateLimits::new(&limits), identity("alice", false));
         for _ in 0..2 {
@@ -437,7 +437,7 @@ mod tests {
     }
 
     #[test]
-    fn an_owner_of_many_ipv6_addresses_has_one_bucket() {
+    fn ipv6_addresses_with_the_same_prefix_share_one_bucket() {
         let rates = RateLimits::new(&slow());
         let of = |text: &str| text.parse::<IpAddr>().unwrap();
         assert!(rates.charge_rejection(of("2001:db8::1")).is_ok() && rates.charge_rejection(of("2001:db8::2")).is_ok());

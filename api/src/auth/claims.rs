@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_names_the_claim_and_what_is_wrong_with_it() {
+    fn a_rejection_names_the_claim_and_the_reason() {
         let strict = ClaimRules {
             issuer: Some("id.example".into()),
             audience: Some("rollcall".into()),
@@ -364,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn half_a_character_is_refused_only_in_a_claim_that_is_checked() {
+    fn a_lone_surrogate_is_rejected_only_in_a_validated_claim() {
         let with = |claims: &str| format!(r#"{{"sub":"alice","exp":{EXP},{claims}}}"#);
         for ignored in [
             r#""name":"Ana \ud83d""#,
@@ -388,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn an_audience_that_nobody_configured_is_refused_where_that_is_wished() {
+    fn an_unconfigured_audience_is_rejected_only_if_the_option_is_set() {
         let rejecting = ClaimRules { refuse_unconfigured_audience: true, ..ClaimRules::default() };
         for aud in [json!("billing"), json!(["rollcall"]), json!([])] {
             assert!(validated(&ClaimRules::default(), json!({ "aud": aud })).is_ok());
@@ -401,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_good_for_the_whole_last_second_of_its_leeway() {
+    fn a_token_is_valid_through_the_last_second_of_its_leeway() {
         let good = |exp: Value| validated(&ClaimRules::default(), json!({ "exp": exp }));
         let second = NOW / 1_000;
         assert_eq!(good(json!(second - 10)), Ok(NOW + 1_000));

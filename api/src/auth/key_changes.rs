@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_change_before_the_first_look_is_not_missed() {
+    async fn a_change_before_the_first_poll_is_not_missed() {
         let changes = Arc::new(KeyChanges::default());
         let mut listener = changes.subscribe();
         changes.notify();

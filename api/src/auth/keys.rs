@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_loaded_names_the_key_and_the_reason() {
+    fn a_load_error_names_the_key_and_the_reason() {
         let dir = tempfile::tempdir().unwrap();
         let (long, short) = (dir.path().join("long"), dir.path().join("short"));
         std::fs::write(&long, [b'k'; 32]).unwrap();
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn an_identity_is_trusted_as_long_as_its_key_is_the_same_and_grants_as_much() {
+    fn an_identity_stays_trusted_while_its_key_is_unchanged_and_grants_its_scopes() {
         let dir = tempfile::tempdir().unwrap();
         let (file, other) = (dir.path().join("k"), dir.path().join("o"));
         std::fs::write(&file, [b'k'; 32]).unwrap();
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn a_public_key_is_no_secret() {
+    fn a_public_key_is_rejected_as_an_hmac_secret() {
         for kind in ["PUBLIC KEY", "RSA PUBLIC KEY", "CERTIFICATE"] {
             let pem = format!("-----BEGIN {kind}-----\n{}\n-----END {kind}-----\n", "A".repeat(64));
             let rejected = Keys::load(&Auth::default(), Some(pem.as_bytes())).map(drop);
@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_counts_with_and_without_what_an_editor_put_around_it() {
+    fn a_secret_verifies_with_and_without_a_bom_and_surrounding_whitespace() {
         let secret = "k".repeat(HMAC_MIN_BYTES);
         let user = rollcall_presence::UserId::new("alice").unwrap();
         let now = crate::base::clock::now_ms();

@@ -139,7 +139,7 @@ async fn a_failed_fetch_is_retried_and_keeps_the_last_good_set() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_key_that_leaves_the_set_outlives_no_cache() {
+async fn a_key_removed_from_the_set_is_no_longer_trusted_despite_caching() {
     let (keys, provider) = start(Some(vec![1, 2]), "");
     let (leaving, staying) = (token(1), token(2));
     let identities = (keys.verify_or_fetch(&leaving).await.unwrap(), keys.verify(&staying).unwrap());

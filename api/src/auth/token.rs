@@ -418,7 +418,7 @@ mod tests {
     use rollcall_config::Auth;
 
     #[test]
-    fn half_a_character_in_a_signed_token_is_no_guess_at_a_signature() {
+    fn a_lone_surrogate_in_a_signed_token_is_a_claim_error_not_a_signature_error() {
         let secret = [b'k'; HMAC_MIN_BYTES];
         let keys = Keys::load(&Auth::default(), Some(&secret)).unwrap();
         let verified = |claims: &str| {
@@ -462,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn scopes_are_granted_as_far_as_the_key_goes() {
+    fn granted_scopes_are_limited_to_those_the_key_allows() {
         let granted = |requested: &str, grants| granted(&Vec::from_iter(requested.split(' ')), grants);
         let scopes = |user, service, admin| GrantedScopes { user, service, admin, monitor: admin };
         let (user, service, admin) = (&[Scope::User][..], &[Scope::Service][..], &[Scope::Admin][..]);

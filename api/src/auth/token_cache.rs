@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn a_remembered_token_is_no_longer_true_once_it_expires() {
+    fn a_cached_token_is_invalid_once_it_expires() {
         let verified = TokenCache::default();
         verified.remember("t", &identity(10));
         assert!(verified.look_up("t", 9).is_some());
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_used_stays_and_the_number_is_bounded() {
+    fn recently_used_tokens_stay_cached_and_the_cache_size_is_limited() {
         let verified = TokenCache::default();
         for n in 0..TOKENS_MAX * 2 {
             verified.remember(&n.to_string(), &identity(10));
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_token_is_not_remembered() {
+    fn a_long_token_is_not_cached() {
         let verified = TokenCache::default();
         let long = "t".repeat(TOKEN_MAX_BYTES + 1);
         verified.remember(&long, &identity(10));

@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn commit_percentiles_are_right_to_a_tenth() {
+    fn commit_percentiles_are_accurate_to_a_tenth() {
         let histogram = LatencyHistogram::for_commits();
         (1..=1_000).for_each(|ms| histogram.record(Duration::from_millis(ms)));
         let counts = histogram.counts().since(&LatencyCounts::default());

@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_flood_of_refusals_is_a_few_lines() {
+    fn a_flood_of_rejections_logs_only_a_few_lines() {
         let log = RejectionLog::default();
         let mut lines = 0;
         for _ in 0..10_000 {

@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_sent_but_not_read_is_not_known() {
+    fn events_after_the_last_event_id_do_not_count_as_received() {
         let streams = Streams::default();
         let sent = streams.begin(7, viewer("alice"), KnownPresences::default());
         sent.lock().presences(1, &[presence("b", 5), presence("c", 6), presence("d", 7)]);
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_told_that_something_is_stale_is_told_once_it_is_not() {
+    fn a_presence_sent_as_stale_is_sent_again_once_it_is_fresh() {
         let streams = Streams::default();
         let of = |version, stale| EncodedPresence { user: user("b"), version, stale, json: "{}".into() };
         let sent = streams.begin(7, viewer("alice"), KnownPresences::default());
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_foreign_or_unknown_id_knows_nothing() {
+    fn an_unknown_or_another_users_event_id_resumes_with_no_known_presences() {
         let streams = Streams::default();
         streams.begin(7, viewer("alice"), KnownPresences::default()).lock().presences(1, &[presence("b", 5)]);
         for (who, stream) in [("bob", 7), ("alice", 8)] {
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn ended_streams_that_told_nothing_are_bounded_too() {
+    async fn ended_streams_that_sent_nothing_also_count_toward_the_limit() {
         let streams = Streams::default();
         for n in 0..USERS_MAX as u64 + 100 {
             streams.begin(n, viewer("alice"), KnownPresences::default());
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn ended_streams_are_forgotten_in_time_and_number() {
+    async fn ended_streams_are_evicted_by_age_and_by_count() {
         let streams = Streams::default();
         for n in 0..4 {
             let many: Vec<_> = (0..100_000).map(|u| presence(&u.to_string(), 1)).collect();

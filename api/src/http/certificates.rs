@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_file_is_named_with_its_setting() {
+    fn an_error_names_the_bad_file_and_its_setting() {
         let dir = tempfile::tempdir().unwrap();
         let (good, other) = (files(dir.path(), "a.example"), files(dir.path(), "b.example"));
         let says = |files: CertificateFiles| Certificates::load(&files).unwrap_err().to_string();

@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_trusted_proxy_is_believed_and_only_its_last_foreign_hop() {
+    fn only_a_trusted_proxy_may_forward_an_address_and_the_last_untrusted_hop_is_used() {
         assert_eq!(client("192.0.2.9", &["198.51.100.1"]), "192.0.2.9");
         assert_eq!(client("10.0.0.1", &[]), "10.0.0.1");
         assert_eq!(client("10.0.0.1", &["198.51.100.1"]), "198.51.100.1");
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_of_ipv4_may_be_written_as_one_of_ipv6() {
+    fn an_ipv4_network_may_be_written_in_ipv6_notation() {
         for network in ["::ffff:10.0.0.0/104", "::ffff:0:0/96", "::ffff:10.0.0.1/128", "::ffff:a00:1", "::/0"] {
             for peer in ["10.0.0.1", "::ffff:10.0.0.1"] {
                 assert_eq!(client_behind(&[network], peer, &["198.51.100.1, 10.0.0.1"]), "198.51.100.1", "{network}");

@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_socket_is_taken_from_this_host_and_from_allowed_origins_only() {
+    fn a_websocket_is_accepted_only_from_the_same_host_or_an_allowed_origin() {
         let cors = Cors::new(&["https://app.example".into()]);
         assert!(cors.allows_socket(&HeaderMap::new()));
         assert!(cors.allows_socket(&from("https://app.example")));

@@ -32,7 +32,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_and_commas_mean_the_same() {
+    fn repeated_header_lines_and_comma_separated_values_are_equivalent() {
         const SAME: [&[&[u8]]; 3] =
             [&[b"keep-alive, Upgrade"], &[b"keep-alive", b"Upgrade"], &[b"", b" keep-alive ,,", b",Upgrade"]];
         for same in SAME {
@@ -44,7 +44,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_hides_nothing_beside_it() {
+    fn an_unreadable_member_does_not_hide_the_other_members() {
         let headers = lines(&[b"\xff, close", b"\xfe"]);
         assert!(members(&headers, &CONNECTION).eq([UNREADABLE, "close", UNREADABLE]));
     }

@@ -43,7 +43,7 @@ mod tests {
     use http::HeaderValue;
 
     #[test]
-    fn the_digest_tells_method_path_and_body_apart() {
+    fn the_digest_distinguishes_method_path_and_body() {
         let all = [
             digest(&Method::PUT, "/a", b"b"),
             digest(&Method::POST, "/a", b"b"),
@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_outside_the_bounds_is_refused() {
+    fn a_key_outside_the_limits_is_rejected() {
         for bad in ["", "a b", &"k".repeat(65)] {
             let headers = HeaderMap::from_iter([(IDEMPOTENCY_KEY, HeaderValue::from_str(bad).unwrap())]);
             assert!(key_of(&headers, &Method::PUT, "/", b"").is_err(), "{bad}");

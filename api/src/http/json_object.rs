@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_was_not_taken_or_comes_twice_is_refused() {
+    fn an_unknown_or_duplicate_member_is_rejected() {
         assert!(members(r#"{"a":1}"#).finish().unwrap_err().detail.starts_with("a:"));
         assert!(ObjectMembers::parse(br#"{"a":1,"a":2}"#, "body").unwrap_err().detail.contains("duplicate field"));
         assert!(ObjectMembers::parse(br#"{"a":1,"\u0061":2}"#, "body").is_err());
@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_that_was_cut_through_a_character_is_called_so() {
+    fn a_truncated_character_is_reported_as_such() {
         for cut in [r#""\ud83d""#, r#""ab\ud83d cd""#, r#""\ude00""#, r#""\ud83d\u0041""#, r#""\ud83d\ud83d""#] {
             let (text, list, meta) =
                 (format!(r#"{{"t":{cut}}}"#), format!(r#"{{"t":[{cut}]}}"#), format!(r#"{{"t":{{"a":[{cut}]}}}}"#));
@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_that_is_a_number_is_told_to_be_a_string() {
+    fn the_error_for_a_numeric_id_says_it_must_be_a_string() {
         for rejected in [
             members(r#"{"t":[7]}"#).users("t").unwrap_err(),
             members(r#"{"t":[7]}"#).watches("t").unwrap_err(),
@@ -417,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn deep_nesting_neither_overflows_nor_passes() {
+    fn deep_nesting_is_rejected_without_a_stack_overflow() {
         let deep = format!(r#"{{"users":{}{}}}"#, "[".repeat(100_000), "]".repeat(100_000));
         assert!(members(&deep).watches("users").is_err());
         assert!(members(&deep).users("users").is_err());

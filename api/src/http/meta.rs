@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn white_space_and_needless_escapes_go_and_the_rest_stays() {
+    fn compaction_removes_only_whitespace_and_unnecessary_escapes() {
         let json =
             "{ \"z\" : 1.50 ,\n\"a b\":[ true , null ],\"s\":\"\\u00e4 \\\" \\\\\", \"n\": 12345678901234567890123 }";
         let meta = compact(json, 1_000).unwrap();
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_object_or_unreadable_for_others_is_refused() {
+    fn non_objects_out_of_range_numbers_and_deep_nesting_are_rejected() {
         let deep = |n: usize| format!("{{\"a\":{}{}}}", "[".repeat(n), "]".repeat(n));
         assert!(compact(&deep(99), 1_000).is_ok());
         for bad in ["[]", "1", "\"{}\"", "{\"a\":1e999}", &deep(100), &deep(50_000)] {

@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_loads_nothing_from_elsewhere_and_stands_in_nobodys_frame() {
+    fn a_page_loads_no_external_resources_and_cannot_be_framed() {
         let page = page("text/html; charset=utf-8", "<!doctype html>");
         let of = |name: HeaderName| page.headers()[name].to_str().unwrap();
         assert_eq!(page.status(), 200);

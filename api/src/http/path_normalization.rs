@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_needless_escapes_are_undone_and_only_once() {
+    fn only_unnecessary_escapes_are_decoded_and_only_once() {
         let spelled = |path: &str| plain(&path.parse().unwrap()).map(|uri| uri.to_string());
         assert_eq!(spelled("/v1/users/alice/status?a=%61"), None);
         assert_eq!(spelled("/v1/%75sers/%61lice/%73tatus?a=%61").as_deref(), Some("/v1/users/alice/status?a=%61"));

@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plus_that_became_a_space_is_told_of() {
+    fn the_error_for_a_plus_decoded_as_a_space_suggests_percent_encoding() {
         let rejected = |query: &str| Query::parse(Some(query), &["limit"]).unwrap().limit().unwrap_err().detail;
         assert!(rejected("limit=+5").contains("%2B") && rejected("limit=5+0").contains("%2B"));
         assert!(!rejected("limit=five").contains("%2B"));

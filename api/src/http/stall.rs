@@ -167,7 +167,7 @@ mod tests {
     impl SendBuffer for DuplexStream {}
 
     #[tokio::test(start_paused = true)]
-    async fn a_write_that_nobody_reads_fails_and_may_go_on_later() {
+    async fn a_write_times_out_if_the_peer_does_not_read_and_can_continue_later() {
         let (near, mut far) = duplex(4);
         let mut patient = WriteTimeoutStream::new(near, CurrentStallLimit::default(), || SocketMemory::Ample);
         let started = tokio::time::Instant::now();
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_pause_of_this_process_is_no_fault_of_the_client() {
+    async fn a_process_pause_does_not_count_as_a_client_stall() {
         let (near, mut far) = duplex(4);
         let mut patient = WriteTimeoutStream::new(near, CurrentStallLimit::default(), || SocketMemory::Ample);
         let writing = tokio::spawn(async move { patient.write_all(b"12345678").await });

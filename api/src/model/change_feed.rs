@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_is_read_as_it_was_written_and_is_good_for_a_day_in_its_cluster() {
+    fn a_position_round_trips_and_is_resumable_for_a_day_in_the_same_cluster() {
         let position = FeedPosition { at: 1_790_000_000_000, cluster: u64::MAX, revisions: vec![0, 7, u64::MAX] };
         assert_eq!(FeedPosition::parse(&position.to_text()).as_ref(), Some(&position));
         for other in [

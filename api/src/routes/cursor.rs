@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cursor_leads_back_to_its_position() {
+    fn a_cursor_decodes_to_its_position() {
         let user = UserId::new(&"u".repeat(128)).unwrap();
         assert_eq!(to_user(ListKind::Blocks, &after_user(ListKind::Blocks, &user)).unwrap(), user);
         assert_eq!(to_entry(&before_entry(u64::MAX)).unwrap(), u64::MAX);
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_malformed_or_foreign_cursor_is_refused() {
+    fn a_malformed_or_foreign_cursor_is_rejected() {
         let contacts = after_user(ListKind::Contacts, &UserId::new("bob").unwrap());
         assert!(to_user(ListKind::Blocks, &contacts).is_err());
         for bad in ["", "!", "aGFsbG8", "ä", &"a".repeat(300)] {

@@ -178,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gzip_is_sent_only_to_whom_takes_it() {
+    fn gzip_is_sent_only_to_clients_that_accept_it() {
         let requested = |with: &str| {
             let headers = HeaderMap::from_iter([(header::ACCEPT_ENCODING, HeaderValue::from_str(with).unwrap())]);
             file(DOCS, "swagger.js", &headers).unwrap().headers().contains_key(header::CONTENT_ENCODING)

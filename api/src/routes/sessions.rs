@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_alone_is_carried_by_a_new_session_and_changes_no_other() {
+    fn text_without_a_status_applies_only_to_a_new_session() {
         let read = |json: &str, absent| session_status(&mut ObjectMembers::parse(json.as_bytes(), "body")?, absent);
         let (new, text) = (Some(SessionStatusKind::Online), r#"{"text":"at work"}"#);
         let at_work = SessionStatus { status: SessionStatusKind::Online, text: Some("at work".into()) };

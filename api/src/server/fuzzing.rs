@@ -93,7 +93,7 @@ mod tests {
     type Read = fn(&[u8]);
 
     #[test]
-    fn every_kept_input_is_read_without_a_panic() {
+    fn every_corpus_input_is_parsed_without_a_panic() {
         let targets: [(&str, Read); 5] = [
             ("gateway_frame", super::gateway_frame),
             ("client_frame", super::client_frame),

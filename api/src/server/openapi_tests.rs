@@ -22,7 +22,7 @@ fn every_route_is_in_the_document_and_nothing_else() {
 }
 
 #[test]
-fn every_reference_of_the_document_leads_somewhere_and_every_operation_has_a_name_of_its_own() {
+fn every_reference_resolves_and_every_operation_id_is_unique() {
     fn references<'a>(value: &'a Value, found: &mut Vec<&'a str>) {
         match value {
             Value::Object(members) => {
@@ -103,7 +103,7 @@ fn the_type_of_a_frame_says_which_schema_it_has() {
 }
 
 #[test]
-fn every_answer_under_a_token_includes_its_refusals() {
+fn every_authenticated_operation_documents_its_error_responses() {
     let document = document();
     for route in router::table().iter().filter(|r| r.path.starts_with("/v1/")) {
         let operation = &document["paths"][route.path][route.method.as_str().to_lowercase()];

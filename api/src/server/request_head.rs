@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_has_one_length_or_comes_in_chunks() {
+    fn a_body_has_one_content_length_or_is_chunked() {
         assert_eq!(body(""), Ok(Some(0)));
         assert_eq!(body("Content-Length: 7\r\n"), Ok(Some(7)));
         assert_eq!(body("Transfer-Encoding: Chunked\r\n"), Ok(None));
@@ -222,13 +222,13 @@ mod tests {
     }
 
     #[test]
-    fn a_head_of_too_many_lines_is_too_large() {
+    fn too_many_header_lines_are_rejected_as_too_large() {
         let many = format!("GET / HTTP/1.1\r\nHost: x\r\n{}\r\n", "X-A: b\r\n".repeat(200));
         assert_eq!(parse(many.as_bytes()), ParsedHead::Rejected(HeadVerdict::TooLarge, PLACEHOLDER_REQUEST.into()));
     }
 
     #[test]
-    fn what_must_be_percent_encoded_is_no_other_mistake() {
+    fn an_unencoded_target_is_distinguished_from_a_malformed_request() {
         let verdict = |line: &[u8], behind: &[u8]| match parse(&[line, b"\r\n", behind, b"\r\n"].concat()) {
             ParsedHead::Rejected(verdict, _) => Some(verdict),
             _ => None,
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_request_goes_on_without_what_frames_it() {
+    fn a_rejected_request_is_passed_on_without_its_framing_headers() {
         let head = b"PUT /v1/a?b HTTP/1.1\r\nX-Request-Id: r\r\nContent-Length: 1\r\nContent-Length: 1\r\n\r\n";
         let ParsedHead::Rejected(_, replacement_request) = parse(head) else { panic!("two lengths") };
         assert_eq!(replacement_request, b"PUT /v1/a?b HTTP/1.1\r\nX-Request-Id: r\r\n\r\n");
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_line_is_found_wherever_pieces_part() {
+    fn the_blank_line_is_found_wherever_the_input_is_split() {
         for head in [&b"GET / HTTP/1.1\r\n\r\n"[..], b"GET / HTTP/1.1\n\n", b"GET / HTTP/1.1\n\r\n"] {
             for at in 0..head.len() {
                 assert!(!has_blank_line(&head[..at], 0) && has_blank_line(head, at), "{at}");
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn only_lines_with_tokens_are_clipped() {
+    fn only_header_lines_with_tokens_are_truncated() {
         let (long, short) = ("x".repeat(5_000), "y".repeat(100));
         let head = format!("GET / HTTP/1.1\r\nauthorization: {long}\r\nX-Other: {long}\r\nAuthorization: {short}\r\n");
         let mut clipped = BytesMut::from(head.as_bytes());

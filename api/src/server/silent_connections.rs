@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_oldest_silent_connection_gives_way_and_one_that_spoke_does_not() {
+    async fn the_oldest_silent_connection_is_evicted_and_an_active_one_is_not() {
         let heads = SilentConnections::new(2);
         let (first, second) = (silent(&heads), silent(&heads));
         first.0.end();
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn beyond_the_bound_newcomers_wait_until_one_has_spoken_or_had_its_time() {
+    async fn at_the_limit_new_connections_wait_until_a_silent_one_sends_or_becomes_evictable() {
         let heads = SilentConnections::new(2);
         let (began, (first, _first)) = (Instant::now(), silent(&heads));
         let (_second, task) = silent(&heads);
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_silent_connection_does_not_keep_those_that_spoke_after_it_in_memory() {
+    async fn one_silent_connection_does_not_keep_later_active_ones_in_memory() {
         let heads = SilentConnections::new(4);
         let oldest = silent(&heads);
         for _ in 0..100 {

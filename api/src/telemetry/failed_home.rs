@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn each_request_has_the_home_that_failed_it() {
+    async fn the_failed_home_is_recorded_per_request() {
         let node = NodeName::new("n2").ok();
         let at = node.clone();
         let failing = spawn_detached(async { record_failed_home(PartitionId(7), at, Box::new(drop)) });

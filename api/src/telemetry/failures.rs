@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_outage_writes_a_few_lines_and_says_how_many_it_left_out() {
+    fn an_outage_logs_a_few_lines_and_reports_how_many_were_suppressed() {
         let (mut lately, begun) = (LogWindow::default(), Instant::now());
         let written = (0..LINES_MAX + 5).filter_map(|_| lately.enter(begun)).collect::<Vec<_>>();
         assert_eq!(written, vec![0; LINES_MAX as usize]);

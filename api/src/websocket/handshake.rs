@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn a_handshake_is_one_however_its_lists_are_written() {
+    fn an_upgrade_is_recognized_in_any_form_of_its_header_lists() {
         const WEBSOCKET: (&str, &str) = ("upgrade", "websocket");
         const SAME: [&[&str]; 4] =
             [&["Upgrade"], &["keep-alive, Upgrade"], &["keep-alive", "upgrade"], &["keep-alive upgrade"]];

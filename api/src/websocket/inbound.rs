@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_no_frame_of_the_contract_counts_as_malformed() {
+    fn only_frames_that_violate_the_protocol_count_as_malformed() {
         for bad in ["", "[]", "{", "{}", r#"{"type":"dance"}"#, r#"{"type":7}"#, r#"{"type":"ping","id":"x"}"#] {
             assert!(parse(bad).unwrap_err().malformed, "{bad}");
         }
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_frame_keeps_its_id() {
+    fn a_rejected_frame_keeps_its_id() {
         assert_eq!(parse(r#"{"type":"dance","id":7}"#).unwrap_err().id, Some(7));
         assert_eq!(parse(r#"{"type":"watch","id":8,"users":["me"]}"#).unwrap_err().id, Some(8));
     }

@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn the_header_stands_right_before_the_payload() {
+    fn the_frame_header_immediately_precedes_the_payload() {
         for (capacity, header) in [(10, 2), (200, 4), (70_000, 10)] {
             let frame = frame(capacity, |b| b.resize(HEADER_MAX_BYTES + capacity, b'x'));
             let sent = &frame.get_ref()[usize::try_from(frame.position()).unwrap()..];
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_is_split_by_count_and_by_size_and_says_more() {
+    fn a_snapshot_is_split_by_count_and_by_size_and_sets_the_more_flag() {
         let many: Vec<_> = (0..501).map(|n| presence(&n.to_string(), 1)).collect();
         let (first, later) = snapshot(Some(7), &many);
         assert_eq!(payload(&first)["presences"].as_array().unwrap().len(), 500);

@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn many_changes_are_told_in_several_frames() {
+    fn many_changes_are_sent_in_several_frames() {
         let members: Vec<_> = (0..400).map(|n| member(&format!("m{n}"), 1_000)).collect();
         let left: Vec<MemberId> = members.iter().map(|member| member.member.clone()).collect();
         let all =

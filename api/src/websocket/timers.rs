@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_pause_of_this_process_is_no_silence_of_the_client() {
+    async fn a_process_pause_does_not_count_as_client_silence() {
         let keys = Keys::load(&Auth::default(), Some(&[b'k'; 32])).unwrap();
         let mut timers = ConnectionTimers::new(PING, Duration::ZERO, UnixMs::MAX, &keys);
         advance(Duration::from_secs(60)).await;

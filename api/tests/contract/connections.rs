@@ -33,7 +33,7 @@ async fn each_goodbye_has_its_reason_and_close_code() {
 }
 
 #[tokio::test]
-async fn an_event_stream_says_why_it_ends_and_when_to_come_back() {
+async fn an_event_stream_ends_with_a_reason_and_a_retry_delay() {
     for (reason, name) in
         [(GoodbyeReason::Drain, "drain"), (GoodbyeReason::Shutdown, "shutdown"), (GoodbyeReason::Isolated, "isolated")]
     {
@@ -50,7 +50,7 @@ async fn an_event_stream_says_why_it_ends_and_when_to_come_back() {
 }
 
 #[tokio::test]
-async fn a_head_of_the_event_stream_opens_nothing() {
+async fn a_head_request_for_the_event_stream_opens_no_connection() {
     let stage = Stage::new().await;
     let head = stage.by("alice", Method::HEAD, "/v1/events").send().await.unwrap();
     assert_eq!(head.status(), 200);
@@ -59,7 +59,7 @@ async fn a_head_of_the_event_stream_opens_nothing() {
 }
 
 #[tokio::test]
-async fn stopping_waits_for_goodbyes_and_leaves_nothing_behind() {
+async fn shutdown_waits_for_goodbyes_and_leaves_no_connection_open() {
     let stage = Stage::new().await;
     let mut socket = stage.observe("alice", "?watch=none").await;
     let fake = stage.fake.clone();
@@ -73,7 +73,7 @@ async fn stopping_waits_for_goodbyes_and_leaves_nothing_behind() {
 }
 
 #[tokio::test]
-async fn any_frame_is_a_sign_of_life() {
+async fn any_frame_keeps_the_connection_alive() {
     let stage = Stage::new().await;
     let mut socket = stage.observe("alice", "?watch=none").await;
     socket.0.send(Message::Ping(Vec::new().into())).await.unwrap();
@@ -83,7 +83,7 @@ async fn any_frame_is_a_sign_of_life() {
 }
 
 #[tokio::test]
-async fn a_client_that_answers_pings_stays() {
+async fn a_client_that_responds_to_pings_stays_connected() {
     let stage = Stage::with(Presence { ping_interval_ms: 50, ..Presence::default() }).await;
     let mut socket = stage.observe("alice", "?watch=none").await;
     tokio::select! {
@@ -93,7 +93,7 @@ async fn a_client_that_answers_pings_stays() {
 }
 
 #[tokio::test]
-async fn a_client_that_answers_no_pings_is_lost() {
+async fn a_client_that_does_not_respond_to_pings_is_disconnected() {
     let stage = Stage::new().await;
     let connecting = tokio::time::Instant::now();
     let _socket = stage.observe("alice", "?watch=none").await;
@@ -107,7 +107,7 @@ async fn a_client_that_answers_no_pings_is_lost() {
 }
 
 #[tokio::test]
-async fn changes_come_while_a_write_is_under_way() {
+async fn changes_are_delivered_while_a_write_is_in_flight() {
     let stage = Stage::new().await;
     let mut socket = stage.observe("alice", "?watch=none").await;
     socket.round_trip(json!({ "type": "watch", "id": 1, "users": ["bob"] })).await;
@@ -120,7 +120,7 @@ async fn changes_come_while_a_write_is_under_way() {
 }
 
 #[tokio::test]
-async fn a_quiet_connection_is_told_at_once_and_a_busy_one_in_fewer_newer_frames() {
+async fn a_quiet_connection_is_notified_at_once_and_a_busy_one_gets_coalesced_frames() {
     let stage = Stage::with(Presence { flush_ms: 300, ..Presence::default() }).await;
     stage.fake.open_quietly("bob");
     let mut socket = stage.observe("alice", "?watch=none").await;
@@ -138,7 +138,7 @@ async fn a_quiet_connection_is_told_at_once_and_a_busy_one_in_fewer_newer_frames
 }
 
 #[tokio::test]
-async fn news_that_come_at_once_are_all_told_in_order() {
+async fn simultaneous_events_are_all_sent_in_order() {
     let stage = Stage::with(Presence { flush_ms: 0, ..Presence::default() }).await;
     let mut socket = stage.observe("alice", "?watch=none").await;
     socket.round_trip(json!({ "type": "ping" })).await;
@@ -149,7 +149,7 @@ async fn news_that_come_at_once_are_all_told_in_order() {
 }
 
 #[tokio::test]
-async fn changes_that_a_socket_takes_in_parts_arrive_whole_and_in_order() {
+async fn changes_arrive_complete_and_in_order_despite_partial_socket_writes() {
     let stage = Stage::with(Presence { flush_ms: 0, ..Presence::default() }).await;
     let mut socket = stage.observe("alice", "?watch=none").await;
     let users: Vec<String> = (0..40).map(|n| format!("u{n}")).collect();
@@ -176,7 +176,7 @@ async fn changes_that_a_socket_takes_in_parts_arrive_whole_and_in_order() {
 }
 
 #[tokio::test]
-async fn one_that_reads_nothing_for_30_s_is_closed_with_slow() {
+async fn a_client_that_reads_nothing_for_30_s_is_closed_as_slow() {
     let stage = Stage::new().await;
     let mut socket = stage.observe("alice", "?watch=none").await;
     // The client does not read, and the snapshots are more than the buffers of both sides hold. So the server's writes block.

@@ -11,7 +11,7 @@ fn unavailable(after_ms: u64) -> ServiceError {
 }
 
 #[tokio::test]
-async fn errors_of_the_service_have_their_status_code_and_time_to_come_back() {
+async fn service_errors_have_their_status_code_and_retry_delay() {
     let stage = Stage::new().await;
     let cases = [
         (ServiceError::UnknownSession, 404, "unknown_session", None),
@@ -39,7 +39,7 @@ async fn errors_of_the_service_have_their_status_code_and_time_to_come_back() {
 }
 
 #[tokio::test]
-async fn a_handshake_is_refused_as_the_service_says() {
+async fn a_handshake_is_rejected_with_the_error_from_the_service() {
     let stage = Stage::new().await;
     for (error, status) in [(unavailable(1), 503), (ServiceError::LimitExceeded { what: "connections", max: 1 }, 422)] {
         *stage.fake.rejection.lock() = Some(error);
@@ -55,7 +55,7 @@ async fn a_handshake_is_refused_as_the_service_says() {
 }
 
 #[tokio::test]
-async fn a_frame_is_refused_with_its_id_and_the_time_to_come_back() {
+async fn a_frame_is_rejected_with_its_id_and_a_retry_delay() {
     let stage = Stage::new().await;
     let mut socket = stage.observe("alice", "?watch=none").await;
     *stage.fake.rejection.lock() = Some(unavailable(900));
@@ -77,7 +77,7 @@ async fn contacts_that_cannot_be_read_end_the_connection_with_an_error() {
 }
 
 #[tokio::test]
-async fn a_node_that_cannot_serve_lives_and_is_not_ready() {
+async fn a_node_that_cannot_serve_is_live_but_not_ready() {
     let stage = Stage::new().await;
     *stage.fake.rejection.lock() = Some(ServiceError::Internal);
     assert_eq!(stage.call(Method::GET, "/healthz").send().await.unwrap().status(), 200);
@@ -85,7 +85,7 @@ async fn a_node_that_cannot_serve_lives_and_is_not_ready() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_confirmed_is_marked_stale() {
+async fn unconfirmed_reads_are_marked_stale() {
     let stage = Stage::new().await;
     *stage.fake.stale.lock() = true;
     assert_eq!(stage.get("alice", "/v1/users/me/presence").await["stale"], true);
@@ -93,7 +93,7 @@ async fn what_cannot_be_confirmed_is_marked_stale() {
 }
 
 #[tokio::test]
-async fn what_is_refused_never_reaches_the_service() {
+async fn rejected_requests_never_reach_the_service() {
     let stage = Stage::new().await;
     stage.put("alice", "/v1/users/me/status", json!({ "status": "dnd", "x": 1 })).await;
     stage.put("alice", "/v1/users/bob/status", json!({ "status": "dnd" })).await;

@@ -14,7 +14,7 @@ fn value(metrics: &str, series: &str) -> Option<f64> {
 }
 
 #[tokio::test]
-async fn requests_are_counted_by_their_template_and_refusals_by_their_code() {
+async fn requests_are_counted_by_route_template_and_rejections_by_code() {
     let stage = Stage::new().await;
     stage.get("alice", "/v1/users/me/presence").await;
     stage.get("alice", "/v1/users/bob/presence").await;

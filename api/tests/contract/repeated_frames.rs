@@ -56,7 +56,7 @@ async fn a_failed_state_fails_each_frame_that_it_replaced() {
 }
 
 #[tokio::test]
-async fn a_client_with_too_many_unanswered_states_is_not_read() {
+async fn a_client_with_too_many_pending_states_is_not_read() {
     let stage = Stage::new().await;
     let mut socket = stage.observe("alice", "?watch=none").await;
     let held = stage.fake.hold_writes();
@@ -76,7 +76,7 @@ async fn a_client_with_too_many_unanswered_states_is_not_read() {
 }
 
 #[tokio::test]
-async fn waiting_states_are_applied_and_answered_before_a_goodbye() {
+async fn waiting_states_are_applied_and_acknowledged_before_a_goodbye() {
     let stage = Stage::new().await;
     let mut socket = stage.observe("alice", "?watch=none").await;
     let held = stage.fake.hold_writes();

@@ -46,7 +46,7 @@ impl Starting {
 }
 
 #[tokio::test]
-async fn a_page_is_told_by_a_frame_when_to_come_back_and_others_by_503() {
+async fn a_browser_gets_the_retry_delay_in_a_frame_and_other_clients_get_503() {
     let starting = Starting::new();
     let offer = ("sec-websocket-protocol", format!("rollcall.v1, bearer.{}", token("alice")));
     for origin in [None, Some(("origin", ORIGIN.to_owned())), Some(("origin", format!("http://{}", starting.address)))]
@@ -68,7 +68,7 @@ async fn a_page_is_told_by_a_frame_when_to_come_back_and_others_by_503() {
 }
 
 #[tokio::test]
-async fn a_page_may_read_that_the_node_is_starting() {
+async fn the_503_of_a_starting_node_has_cors_headers() {
     let starting = Starting::new();
     assert_eq!(starting.call(Method::OPTIONS, "/v1/users/me/presence").await.status(), 204);
     let rejected = starting.call(Method::GET, "/v1/users/me/presence").await;

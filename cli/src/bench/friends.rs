@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_something_else_is_refused_with_its_line() {
+    fn a_file_in_another_format_is_rejected_with_the_line_number() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), "a b\na b c\n").unwrap();
         let rejected = FriendGraph::read(file.path()).err().unwrap().to_string();

@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn contacts_are_different_other_users() {
+    fn contacts_are_distinct_and_exclude_the_user() {
         let population = Population::new(45, "p-", 0);
         let mut all: BTreeSet<String> = population.contacts(3, 44).into_iter().collect();
         assert!(all.insert(population.id(3)));

@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mark_is_read_as_it_was_written_and_nothing_else_is_one() {
+    fn a_change_marker_round_trips_and_other_text_is_not_parsed_as_one() {
         let mark = ChangeMarker { number: 7, sent_us: 123 };
         assert_eq!(ChangeMarker::read(&mark.text()), Some(mark));
         for other in ["", "7", "7:", "a:1", "in a call: back at 5"] {
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_later_change_covers_is_counted_once() {
+    fn superseded_changes_are_counted_once() {
         let tally = BenchStats::new(1);
         tally.record_notification(0, ChangeMarker { number: 1, sent_us: 0 });
         tally.record_notification(1, ChangeMarker { number: 4, sent_us: 0 });

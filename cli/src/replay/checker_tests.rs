@@ -36,7 +36,7 @@ fn leave(checker: &mut Checker, connection: ConnectionId) -> Verdict {
 }
 
 #[test]
-fn each_transition_seen_once_is_faultless() {
+fn each_transition_received_once_is_no_violation() {
     for strictness in [Strictness::EachTransition, Strictness::LatestState] {
         let (mut checker, connection) = bob_watches(strictness);
         alice_moves(&mut checker, |checker, version, status| {
@@ -51,7 +51,7 @@ fn each_transition_seen_once_is_faultless() {
 }
 
 #[test]
-fn a_missing_last_notification_is_caught() {
+fn a_missing_last_notification_is_detected() {
     for strictness in [Strictness::EachTransition, Strictness::LatestState] {
         let (mut checker, connection) = bob_watches(strictness);
         alice_moves(&mut checker, |checker, version, status| {
@@ -81,7 +81,7 @@ fn a_skipped_notification_is_missing_in_lockstep_and_superseded_otherwise() {
 }
 
 #[test]
-fn a_repeated_notification_is_caught_unless_only_its_certainty_changed() {
+fn a_duplicate_notification_is_detected_unless_only_its_stale_flag_changed() {
     let (mut checker, connection) = bob_watches(Strictness::EachTransition);
     alice_moves(&mut checker, |checker, version, status| {
         checker.change(connection, &[(ALICE, shown(version, status))], 20);
@@ -93,7 +93,7 @@ fn a_repeated_notification_is_caught_unless_only_its_certainty_changed() {
 }
 
 #[test]
-fn a_notification_out_of_order_is_caught() {
+fn an_out_of_order_notification_is_detected() {
     let (mut checker, connection) = bob_watches(Strictness::LatestState);
     alice_moves(&mut checker, |_, _, _| {});
     checker.change(connection, &[(ALICE, shown(9, Offline))], 20);
@@ -103,7 +103,7 @@ fn a_notification_out_of_order_is_caught() {
 }
 
 #[test]
-fn a_wrong_version_or_status_or_byte_is_caught() {
+fn a_wrong_version_or_status_or_byte_is_detected() {
     for strictness in [Strictness::EachTransition, Strictness::LatestState] {
         for injected in [shown(5, Online), shown(4, Away), Shown { digest: Some(0), ..shown(4, Online) }] {
             let (mut checker, connection) = bob_watches(strictness);
@@ -118,7 +118,7 @@ fn a_wrong_version_or_status_or_byte_is_caught() {
 }
 
 #[test]
-fn an_event_that_nobody_made_is_caught() {
+fn a_spurious_event_is_detected() {
     for strictness in [Strictness::EachTransition, Strictness::LatestState] {
         let (mut checker, connection) = bob_watches(strictness);
         checker.change(connection, &[(ALICE, shown(3, Offline))], 20);
@@ -129,7 +129,7 @@ fn an_event_that_nobody_made_is_caught() {
 }
 
 #[test]
-fn a_snapshot_older_than_what_was_acknowledged_or_without_a_contact_is_caught() {
+fn a_snapshot_older_than_an_acknowledged_write_or_missing_a_contact_is_detected() {
     for snapshot in [&[(ALICE, shown(0, Offline))][..], &[]] {
         let (mut checker, connection) = bob_watches(Strictness::LatestState);
         checker.left(connection, None);
@@ -141,7 +141,7 @@ fn a_snapshot_older_than_what_was_acknowledged_or_without_a_contact_is_caught() 
 }
 
 #[test]
-fn a_resumed_watcher_is_shown_exactly_what_is_newer() {
+fn a_resumed_watcher_must_receive_exactly_the_newer_presences() {
     let resume = |snapshot: &[(UserIx, Shown)]| {
         let (mut checker, connection) = bob_watches(Strictness::EachTransition);
         checker.left(connection, None);
@@ -158,7 +158,7 @@ fn a_resumed_watcher_is_shown_exactly_what_is_newer() {
 }
 
 #[test]
-fn a_final_state_that_differs_from_a_read_is_caught() {
+fn a_final_state_that_differs_from_a_read_is_detected() {
     let (mut checker, _) = bob_watches(Strictness::LatestState);
     let (bob, carol) = (shown(1, Online), shown(0, Offline));
     assert_eq!(checker.compare(&[shown(0, Offline), bob, carol]), 1);
@@ -168,7 +168,7 @@ fn a_final_state_that_differs_from_a_read_is_caught() {
 }
 
 #[test]
-fn waiting_ends_and_counts_against_the_server() {
+fn giving_up_on_a_notification_counts_as_a_violation() {
     let (mut checker, connection) = bob_watches(Strictness::EachTransition);
     checker.begin(ALICE, Online, 0);
     assert!(!checker.all_seen());

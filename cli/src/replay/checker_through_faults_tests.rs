@@ -76,14 +76,14 @@ fn back_to(snapshot: &[(UserIx, Shown)]) -> Verdict {
 }
 
 #[test]
-fn a_reconnect_that_is_shown_exactly_what_is_newer_is_faultless() {
+fn a_reconnect_that_receives_exactly_the_newer_presences_is_no_violation() {
     let verdict = back_to(&[(ALICE, shown(9, Offline))]);
     let counts = (verdict.expected, verdict.received, verdict.covered, verdict.violations());
     assert_eq!(counts, (1, 1, 1, 0), "{:?}", verdict.notes);
 }
 
 #[test]
-fn a_version_that_falls_across_a_reconnect_is_caught() {
+fn a_version_that_decreases_across_a_reconnect_is_detected() {
     for fallen in [shown(0, Offline), shown(3, Online), stale(3, Online)] {
         let verdict = back_to(&[(ALICE, fallen)]);
         assert!(verdict.out_of_order == 1, "{fallen:?}: {verdict:?}");
@@ -113,7 +113,7 @@ fn a_version_that_falls_across_a_reconnect_is_caught() {
 }
 
 #[test]
-fn a_version_that_falls_within_a_connection_is_caught() {
+fn a_version_that_decreases_within_a_connection_is_detected() {
     let (mut checker, connection) = bob_watches(Strictness::ThroughFaults);
     alice_moves(&mut checker);
     checker.change(connection, &[(ALICE, shown(9, Offline))], 20);
@@ -122,7 +122,7 @@ fn a_version_that_falls_within_a_connection_is_caught() {
 }
 
 #[test]
-fn a_snapshot_that_repeats_what_was_known_is_caught_unless_its_certainty_is_told() {
+fn a_snapshot_that_repeats_a_known_version_is_detected_unless_its_stale_flag_changed() {
     let (mut checker, connection) = bob_watches(Strictness::ThroughFaults);
     alice_moves(&mut checker);
     checker.change(connection, &[(ALICE, shown(9, Offline))], 20);
@@ -133,7 +133,7 @@ fn a_snapshot_that_repeats_what_was_known_is_caught_unless_its_certainty_is_told
 }
 
 #[test]
-fn what_was_known_before_a_reconnect_may_be_confirmed_once() {
+fn a_version_known_before_a_reconnect_may_be_repeated_once() {
     let (mut checker, connection) = bob_watches(Strictness::ThroughFaults);
     alice_moves(&mut checker);
     checker.change(connection, &[(ALICE, shown(9, Offline))], 20);
@@ -145,7 +145,7 @@ fn what_was_known_before_a_reconnect_may_be_confirmed_once() {
 }
 
 #[test]
-fn what_neither_the_snapshot_nor_a_later_change_brings_is_missing() {
+fn a_change_in_neither_the_snapshot_nor_a_later_notification_counts_as_missing() {
     let verdict = back_to(&[]);
     assert_eq!((verdict.missing, verdict.violations()), (1, 1), "{:?}", verdict.notes);
     let between = back_to(&[(ALICE, shown(5, Online))]);
@@ -153,7 +153,7 @@ fn what_neither_the_snapshot_nor_a_later_change_brings_is_missing() {
 }
 
 #[test]
-fn an_acknowledged_transition_that_the_history_lacks_is_caught() {
+fn an_acknowledged_transition_missing_from_the_history_is_detected() {
     for lost in [&[CAME][..], &[WENT], &[]] {
         let (mut checker, connection) = bob_watches(Strictness::ThroughFaults);
         checker.disturb(ALICE, Unknown, 5);
@@ -164,7 +164,7 @@ fn an_acknowledged_transition_that_the_history_lacks_is_caught() {
 }
 
 #[test]
-fn a_status_or_a_version_that_the_history_never_had_is_caught() {
+fn a_status_or_version_that_is_not_in_the_history_is_detected() {
     for injected in [shown(4, Away), shown(5, Online), shown(9, Online)] {
         let (mut checker, connection) = bob_watches(Strictness::ThroughFaults);
         alice_moves(&mut checker);
@@ -175,7 +175,7 @@ fn a_status_or_a_version_that_the_history_never_had_is_caught() {
 }
 
 #[test]
-fn a_false_ending_is_explained_only_by_a_fault_of_that_user() {
+fn a_spurious_offline_is_explained_only_by_a_fault_affecting_that_user() {
     let ended = [CAME, (6, Offline, NodeLost), (7, Online, Connected), WENT];
     for disturbed in [ALICE, CAROL] {
         let (mut checker, connection) = bob_watches(Strictness::ThroughFaults);
@@ -195,7 +195,7 @@ fn a_false_ending_is_explained_only_by_a_fault_of_that_user() {
 }
 
 #[test]
-fn a_read_that_differs_from_what_was_shown_under_its_version_is_caught() {
+fn a_read_that_differs_from_the_notification_of_the_same_version_is_detected() {
     let (mut checker, connection) = bob_watches(Strictness::ThroughFaults);
     checker.begin(ALICE, Online, 10);
     checker.change(connection, &[(ALICE, Shown { digest: Some(0), ..shown(4, Online) })], 20);
@@ -204,7 +204,7 @@ fn a_read_that_differs_from_what_was_shown_under_its_version_is_caught() {
 }
 
 #[test]
-fn a_truth_that_falls_is_caught() {
+fn an_acknowledged_version_that_decreases_is_detected() {
     let (mut checker, connection) = bob_watches(Strictness::ThroughFaults);
     alice_moves(&mut checker);
     checker.change(connection, &[(ALICE, shown(9, Offline))], 20);
@@ -214,7 +214,7 @@ fn a_truth_that_falls_is_caught() {
 }
 
 #[test]
-fn states_that_differ_are_counted_before_they_are_judged() {
+fn counting_differences_records_no_violation_until_the_states_are_compared() {
     let (mut checker, _) = bob_watches(Strictness::ThroughFaults);
     let truth = |alice| [alice, shown(1, Online), shown(0, Offline)];
     assert_eq!(checker.differences(&truth(shown(0, Offline))), 0);
@@ -225,7 +225,7 @@ fn states_that_differ_are_counted_before_they_are_judged() {
 }
 
 #[test]
-fn without_faults_expected_a_late_version_of_a_reconnect_is_still_a_fault() {
+fn without_expected_faults_a_version_missing_after_a_reconnect_is_a_violation() {
     let (mut checker, connection) = bob_watches(Strictness::LatestState);
     alice_moves(&mut checker);
     let connection = bob_again(&mut checker, connection, &[]);

@@ -201,12 +201,12 @@ mod tests {
     const WENT: (u64, Status, Reason) = (5, Offline, Reason::Disconnected);
 
     #[test]
-    fn a_history_of_just_what_was_acknowledged_is_right() {
+    fn a_history_of_exactly_the_acknowledged_transitions_is_valid() {
         assert_eq!(reconcile(&visited(), &history(&[CAME, WENT])), (0, 0));
     }
 
     #[test]
-    fn a_lost_acknowledged_transition_is_caught() {
+    fn a_lost_acknowledged_transition_is_detected() {
         assert_eq!(reconcile(&visited(), &history(&[CAME])), (0, 1));
         assert!(reconcile(&visited(), &history(&[WENT])).1 >= 1);
         let mut disturbed = visited();
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_fault_before_it_explains_more_in_the_history_and_no_more_than_two_entries() {
+    fn only_an_earlier_fault_explains_extra_history_entries_and_at_most_two() {
         let again = [(7, Online, Reason::Connected), (8, Offline, Reason::NodeLost)];
         let more = history(&[CAME, WENT, again[0], again[1]]);
         assert_eq!(reconcile(&visited(), &more), (0, 2));
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_that_changes_nothing_or_does_not_rise_is_caught() {
+    fn an_entry_that_changes_nothing_or_does_not_increase_the_version_is_detected() {
         let mut disturbed = visited();
         disturbed.disturb(Unknown, 0, 0);
         assert_eq!(reconcile(&disturbed, &history(&[CAME, (4, Online, Reason::Connected), WENT])), (1, 1));
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn an_acknowledged_ending_shows_unless_an_orphan_may_keep_the_user_online() {
+    fn an_acknowledged_session_end_must_be_visible_unless_an_orphan_session_may_remain() {
         let mut account = HistoryLedger::default();
         account.acknowledge(Online, read(3, Online), 0, 0).unwrap();
         assert!(account.acknowledge(Offline, read(3, Online), 0, 0).is_err());
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_history_no_longer_keeps_is_not_missed() {
+    fn entries_trimmed_from_the_history_do_not_count_as_lost() {
         let cut = History { complete: false, ..history(&[WENT]) };
         assert_eq!(reconcile(&visited(), &cut), (0, 0));
     }

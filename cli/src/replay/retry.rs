@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn repeats_end_and_need_patience() {
+    async fn retries_happen_only_if_enabled_and_stop_at_the_timeout() {
         assert!(!Retry::new(false).wait().await);
         let (mut retry, started) = (Retry::new(true), Instant::now());
         let mut enabled = 0;
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_that_a_fault_does_not_explain_is_final() {
+    fn a_rejection_that_no_fault_explains_is_not_retried() {
         let rejected = |status, code: &str| ClientError::Refused { status, code: code.into(), detail: String::new() };
         assert!(is_transient(&rejected(503, "unavailable")) && is_transient(&rejected(0, "unavailable")));
         assert!(!is_transient(&rejected(500, "internal")) && !is_transient(&rejected(422, "limit_exceeded")));

@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn each_connected_contact_is_told_once() {
+    fn each_connected_contact_is_notified_once() {
         let friends = Friends::of_pairs(3, &[(0, 1), (1, 0), (1, 2), (2, 2)]);
         assert_eq!((friends.pairs(), friends.most()), (2, 2));
         let steps = vec![

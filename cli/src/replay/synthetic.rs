@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn friendships_have_a_heavy_tail_and_everybody_has_one() {
+    fn friend_counts_are_heavy_tailed_and_every_user_has_a_friend() {
         let script = script(4_000, 1);
         let mean = 2.0 * script.friends.pairs() as f64 / 4_000.0;
         assert!((40.0..48.0).contains(&mean), "{mean}");
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn everybody_is_online_at_midday_and_steps_of_a_user_make_sense() {
+    fn all_users_are_online_at_midday_and_each_users_steps_are_consistent() {
         let script = script(300, 3);
         assert_eq!(script.peak().0, 300);
         assert!(script.flaps() > 50);
@@ -181,13 +181,13 @@ mod tests {
     }
 
     #[test]
-    fn even_two_people_have_a_day() {
+    fn a_script_can_be_generated_for_only_two_users() {
         let script = script(2, 1);
         assert_eq!((script.friends.pairs(), script.peak().0), (1, 2));
     }
 
     #[test]
-    fn of_an_odd_number_nobody_is_left_without_a_friend() {
+    fn with_an_odd_number_of_users_every_user_has_a_friend() {
         for seed in 0..50 {
             let script = script(3, seed);
             assert!((0..3).all(|u| !script.friends.of(u).is_empty()), "seed {seed}");
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn written_messages_make_a_trace() {
+    fn generated_messages_can_be_read_back_as_a_trace() {
         let script = script(50, 5);
         let text = trace::write(&messages(&script, 5));
         let read = trace::script(&trace::messages(&text).unwrap());

@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_must_rise_and_be_of_the_status_asked_for() {
+    fn versions_must_increase_and_have_the_requested_status() {
         let mut chain = TransitionLog::new(5);
         chain.begin(Status::Online, 0);
         assert!(chain.done(shown(5, Status::Online, 1)).is_err(), "the version did not rise");

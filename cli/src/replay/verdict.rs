@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_fault_counts_and_only_the_first_are_told() {
+    fn every_violation_is_counted_and_only_the_first_few_are_reported() {
         let mut verdict = Verdict::default();
         for violation in [
             Violation::Missing,

@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waits_double_to_a_minute_and_start_over() {
+    fn delays_double_up_to_a_minute_and_can_be_reset() {
         let mut backoff = Backoff::default();
         let longest: Vec<u64> = (0..6).map(|_| backoff.next(1.0).as_secs()).collect();
         assert_eq!(longest, [5, 10, 20, 40, 60, 60]);

@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_cursor_is_never_ahead_of_what_was_handled() {
+    async fn the_cursor_is_never_ahead_of_the_handled_events() {
         let client = Client::new(Server::at("http://rollcall.example").unwrap(), "t".to_owned()).unwrap();
         let state = StreamState::Closed;
         let mut feed = Everybody {

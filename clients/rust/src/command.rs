@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn frames_are_as_the_contract_has_them() {
+    fn frames_match_the_protocol() {
         let lunch = Setting { text: Some("lunch"), ..Choice::Away.into() };
         assert_eq!(set_status(1, &lunch), r#"{"id":1,"status":"away","text":"lunch","type":"status"}"#);
         let clear = Setting { expires_in_s: Some(60), ..Setting::default() };

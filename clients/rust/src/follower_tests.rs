@@ -26,7 +26,7 @@ fn show(follower: &mut Follower, version: u64, stale: bool) -> usize {
 }
 
 #[test]
-fn only_news_is_told() {
+fn only_changed_presences_are_reported() {
     let mut follower = follower();
     let reported = [(5, false), (5, false), (4, false), (5, true), (6, false), (0, false), (0, false), (1, false)]
         .map(|(version, stale)| show(&mut follower, version, stale));
@@ -34,7 +34,7 @@ fn only_news_is_told() {
 }
 
 #[test]
-fn what_was_stale_is_asked_for_again() {
+fn a_stale_presence_is_requested_again() {
     let mut follower = follower();
     let known = [(5, false), (5, true), (6, false), (0, false)].map(|(version, stale)| {
         show(&mut follower, version, stale);
@@ -70,7 +70,7 @@ fn snapshot(version: u64) -> serde_json::Value {
 }
 
 #[tokio::test]
-async fn a_lost_connection_is_resumed_and_only_news_is_told() {
+async fn a_lost_connection_is_resumed_and_only_changes_are_reported() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut following = follower().following;
     following.servers = vec![Server::at(&format!("http://{}", listener.local_addr().unwrap())).unwrap()];
@@ -137,7 +137,7 @@ async fn a_group_is_followed_again_after_a_reconnect_and_after_a_transient_error
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_attempt_to_connect_goes_on_after_a_cancelled_call() {
+async fn a_connection_attempt_continues_after_a_canceled_call() {
     let fetches = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&fetches);
     let mut follower = follower();
@@ -172,7 +172,7 @@ async fn handshakes_that_keep_timing_out_get_a_minute_until_the_network_changes(
 }
 
 #[tokio::test]
-async fn silence_is_noticed_within_the_grace_period_by_calls_that_are_soon_cancelled() {
+async fn silence_is_detected_within_the_grace_period_even_if_calls_are_canceled_early() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut following = follower().following;
     following.servers = vec![Server::at(&format!("http://{}", listener.local_addr().unwrap())).unwrap()];
@@ -191,7 +191,7 @@ async fn silence_is_noticed_within_the_grace_period_by_calls_that_are_soon_cance
 }
 
 #[test]
-fn a_goodbye_decides_whether_and_when_to_come_back() {
+fn a_goodbye_decides_whether_and_when_to_reconnect() {
     let mut follower = follower();
     follower.handle_frame(r#"{"type":"goodbye","reason":"drain","reconnect":true,"after_ms":1200}"#);
     follower.handle_disconnect();
@@ -402,7 +402,7 @@ async fn a_join_waits_for_the_retry_of_invisible() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_renewal_goes_on_after_a_cancelled_call() {
+async fn a_renewal_continues_after_a_canceled_call() {
     let mut renewal = Renewal::new(&HandshakeToken { token: token_of("alice"), is_fresh: false });
     let tokens: Arc<dyn TokenSource> = Arc::new(|| async {
         tokio::time::sleep(Duration::from_secs(3)).await;

@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_goodbye_has_its_advice() {
+    fn a_goodbye_has_its_reason_reconnect_flag_and_delay() {
         let frame = Frame::read(r#"{"type":"goodbye","reason":"drain","reconnect":true,"after_ms":1200}"#).unwrap();
         assert_eq!((frame.reason.as_deref(), frame.reconnect, frame.after_ms), (Some("drain"), Some(true), Some(1200)));
     }

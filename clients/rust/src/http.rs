@@ -409,7 +409,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_is_told_from_an_answer_of_something_else() {
+    fn a_rollcall_error_is_distinguished_from_another_servers_response() {
         let url = "http://rollcall.example";
         let body = r#"{"type":"x","title":"x","status":401,"detail":"expired","code":"unauthenticated"}"#;
         assert!(matches!(status_error(url, 401, body), ClientError::Unauthenticated { detail } if detail == "expired"));
@@ -419,7 +419,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_server_that_is_not_there_is_unreachable() {
+    async fn a_server_that_is_not_listening_is_unreachable() {
         let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let client = Client::new(Server::at(&format!("http://{free}")).unwrap(), "t".to_owned()).unwrap();
         let error = client.get("/v1/users/a/presence").await.err().unwrap();

@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_after_a_reconnect_tells_only_what_has_changed() {
+    fn a_list_after_a_reconnect_reports_only_the_difference() {
         let mut rooms = Rooms::new(true);
         rooms.join("r", Some(Map::new()));
         assert!(rooms.handle_frame(&list(&[member("a", false)], true)).is_none());
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_lead_to_who_is_there() {
+    fn changes_update_the_member_list() {
         let mut rooms = Rooms::new(true);
         rooms.join("r", None);
         rooms.handle_frame(&list(&[member("a", false), member("b", false)], false));
@@ -366,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_that_is_refused_is_not_sent_again() {
+    fn a_rejected_state_is_not_sent_again() {
         let mut rooms = Rooms::new(true);
         let joined = rooms.join("r", Some(Map::new()));
         assert!(rooms.set_state("other", Map::new()).is_none());
@@ -386,7 +386,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_refusal_that_may_pass_is_asked_again() {
+    async fn a_transient_rejection_is_retried() {
         let mut rooms = Rooms::new(false);
         let frame = rooms.join("r", None);
         assert!(rooms.handle_error(FIRST_ID, Some(Duration::from_secs(2))));

@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_lead_to_the_roster() {
+    fn changes_update_the_roster() {
         let mut rosters = following(&[("a", 1), ("b", 1)]);
         let update = rosters.handle_frame(&group(&[("b", 2), ("c", 1)], &["a"], 2));
         assert_eq!(summary(update), json!([["b", "c"], ["a"], 2, true]));

@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_addresses_of_http_are_taken_and_only_tls_needs_authorities() {
+    fn only_http_and_https_urls_are_accepted_and_only_https_needs_ca_certificates() {
         assert!(Server::at("http://127.0.0.1:7700").is_ok_and(|s| s.tls.is_none()));
         for bad in ["127.0.0.1:7700", "ftp://a", "", "http://", "wss://a"] {
             assert!(matches!(Server::at(bad), Err(ServerError::Address(_))), "{bad}");
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_of_tls_is_found_however_deep_it_lies() {
+    fn a_tls_error_is_found_at_any_depth_of_the_error_chain() {
         let fault = || rustls::Error::DecryptError;
         let deep = io::Error::other(io::Error::other(fault()));
         assert_eq!(tls_error(&deep), Some(&fault()));

@@ -402,7 +402,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_query_says_what_the_options_say() {
+    fn the_query_string_reflects_the_options() {
         let server = Server::at("http://[::1]:7700").unwrap();
         let options = SocketOptions {
             server: &server,
@@ -423,7 +423,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_server_that_is_not_there_is_unreachable() {
+    async fn a_server_that_is_not_listening_is_unreachable() {
         let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let server = Server::at(&format!("http://{free}")).unwrap();
         let options =

@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_source_that_does_not_answer_is_given_up() {
+    async fn a_token_source_that_hangs_times_out() {
         let said = fetch(&std::future::pending).await.unwrap_err().to_string();
         assert!(said.contains("timed out"), "{said}");
         assert_eq!(fetch(&"t".to_owned()).await.unwrap(), "t");

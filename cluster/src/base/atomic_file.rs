@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_appears_whole_and_for_its_owner_alone() {
+    fn a_file_is_created_atomically_with_owner_only_permissions() {
         let dir = tempfile::tempdir().unwrap();
         let name = dir.path().join("b");
         let mut partial = AtomicFile::create(&name, false).unwrap();
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_there_is_replaced_only_when_asked_and_only_by_a_whole_file() {
+    fn an_existing_file_is_replaced_only_on_request_and_atomically() {
         let dir = tempfile::tempdir().unwrap();
         let name = dir.path().join("b");
         fs::write(&name, b"old").unwrap();

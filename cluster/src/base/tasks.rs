@@ -49,7 +49,7 @@ mod tests {
     use tokio::{sync::watch, time::Instant};
 
     #[tokio::test]
-    async fn the_node_ends_when_something_vital_panics_and_not_when_it_ends() {
+    async fn a_critical_task_is_fatal_when_it_panics_but_not_when_it_returns() {
         let (says, mut said) = watch::channel(String::new());
         let on_fatal: OnFatal = Arc::new(move |reason| drop(says.send_replace(reason.to_owned())));
         spawn_critical("the first", &on_fatal, async {}).await.unwrap();
@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn side_work_that_panics_starts_again_after_a_pause_until_it_ends() {
+    async fn a_background_task_that_panics_is_restarted_after_a_delay_until_it_returns() {
         let (starts, began) = (Arc::new(AtomicU64::new(0)), Instant::now());
         let counted = Arc::clone(&starts);
         let restarted = spawn_supervised("the side work", move || {

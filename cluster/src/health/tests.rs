@@ -78,7 +78,7 @@ fn a_node_is_slow_after_ten_seconds_of_delays_or_recurring_stalls() {
 }
 
 #[test]
-fn what_is_shared_brief_small_or_seen_by_a_minority_is_not_slow() {
+fn shared_brief_small_or_minority_reported_delays_do_not_mark_a_node_slow() {
     let cases: [(&str, Latency); 7] = [
         ("all alike", |_, _, _| Some(400)),
         ("three times the rest", |_, to, _| Some(if to == 0 { 300 } else { 100 })),

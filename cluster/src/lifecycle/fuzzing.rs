@@ -142,7 +142,7 @@ mod tests {
     type Read = fn(&[u8]);
 
     #[test]
-    fn every_kept_input_is_read_without_a_panic() {
+    fn every_corpus_input_is_parsed_without_a_panic() {
         let targets: [(&str, Read); 4] = [
             ("peer_frame", super::peer_frame),
             ("log_record", super::log_record),

@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_of_equal_lists_founds_once_all_others_have_answered() {
+    fn the_first_node_bootstraps_once_all_others_respond_with_the_same_list() {
         let all = |raft_id| Some(node(raft_id, &["a", "b", "c"]));
         let should_bootstrap =
             |responses: &[Option<WaitingNode>]| should_bootstrap(&node(1, &["a", "b", "c"]), "x:1", responses);
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_lists_only_itself_founds_nothing() {
+    fn a_node_that_lists_only_itself_does_not_bootstrap() {
         let alone = node(1, &["a"]);
         assert!(!should_bootstrap(&alone, "a:1", &[Some(alone.clone())]));
     }

@@ -111,14 +111,14 @@ mod tests {
     }
 
     #[test]
-    fn the_middle_clock_is_known_of_a_majority_alone() {
+    fn the_median_clock_requires_a_majority() {
         assert_eq!((of(&[], 0), of(&[RIGHT], 1)), (None, Some(RIGHT)));
         assert_eq!((of(&[RIGHT], 2), of(&[RIGHT, RIGHT, RIGHT], 6)), (None, None));
         assert_eq!(of(&[WRONG, RIGHT, RIGHT + 9], 3), Some(RIGHT + 9));
     }
 
     #[test]
-    fn fewer_wrong_clocks_than_half_have_no_say_and_half_of_them_leave_each_node_its_own() {
+    fn a_minority_of_wrong_clocks_is_outvoted_and_a_tie_gives_no_median() {
         const BEHIND: u64 = 1;
         for members in 1..=5 {
             for heard in members / 2 + 1..=members {
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn clocks_measured_by_one_that_was_set_since_do_not_count() {
+    fn measurements_taken_before_the_local_clock_was_set_are_ignored() {
         let before = LocalClocks { unix_ms: WRONG, now_ms: 10 };
         let measured = [WRONG, RIGHT, RIGHT].map(|shown| before.measure(shown));
         assert_eq!(median(measured.into_iter(), 3, before), Some(RIGHT));

@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_is_where_its_latest_start_says_until_the_placement_knows() {
+    fn a_members_latest_announced_address_is_used_until_the_placement_has_it() {
         let (peers, mut placement) = (ExtraPeers::default(), Placement::default());
         let first = newcomer(3, "p:3");
         let found = PlacementCommand::Bootstrap { cluster_id: "c".into(), partitions: 2, replication: 3, first };

@@ -73,7 +73,7 @@ mod tests {
     const ID: PartitionId = PartitionId(0);
 
     #[test]
-    fn the_first_answer_since_says_what_is_needed_and_later_ones_don_t_raise_it() {
+    fn the_first_confirmation_as_leader_sets_the_required_epoch_and_later_ones_do_not() {
         let (mut fence, begun) = (EpochFence::default(), Instant::now());
         let at = |ms| begun + Duration::from_millis(ms);
         fence.leads(ID, 5, at(10));
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn leadership_that_was_lost_and_came_back_is_another_one() {
+    fn leadership_regained_in_a_new_term_needs_a_new_confirmation() {
         let (mut fence, begun) = (EpochFence::default(), Instant::now());
         fence.leads(ID, 5, begun);
         fence.confirmed(Confirmed { sent_at: begun, epoch: 7 });

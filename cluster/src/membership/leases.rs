@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn who_joins_is_up_once_heard_and_down_after_a_full_lease_of_silence() {
+    fn a_joining_node_is_up_after_a_heartbeat_and_down_after_a_full_lease_without_one() {
         let (mut placement, mut table) = (three(), LeaseTable::default());
         table.sync_members(&placement, 100);
         assert_eq!(table.verdicts(&placement, 100, 1_000_000), []);
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_whose_clock_is_off_lives_and_is_given_nothing_to_lead() {
+    fn a_node_with_clock_skew_stays_live_but_is_not_trusted_to_lead() {
         let (placement, mut table) = (three(), LeaseTable::default());
         table.sync_members(&placement, 0);
         let at = |unix_ms| Heartbeat { unix_ms, ..lease(1, &[]) };
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leader_does_not_know_the_clocks_before_it_has_heard_everybody_a_few_times() {
+    fn a_new_leader_needs_several_heartbeats_from_every_node_to_assess_clock_skew() {
         let (placement, mut table) = (three(), LeaseTable::default());
         table.sync_members(&placement, 0);
         for turn in 0..=u64::from(CLOCK_SKEW_SAMPLES) {
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wiped_node_that_comes_back_under_its_name_is_heard_and_what_it_was_is_not() {
+    fn heartbeats_of_a_wiped_node_count_only_under_its_new_raft_id() {
         let (mut placement, mut table) = (three(), LeaseTable::default());
         table.sync_members(&placement, 0);
         table.record_heartbeat(3, &lease(8, &[]), 0, 1_000);
@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn who_slept_takes_nobody_s_silence_for_death() {
+    fn a_leader_that_was_paused_waits_a_full_lease_before_declaring_nodes_down() {
         let (placement, mut table) = (three(), LeaseTable::default());
         table.sync_members(&placement, 0);
         table.record_awake(AWAKE_MAX_MS);
@@ -371,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leader_gives_everybody_a_full_lease_and_a_new_start_gets_one_too() {
+    fn every_node_gets_a_full_lease_after_a_leader_change_or_its_own_restart() {
         let (mut placement, mut table) = (three(), LeaseTable::default());
         table.sync_members(&placement, 1_000_000);
         assert_eq!(table.live(&placement, 1_000_000).len(), 3);
@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dead_node_is_replaced_after_its_time_and_heard_again_it_is_up() {
+    fn a_down_node_is_replaced_after_the_timeout_and_is_up_again_after_a_heartbeat() {
         let (mut placement, mut table) = (three(), LeaseTable::default());
         table.sync_members(&placement, 0);
         let down = PlacementCommand::DeclareDown { name: name("n1"), generation: 1 };
@@ -404,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn who_leads_and_the_median_clock_are_told_from_what_was_heard() {
+    fn leaders_and_the_median_clock_are_derived_from_heartbeats() {
         let (placement, mut table) = (three(), LeaseTable::default());
         table.sync_members(&placement, 0);
         assert_eq!(table.leading(&placement).len(), 3, "silence is no proof of leading nothing");

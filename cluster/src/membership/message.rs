@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn questions_and_answers_open_as_they_were_sealed_and_nothing_else_opens() {
+    fn requests_and_responses_round_trip_and_invalid_bytes_are_rejected() {
         let name = NodeName::new("n2").unwrap();
         let requests = [
             MembershipRequest::Join { cluster_id: None, partitions: 32, newcomer: newcomer() },

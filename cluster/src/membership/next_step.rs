@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_loses_its_vote_hands_over_to_nobody_who_is_silent() {
+    fn a_leader_that_loses_its_vote_never_hands_over_to_an_unresponsive_node() {
         let mut at = observed(&[1, 2, 3], &[]);
         let avoiding = DesiredGroup { unfit: set(&[3]), ..desired(1, &[2, 3], &[]) };
         assert_eq!(next_step(&avoiding, &at), Step::TransferLeader(2));
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_broke_off_half_way_is_finished_from_what_the_group_says() {
+    fn an_interrupted_membership_change_is_finished_from_the_observed_group_state() {
         let mut half = observed(&[1, 2, 3], &[]);
         half.configs = vec![set(&[1]), set(&[1, 2, 3])];
         half.is_committed = false;
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newcomer_gets_no_vote_before_it_has_what_was_committed() {
+    fn a_new_replica_is_not_promoted_until_it_has_the_committed_entries() {
         let mut late = observed(&[1], &[2, 3]);
         late.matched.insert(3, 99);
         assert_eq!(next_step(&desired(1, &[1, 2, 3], &[]), &late), Step::AwaitCatchUp(3));

@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_majority_is_enough_whoever_leads_the_placement_and_less_is_not() {
+    fn a_majority_is_enough_and_a_minority_is_not_regardless_of_the_placement_leader() {
         let five = cluster(5);
         for has_leader in [false, true] {
             assert!(is_in_touch(&five, has_leader, &[2, 3]));
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_halves_the_one_counts_that_the_placement_is_led_from() {
+    fn in_an_even_split_the_half_with_the_placement_leader_counts() {
         for half in [(2, &[][..]), (4, &[2])] {
             assert!(is_in_touch(&cluster(half.0), true, half.1));
             assert!(!is_in_touch(&cluster(half.0), false, half.1));

@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_and_every_cut_is_noticed() {
+    fn every_bit_flip_and_truncation_is_detected() {
         let sealed = seal(ContentKind::LogEntry, b"something that was acknowledged");
         for bit in 0..sealed.len() * 8 {
             let mut bad = sealed.clone();
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_version_says_so() {
+    fn a_newer_version_is_reported_as_such() {
         let mut sealed = seal(ContentKind::Identity, b"x");
         sealed[3] = 9;
         let crc = crc32c::crc32c_append(crc32c::crc32c(&sealed[..8]), b"x").to_le_bytes();

@@ -102,14 +102,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_a_nanosecond_past_the_grid_waits_for_the_next_point() {
+    fn a_deadline_one_nanosecond_past_a_grid_point_rounds_up_to_the_next() {
         let origin = TokioInstant::now();
         let deadline = origin + Duration::from_millis(WAKE_GRID_MS) + Duration::from_nanos(1);
         assert_eq!(on_grid(origin, deadline), origin + Duration::from_millis(2 * WAKE_GRID_MS));
     }
 
     #[test]
-    fn deadlines_meet_on_the_grid_and_are_never_early() {
+    fn deadlines_are_aligned_to_the_grid_and_are_never_early() {
         let origin = TokioInstant::now();
         let at = |us| origin + Duration::from_micros(us);
         let grid_us = WAKE_GRID_MS * 1_000;

@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_waiting_receiver_learns_of_the_end_of_the_last_sender() {
+    async fn a_waiting_receiver_is_notified_when_the_last_sender_is_dropped() {
         let (first, mut receiver) = SmallWatch::channel(0);
         let second = first.clone();
         let waiting = tokio::spawn(async move { receiver.changed().await.is_err() });
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_last_change_comes_before_the_end() {
+    async fn the_last_change_is_delivered_before_the_channel_closes() {
         let (sender, mut receiver) = SmallWatch::channel(0);
         sender.send(1).unwrap();
         drop(sender);

@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_tells_nothing_but_a_commit_is_left_out() {
+    fn only_commit_only_appends_are_skipped() {
         let request = |before, entries: Vec<RaftEntry>| AppendEntriesRequest::<TypeConfig> {
             vote: StoredVote { term: 1, node: 1, committed: true }.into(),
             prev_log_id: Some(id(before)),

@@ -57,7 +57,7 @@ mod tests {
     const AFTER: Duration = Duration::from_secs(10);
 
     #[test]
-    fn a_log_is_erased_once_a_deletion_is_old_enough_and_until_it_was() {
+    fn erasure_is_due_once_a_deletion_is_old_enough_and_until_it_is_purged() {
         let (start, mut erasure) = (Instant::now(), Erasure::default());
         assert_eq!(erasure.due(start, AFTER), None);
         erasure.deleted(5, start);
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn deletions_while_a_log_is_erased_wait_for_their_own_turn() {
+    fn deletions_during_an_erasure_wait_for_the_next_one() {
         let (start, mut erasure) = (Instant::now(), Erasure::default());
         erasure.deleted(5, start);
         assert_eq!(erasure.due(start + AFTER, AFTER), Some(5));
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_start_found_is_due_at_once_and_what_was_purged_anyway_never() {
+    fn deletions_found_at_startup_are_due_at_once_unless_already_purged() {
         let (start, mut erasure) = (Instant::now(), Erasure::found(Some(3)));
         erasure.deleted(4, start);
         assert_eq!(erasure.due(start, AFTER), Some(4));

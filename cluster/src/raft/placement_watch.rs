@@ -75,7 +75,7 @@ mod tests {
     use rollcall_presence::{JoiningNode, PlacementCommand, apply_placement};
 
     #[test]
-    fn a_death_is_counted_also_where_nobody_looked_while_it_lasted() {
+    fn being_declared_down_is_counted_even_if_no_watcher_observed_it() {
         let name = |n: u64| NodeName::new(&format!("n{n}")).unwrap();
         let newcomer = |n, generation| JoiningNode {
             name: name(n),

@@ -70,6 +70,6 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, Guard> for Stores {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_store_does_what_openraft_asks_of_one() {
+async fn the_store_passes_the_openraft_storage_suite() {
     Suite::test_all(Stores).await.unwrap();
 }

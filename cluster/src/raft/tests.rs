@@ -171,7 +171,7 @@ async fn replaying_the_log_gives_the_same_state() {
 }
 
 #[tokio::test]
-async fn a_snapshot_is_of_one_moment_and_installs_elsewhere() {
+async fn a_snapshot_is_point_in_time_and_installs_on_another_replica() {
     let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let mut source = TestReplica::open(dir.path()).await;
     source.both(history()).await;
@@ -237,7 +237,7 @@ impl ChunkSource for Rejoined {
 }
 
 #[tokio::test]
-async fn an_install_that_breaks_off_leaves_the_state_as_it_was() {
+async fn an_interrupted_install_leaves_the_state_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     let mut replica = TestReplica::open(dir.path()).await;
     replica.both(history()).await;
@@ -263,7 +263,7 @@ impl ChunkSource for Nothing {
 }
 
 #[tokio::test]
-async fn a_log_is_not_given_up_before_its_state_is_durable() {
+async fn a_log_is_not_purged_before_its_state_is_durable() {
     let dir = tempfile::tempdir().unwrap();
     let mut replica = TestReplica::open(dir.path()).await;
     replica.append(history()).await;
@@ -288,7 +288,7 @@ async fn a_log_is_not_given_up_before_its_state_is_durable() {
 }
 
 #[tokio::test]
-async fn a_gap_in_a_log_and_an_old_vote_are_refused() {
+async fn a_gap_in_a_log_and_an_old_vote_are_rejected() {
     let rejected = |path: &Path| {
         let expected = ExpectedNode { node: NodeName::new("n1").unwrap(), partitions: 1 };
         data_dir::open(path, Engines::new(1 << 22), Some(&expected)).err().unwrap().to_string()
@@ -330,7 +330,7 @@ async fn a_truncated_tail_is_gone_and_can_be_written_anew() {
 }
 
 #[tokio::test]
-async fn what_replaces_a_truncated_tail_is_not_durable_yet() {
+async fn truncation_lowers_the_durable_index() {
     let dir = tempfile::tempdir().unwrap();
     let mut replica = TestReplica::open(dir.path()).await;
     replica.append(history()).await;
@@ -342,7 +342,7 @@ async fn what_replaces_a_truncated_tail_is_not_durable_yet() {
 
 /// A crash at this point must find a log that explains its gap.
 #[tokio::test]
-async fn an_entry_behind_an_installed_snapshot_is_never_on_disk_without_the_purge() {
+async fn an_entry_after_an_installed_snapshot_is_never_on_disk_without_the_purge() {
     let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let mut source = TestReplica::open(dir.path()).await;
     source.both(history()).await;
@@ -380,7 +380,7 @@ async fn a_writer_that_panics_ends_the_process() {
 }
 
 #[tokio::test]
-async fn a_snapshot_that_a_dead_writer_would_have_to_make_durable_is_not_waited_for() {
+async fn building_a_snapshot_fails_instead_of_hanging_if_the_writer_is_dead() {
     let dir = tempfile::tempdir().unwrap();
     let mut replica = TestReplica::open(dir.path()).await;
     let answered_badly = Box::new(|| panic!("whoever waited cannot be told"));

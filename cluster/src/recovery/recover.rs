@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn what_only_voted_and_what_has_more_state_than_log_lead_again() {
+    async fn replicas_with_only_a_vote_or_with_state_ahead_of_the_log_lead_after_recovery() {
         let dir = tempfile::tempdir().unwrap();
         let data_dir = dir.path().join("data");
         start(&data_dir).await.stop().await;

@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_append_never_tells_more_than_it_came_with() {
+    async fn an_append_never_sends_a_higher_commit_index_than_it_was_given() {
         let held = DeferredCommits::default();
         previous(&held, 1, 9, 0);
         assert_eq!(previous(&held, 1, 5, 1), 5);

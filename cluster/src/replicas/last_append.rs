@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn an_append_is_recent_for_as_long_as_asked() {
+    async fn an_append_is_recent_only_within_the_given_duration() {
         let last = LastAppend::none();
         let recently = Duration::from_millis(300);
         assert!(!last.is_within(recently), "there was none");
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_leader_is_lost_until_it_is_heard_again() {
+    async fn a_leader_counts_as_lost_until_its_next_append() {
         let last = LastAppend::none();
         assert!(!last.has_lost_leader(false), "there was none");
         last.accepted();

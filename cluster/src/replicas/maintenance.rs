@@ -242,7 +242,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_disk_that_does_not_answer_is_told_from_a_process_that_was_paused() {
+    fn a_stalled_disk_is_distinguished_from_a_paused_process() {
         let mut stall = Stall::default();
         let frozen: Vec<u64> = (1..=70).map(|look| stall.waited(look * STALL_CHECK_MS, STALL_CHECK_MS)).collect();
         assert_eq!((frozen[0], frozen[69]), (STALL_CHECK_MS, 70 * STALL_CHECK_MS));

@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn it_may_end_with_the_log_up_to_what_the_first_leader_had_committed() {
+    fn probation_may_end_once_the_log_reaches_the_first_leaders_commit_index() {
         let probation = Probation::new(true);
         assert!(!probation.on_append(4, id(4, 36), None));
         assert!(!probation.on_append(4, id(4, 50), id(4, 35)) && !probation.is_over());
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_committed_in_an_earlier_term_may_not_be_all() {
+    fn a_commit_from_an_earlier_term_does_not_end_probation() {
         let probation = Probation::new(true);
         assert!(!probation.on_append(5, id(4, 7), id(4, 7)) && !probation.on_append(5, None, id(4, 7)));
         assert!(!probation.on_append(5, id(5, 9), id(4, 12)), "an earlier leader's end may be given up");
@@ -96,14 +96,14 @@ mod tests {
     }
 
     #[test]
-    fn it_is_put_on_disk_once_and_only_while_it_lasts() {
+    fn probation_is_persisted_once_and_only_while_it_lasts() {
         let probation = Probation::new(true);
         assert!(probation.needs_recording() && !probation.needs_recording());
         assert!(!Probation::new(false).needs_recording());
     }
 
     #[test]
-    fn who_has_taken_part_before_and_who_founds_has_none() {
+    fn existing_and_bootstrapping_replicas_have_no_probation() {
         assert!(Probation::new(false).is_over());
         let founder = Probation::new(true);
         founder.end();

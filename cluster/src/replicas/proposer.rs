@@ -283,7 +283,7 @@ mod tests {
     use tokio::sync::oneshot;
 
     #[test]
-    fn entries_carry_the_rules_that_all_members_know() {
+    fn entries_carry_the_protocol_version_that_all_members_support() {
         let (placement, seen) = watch::channel(Arc::new(Placement::default()));
         let context = EntryContext { policy: watch::channel(Policy::default()).1, placement: seen };
         assert_eq!(context.protocol(), 1, "there were never older ones");
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_some_member_cannot_read_is_not_proposed() {
+    async fn a_command_that_some_member_cannot_read_is_not_proposed() {
         let permits = Arc::new(Semaphore::new(3));
         let pending = |intent| {
             let (reply, outcome) = oneshot::channel();

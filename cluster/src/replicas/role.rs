@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_earlier_replica_has_no_say_and_the_hint_fills_what_none_knows() {
+    fn an_earlier_replica_is_ignored_and_the_hint_is_used_if_no_leader_is_known() {
         let role_watch = RoleWatch::new();
         let role = role_watch.role();
         let name = |text: &str| Some(NodeName::new(text).unwrap());

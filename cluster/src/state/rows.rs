@@ -447,7 +447,7 @@ mod tests {
     }
 
     #[test]
-    fn what_changed_again_before_its_sync_stays_in_the_overlay() {
+    fn a_row_changed_again_before_its_sync_stays_in_the_overlay() {
         let dir = tempfile::tempdir().unwrap();
         let (disk, mut rows) = rows(&dir);
         rows.set(b"a", &1u64).unwrap();
@@ -461,7 +461,7 @@ mod tests {
     }
 
     #[test]
-    fn long_values_are_cut_and_leave_nothing_behind_when_they_shrink() {
+    fn long_values_are_split_and_leave_no_rows_behind_when_they_shrink() {
         let dir = tempfile::tempdir().unwrap();
         let (disk, mut rows) = rows(&dir);
         let long = vec![7u8; 3 * VALUE_MAX_BYTES];

@@ -10,7 +10,7 @@ fn id(index: u64) -> StoredLogId {
 }
 
 #[test]
-fn entries_that_are_given_up_in_the_round_that_appends_them_go_with_the_next() {
+fn entries_purged_in_the_batch_that_appends_them_are_deleted_in_the_next_batch() {
     let dir = tempfile::tempdir().unwrap();
     let disk: Arc<dyn Disk> = Arc::new(SledDisk::open(&dir.path().join("store"), 1 << 20).unwrap());
     let watermark = Watermark::create(&dir.path().join("watermark")).unwrap();

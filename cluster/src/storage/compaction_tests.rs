@@ -68,7 +68,7 @@ fn run_opened(path: &Path, compaction: &Compaction, opened: OpenedDir) -> String
 }
 
 #[tokio::test]
-async fn a_node_that_cannot_copy_its_database_says_why_and_goes_on() {
+async fn a_node_that_cannot_compact_its_database_reports_why_and_continues() {
     let dir = tempfile::tempdir().unwrap();
     stopped(dir.path()).await;
     let eager = || Compaction { min_bytes: 0, ..Compaction::new(Duration::from_secs(60), 1 << 22) };
@@ -86,7 +86,7 @@ async fn a_node_that_cannot_copy_its_database_says_why_and_goes_on() {
 }
 
 #[tokio::test]
-async fn a_copy_that_is_no_smaller_does_not_take_the_place_of_the_database() {
+async fn a_compacted_copy_that_is_no_smaller_does_not_replace_the_database() {
     let dir = tempfile::tempdir().unwrap();
     stopped(dir.path()).await;
     let store = dir.path().join("store");
@@ -150,7 +150,7 @@ async fn rows_that_wait_for_their_removal_are_not_copied() {
 }
 
 #[test]
-fn a_copy_that_would_take_too_long_is_given_up_early() {
+fn a_compaction_that_would_take_too_long_is_aborted_early() {
     let compaction = Compaction::new(Duration::from_secs(10), 1 << 22);
     let (soon, midway) =
         (Duration::from_millis(COMPACTION_ESTIMATE_AFTER_MS - 1), Duration::from_millis(COMPACTION_ESTIMATE_AFTER_MS));

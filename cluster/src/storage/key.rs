@@ -499,7 +499,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_of_a_user_do_not_reach_into_those_of_a_longer_name() {
+    fn a_users_key_range_excludes_rows_of_a_user_with_a_longer_name() {
         let short = UserId::new("al").unwrap();
         let long = UserId::new("al+").unwrap();
         let prefix = user(&short);

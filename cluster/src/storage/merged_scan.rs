@@ -44,7 +44,7 @@ mod tests {
 
     /// Each row of 0 to 5 is stored or not, and unchanged, changed or removed.
     #[test]
-    fn from_either_end_each_row_comes_once_as_it_was_changed_last() {
+    fn a_scan_in_either_direction_yields_each_row_once_with_its_latest_value() {
         for case in 0..6_u32.pow(5) {
             let (mut stored, mut changed, mut wanted) = (Vec::new(), Vec::new(), BTreeMap::new());
             for key in 0..5 {
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_comes_after_an_error() {
+    fn a_scan_ends_after_an_error() {
         let stored = vec![row(1, 1), Err(io::Error::other("broken")), row(3, 3)];
         let changed = vec![(Bytes::from(&[4]), Some(Bytes::from(&[4])))];
         let mut scan = merged(stored.into_iter(), changed.into_iter(), Ordering::Less);

@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_digest_forgets_what_is_taken_away() {
+    fn removing_a_row_from_a_digest_undoes_adding_it() {
         let mut digest = Digest::default();
         digest.add(b"a", b"1");
         let one = digest;

@@ -76,7 +76,7 @@ mod tests {
     use std::os::unix::fs::symlink;
 
     #[test]
-    fn a_database_that_is_reached_by_a_link_is_read_anew_too() {
+    fn database_files_are_found_through_a_symlink() {
         let dir = tempfile::tempdir().unwrap();
         let (store, link) = (dir.path().join("elsewhere"), dir.path().join("store"));
         fs::create_dir_all(store.join("deeper")).unwrap();

@@ -86,7 +86,7 @@ async fn a_drop_discards_the_replicas_rows_and_waits_for_the_running_checkpoint(
 }
 
 #[test]
-fn a_closed_queue_gives_out_what_waits_and_then_ends() {
+fn a_closed_queue_drains_pending_work_and_then_ends() {
     let queue = WorkQueue::default();
     queue.log(append(1, 1, 10));
     queue.logs.close();
@@ -95,7 +95,7 @@ fn a_closed_queue_gives_out_what_waits_and_then_ends() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn applied_rows_gather_until_they_are_old_or_many_or_wanted() {
+async fn applied_rows_are_batched_until_an_age_limit_a_size_limit_or_a_flush() {
     let queue = WorkQueue::default();
     let taken = || queue.states.next(BulkTurn::Admitted).now_or_never().flatten().map(|taken| taken.work.steps.len());
     queue.state(state(1, 10));

@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_is_nearly_full_below_a_tenth_unless_that_is_ample() {
+    fn a_disk_is_nearly_full_below_ten_percent_free_unless_that_exceeds_50_gib() {
         let full = |available_gib: u64, size_gib: u64| {
             FileSystemSpace { available_bytes: available_gib << 30, size_bytes: size_gib << 30 }.is_nearly_full()
         };

@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn records_are_found_again_in_order_and_without_older_ones() {
+    fn records_are_recovered_in_order_without_obsolete_ones() {
         let dir = tempfile::tempdir().unwrap();
         let (mut journal, found) = Wal::open(files(dir.path()), at(0)).unwrap();
         assert_eq!(found, []);
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_record_is_noticed_by_those_after_it() {
+    fn a_damaged_record_is_detected_as_a_gap_before_later_records() {
         let dir = tempfile::tempdir().unwrap();
         let (mut journal, _) = Wal::open(files(dir.path()), at(0)).unwrap();
         add(&mut journal, 1..=1);
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn a_journal_goes_on_with_its_own_database_alone() {
+    fn a_wal_from_a_different_copy_of_the_database_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let (mut journal, _) = Wal::open(files(dir.path()), at(0)).unwrap();
         add(&mut journal, 1..=9);

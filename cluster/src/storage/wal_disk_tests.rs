@@ -207,13 +207,13 @@ fn run_with_crashes(seed: u64) -> u64 {
 }
 
 #[test]
-fn whenever_the_machine_dies_each_acknowledged_round_is_there_whole() {
+fn every_acknowledged_batch_survives_a_machine_crash_at_any_point() {
     let deaths: u64 = (0..300).map(run_with_crashes).sum();
     assert!(deaths > 600, "only {deaths} deaths");
 }
 
 #[test]
-fn after_a_close_the_database_has_everything_without_its_journal() {
+fn after_a_clean_close_the_database_is_complete_without_its_wal() {
     let dir = tempfile::tempdir().unwrap();
     let rng = &mut ChaCha8Rng::seed_from_u64(1);
     let mut wanted = Content::new();
@@ -233,7 +233,7 @@ fn after_a_close_the_database_has_everything_without_its_journal() {
 }
 
 #[test]
-fn more_than_the_journal_holds_is_written_and_found_after_a_crash() {
+fn writes_beyond_the_wal_capacity_are_recovered_after_a_crash() {
     let dir = tempfile::tempdir().unwrap();
     let wanted = |round: u64| (vec![2, (round % 50) as u8], vec![round as u8; 4_000]);
     let disk = open(dir.path()).unwrap();
@@ -263,7 +263,7 @@ fn write_numbered(disk: &dyn Disk, round: u64, mut rows: Rows) {
 }
 
 #[test]
-fn what_is_deleted_while_nothing_else_happens_leaves_the_database() {
+fn a_delete_is_checkpointed_to_the_database_without_further_writes() {
     let machine = new_machine();
     let disk = open_on(&machine).unwrap();
     write_numbered(&disk, 1, vec![(vec![1, 1], Some(vec![7]))]);
@@ -277,7 +277,7 @@ fn what_is_deleted_while_nothing_else_happens_leaves_the_database() {
 }
 
 #[test]
-fn a_turn_waits_until_the_rows_of_the_last_one_are_in_the_database() {
+fn a_wal_rotation_waits_until_the_previous_one_is_checkpointed() {
     let machine = new_machine();
     let disk = open_on(&machine).unwrap();
     for round in 1..=2 {

@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_highest_number_is_found_again() {
+    fn the_highest_number_is_recovered_on_reopen() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("watermark");
         assert!(Watermark::open(&path).unwrap().is_none());
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watermark_that_could_not_be_made_whole_is_none() {
+    fn a_partially_created_watermark_counts_as_missing() {
         if !cfg!(target_os = "linux") {
             return rollcall_testkit::skip::not_run("needs /dev/full");
         }
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn the_marker_writes_the_last_number_before_it_ends() {
+    fn the_writer_persists_the_last_number_before_it_stops() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("watermark");
         let marker = WatermarkWriter::start(Watermark::create(&path).unwrap(), 0, Duration::ZERO).unwrap();
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_marker_that_may_lag_behind_catches_up_and_ends_with_the_last_number() {
+    fn a_lagging_writer_catches_up_and_persists_the_last_number_when_it_stops() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("watermark");
         let number = || Watermark::open(&path).unwrap().unwrap().1;
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_slot_leaves_the_one_before() {
+    fn a_torn_slot_falls_back_to_the_previous_number() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("watermark");
         let watermark = Watermark::create(&path).unwrap();

@@ -350,7 +350,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waits_are_spread_over_half_their_length() {
+    fn jitter_keeps_a_delay_between_half_and_all_of_its_length() {
         for _ in 0..1_000 {
             let wait = jittered(1_000).as_millis();
             assert!((500..=1_000).contains(&wait), "{wait}");

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn the_layout_on_the_wire_is_pinned() {
+    fn the_wire_layout_is_pinned() {
         let message =
             LaneMessage { kind: FrameKind::Request, id: 258, timeout_ms: 500, body: Bytes::from_static(b"ab") };
         let bytes = [1, 2, 1, 0, 0, 0, 0, 0, 0, 244, 1, 0, 0, 2, 0, 0, 0, b'a', b'b'];
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn every_message_of_a_frame_comes_out_in_order() {
+    fn the_messages_of_a_frame_are_decoded_in_order() {
         let messages: Vec<_> =
             (1..=12).map(|n| LaneMessage::new(FrameKind::of(n).unwrap(), n.into(), vec![n; n.into()])).collect();
         let read: Result<Vec<_>, _> = Messages::of(written(&messages)).collect();
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn every_cut_is_noticed_and_nothing_follows_it() {
+    fn a_truncated_frame_is_detected_and_ends_decoding() {
         let whole = written(&[
             LaneMessage::new(FrameKind::Notification, 1, &b"first"[..]),
             LaneMessage::new(FrameKind::Notification, 2, &b"second"[..]),
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn noise_is_read_without_a_panic() {
+    fn random_bytes_are_decoded_without_a_panic() {
         for seed in 0..2_000_u64 {
             let mut state = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
             let bytes: Vec<u8> = (0..seed % 300)

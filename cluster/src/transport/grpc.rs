@@ -336,7 +336,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_connection_from_an_address_of_this_machine_comes_from_here() {
+    fn a_connection_from_an_address_of_this_machine_is_classified_as_local() {
         for (from, to, origin) in [
             ("127.0.0.1", "127.0.0.1", ConnectionOrigin::Local),
             ("127.0.0.1", "127.0.0.2", ConnectionOrigin::Local),

@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn the_forms_on_the_wire_are_pinned() {
+    fn the_wire_format_is_pinned() {
         let (hello, challenge) = said();
         let hello = HandshakeMessage::Hello(hello).encoded();
         assert_eq!(hello[..14], [0, 1, 1, 2, b'c', b'1', 1, 1, b'b', 1, b'a', 7, 2, 1]);
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proof_holds_for_one_key_one_side_and_one_conversation() {
+    fn a_proof_is_valid_for_only_one_key_one_side_and_one_handshake() {
         let (hello, challenge) = said();
         let key = ClusterKey::new(b"secret");
         let proof = key.proof(Prover::Dialer, &hello, &challenge);

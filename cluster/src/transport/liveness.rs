@@ -62,7 +62,7 @@ mod tests {
     use tokio::time::{Instant, advance};
 
     #[tokio::test(start_paused = true)]
-    async fn a_pause_of_this_process_is_not_the_silence_of_its_peer() {
+    async fn a_pause_of_this_process_does_not_count_as_peer_silence() {
         let ((outbox, _stream), started) = (LaneOutbox::new(10, 1_000), Instant::now());
         silence(KeepAlive::default(), Some(&outbox)).await;
         assert_eq!(started.elapsed(), Duration::from_millis(1_500));

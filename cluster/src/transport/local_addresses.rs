@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_host_of_an_address_is_what_a_certificate_names() {
+    fn the_host_for_certificate_checks_excludes_the_port_and_brackets() {
         for (address, expected) in
             [("n1.example:7946", "n1.example"), ("[::1]:7946", "::1"), ("10.0.0.1:1", "10.0.0.1")]
         {
@@ -49,14 +49,14 @@ mod tests {
     }
 
     #[test]
-    fn only_a_node_that_others_can_reach_gives_advice_about_a_local_address() {
+    fn only_an_externally_reachable_node_gives_a_hint_about_a_local_address() {
         let (local, open) = ("127.0.0.1:7701".parse().unwrap(), "0.0.0.0:7701".parse().unwrap());
         assert!(address_hint(open, "127.0.0.1:7711").contains("peer.advertise"));
         assert_eq!((address_hint(local, "127.0.0.1:7711"), address_hint(open, "10.0.0.1:7711")), ("", ""));
     }
 
     #[test]
-    fn addresses_of_every_and_of_this_machine_lead_nowhere_else() {
+    fn wildcard_and_loopback_addresses_are_local_only() {
         let addresses =
             ["0.0.0.0:1", "[::]:1", "127.0.0.1:1", "127.9.0.1:1", "[::1]:1", "[::ffff:127.0.0.1]:1", "127.1:1", "0:1"];
         let names = ["LocalHost:1", "localhost.:1", "localhost.localdomain:1", "ip6-localhost:1", "n1.localhost:1"];

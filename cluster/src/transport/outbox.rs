@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_ready_leaves_in_one_frame_up_to_its_bound() {
+    fn ready_messages_are_sent_in_one_frame_up_to_its_size_limit() {
         let (outbox, mut stream) = LaneOutbox::new(100, 1 << 20);
         for bytes in [10, 10, FRAME_MERGE_BYTES - 90, 10, FRAME_MERGE_BYTES * 2, 1] {
             outbox.push(tell(bytes)).unwrap();
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_queue_refuses_and_takes_again_once_it_was_read() {
+    fn a_full_queue_rejects_messages_until_it_is_read() {
         let (outbox, mut stream) = LaneOutbox::new(2, 1 << 20);
         outbox.push(tell(1)).unwrap();
         outbox.push(tell(1)).unwrap();
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_finished_queue_is_emptied_and_a_cut_one_is_not() {
+    fn a_finished_queue_is_drained_and_an_aborted_one_is_not() {
         let (outbox, mut stream) = LaneOutbox::new(10, 1 << 20);
         outbox.push(tell(1)).unwrap();
         outbox.finish();
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn bulk_messages_leave_last_and_canceled_or_expired_ones_never() {
+    fn bulk_messages_are_sent_last_and_canceled_or_expired_ones_never() {
         let (outbox, mut stream) = LaneOutbox::new(10, 1 << 20);
         let push = |id, priority, expires| {
             outbox.push_with(LaneMessage::new(FrameKind::Request, id, vec![0]), priority, expires).unwrap()
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_taken_once_nobody_reads() {
+    fn messages_are_rejected_once_the_reader_is_gone() {
         let (outbox, stream) = LaneOutbox::new(10, 1 << 20);
         drop(stream);
         assert_eq!(outbox.push(tell(1)), Err(PushError::Closed));

@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_is_linked_while_both_lanes_are_there() {
+    fn a_peer_is_linked_while_both_lanes_are_open() {
         let (heard, pair) = pair();
         let outgoing = pair.outgoing(1, &peer(1), || {});
         assert!(heard.0.lock().is_empty());
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replaced_lane_links_afresh_and_delivers_nothing_any_more() {
+    fn replacing_a_lane_relinks_the_peer_and_the_old_lane_stops_delivering() {
         let (heard, pair) = pair();
         let _outgoing = pair.outgoing(1, &peer(1), || {});
         let old = pair.incoming(2, &peer(1));
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn lanes_of_two_lives_of_a_node_make_no_link() {
+    fn lanes_from_different_generations_of_a_node_form_no_link() {
         let (heard, pair) = pair();
         let _old = pair.outgoing(1, &peer(1), || {});
         let _new = pair.incoming(2, &peer(2));

@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn questions_on_the_wire_are_pinned() {
+    fn request_encodings_are_pinned() {
         let transfer = TransferLeaderRequest::new(Vote::new_committed(2, 7), 8, Some(id(2, 4)));
         for (request, bytes) in [
             (asked(append()), &[0, 5, 0, 2, 7, 1, 1, 2, 3, 0, 1, 3, 2, 4, 0][..]),
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_on_the_wire_are_pinned() {
+    fn response_encodings_are_pinned() {
         let (one, other) = (Vote::new_committed(2, 7), Vote::new(3, 8));
         let changed = TransferLeaderError::VoteChanged { expected: one, actual: other };
         let unflushed = TransferLeaderError::LogNotFlushed { expected: Some(id(2, 4)), actual: None };
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn hostile_bytes_are_refused() {
+    fn malformed_bytes_are_rejected() {
         let whole = asked(append());
         for len in 0..whole.len() {
             assert!(RaftLaneRequest::decoded(&whole[..len]).is_err(), "{len}");

@@ -36,7 +36,7 @@ async fn is_admitted(several: &TestCluster, cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_one_that_starts_second_exits_whatever_its_generation() {
+async fn the_duplicate_that_starts_second_exits_regardless_of_its_generation() {
     let (several, copy) = with_copy().await;
     let original = several.options(3, &[]);
     // First the copy is a node that has moved. The original then knows neither its address nor any in `cluster.join`.
@@ -59,7 +59,7 @@ async fn the_one_that_starts_second_exits_whatever_its_generation() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_of_a_single_node_starts_neither_beside_it_nor_after_it() {
+async fn a_copy_of_a_single_node_cannot_start_while_the_original_runs_or_afterwards() {
     let several = TestCluster::over_sockets(1);
     several.start(1).await;
     several.stop(1).await;

@@ -6,7 +6,7 @@ use rollcall_presence::PartitionId;
 use tokio::time::Instant;
 
 #[tokio::test(start_paused = true)]
-async fn a_second_node_follows_and_with_a_third_everything_has_three_voters_and_leaders_are_even() {
+async fn a_second_node_follows_and_a_third_gives_every_group_three_voters_and_even_leadership() {
     let several = TestCluster::new(8);
     several.start(1).await;
     for user in 0..20 {
@@ -26,7 +26,7 @@ async fn a_second_node_follows_and_with_a_third_everything_has_three_voters_and_
 }
 
 #[tokio::test(start_paused = true)]
-async fn three_that_start_at_once_form_one_cluster() {
+async fn three_nodes_that_start_at_once_form_one_cluster() {
     let several = TestCluster::new(8);
     let begun = Instant::now();
     tokio::join!(several.start(1), several.start(2), several.start(3));

@@ -20,7 +20,7 @@ async fn rejected(several: &TestCluster, n: u64, change: impl FnOnce(&mut Option
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_is_not_let_in_is_told_why_and_what_to_do() {
+async fn a_rejected_join_reports_the_reason_and_the_fix() {
     let several = TestCluster::new(4);
     several.start(1).await;
     several.settled(1, 1, 0).await;
@@ -84,7 +84,7 @@ async fn a_node_that_never_learned_of_its_admission_joins_as_the_same_member() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_is_let_in_where_an_address_leads_to_no_other_machine() {
+async fn a_join_is_rejected_if_either_node_advertises_a_local_only_address() {
     let several = TestCluster::new(4);
     // The node listens on every address, and has no advertised address.
     let everywhere = |options: &mut Options| options.peer_advertise = Some("0.0.0.0:7701".into());
@@ -109,7 +109,7 @@ async fn nobody_is_let_in_where_an_address_leads_to_no_other_machine() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_joins_never_founds_and_gives_up_in_time() {
+async fn a_joining_node_times_out_instead_of_founding_a_cluster() {
     let several = TestCluster::new(4);
     let error = rejected(&several, 2, |_| {}, b"key").await;
     assert!(matches!(error, StartError::JoinTimedOut { .. }), "{error}");
@@ -121,7 +121,7 @@ async fn a_node_that_joins_never_founds_and_gives_up_in_time() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nodes_that_start_alike_become_one_cluster_and_found_no_second_one() {
+async fn nodes_with_the_same_join_list_form_exactly_one_cluster() {
     let several = TestCluster::over_sockets(4);
     let start = async |n| several.try_start(n, several.options(n, &[1, 2, 3]), b"key").await.unwrap();
     {
@@ -161,7 +161,7 @@ async fn a_restarted_node_keeps_its_identity_and_is_a_new_generation() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn any_member_leads_a_newcomer_to_the_placement_leader() {
+async fn any_member_directs_a_joining_node_to_the_placement_leader() {
     let several = TestCluster::new(4);
     tokio::join!(several.start(1), several.start(2));
     several.settled(2, 1, 1).await;

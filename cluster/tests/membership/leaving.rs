@@ -82,7 +82,7 @@ async fn of_two_nodes_either_can_be_removed_and_the_last_cannot() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_was_removed_while_it_was_away_is_told_at_its_next_start() {
+async fn a_node_that_was_removed_while_down_learns_of_it_at_its_next_start() {
     let several = several_of(4).await;
     several.kill(4).await;
     support::until("it is held for dead", || several.placement().members[&node(4)].is_down()).await;
@@ -105,7 +105,7 @@ async fn a_node_that_was_removed_while_it_was_away_is_told_at_its_next_start() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn of_two_nodes_one_can_leave_and_the_other_leads_all_it_can() {
+async fn one_of_two_nodes_can_leave_and_the_other_leads_all_partitions() {
     let several = TestCluster::new(4);
     several.start(1).await;
     several.start(2).await;
@@ -130,7 +130,7 @@ async fn of_two_nodes_one_can_leave_and_the_other_leads_all_it_can() {
 
 /// A node stops its Raft groups when it learns that it was removed. By then, no other node may need them.
 #[tokio::test(start_paused = true)]
-async fn who_votes_alone_on_the_placement_is_not_forgotten_before_another_one_does() {
+async fn the_only_placement_voter_is_not_forgotten_before_another_node_becomes_a_voter() {
     let several = TestCluster::new(4);
     let alone = Options { replication: 1, ..several.options(1, &[]) };
     several.try_start(1, alone, b"key").await.unwrap();

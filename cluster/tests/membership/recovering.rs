@@ -12,7 +12,7 @@ use rollcall_cluster::{
 use rollcall_presence::{PartitionId, UserId, partition_of};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_one_of_three_has_left_becomes_a_cluster_that_others_join() {
+async fn the_only_survivor_of_three_nodes_is_recovered_into_a_cluster_that_others_join() {
     let several = TestCluster::new(4);
     tokio::join!(several.start(1), several.start(2), several.start(3));
     several.settled(3, 3, 0).await;
@@ -86,7 +86,7 @@ fn versions(several: &TestCluster, n: u64) -> Vec<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn where_nothing_is_left_nothing_is_made() {
+async fn inspecting_an_empty_directory_fails_and_creates_no_files() {
     let dir = tempfile::tempdir().unwrap();
     let error = recover::inspect(dir.path()).await.unwrap_err();
     assert!(matches!(error, StartError::Corrupt { .. }), "{error}");

@@ -27,7 +27,7 @@ async fn until_spread(several: &TestCluster) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_zone_of_three_is_lost_in_turn_and_all_users_write_on() {
+async fn writes_continue_for_all_users_while_each_of_three_zones_fails_in_turn() {
     let several = TestCluster::new(8);
     for n in 1..=6 {
         start(&several, n).await;

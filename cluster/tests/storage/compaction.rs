@@ -100,7 +100,7 @@ async fn disk_space_comes_back_after_users_are_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_kill_at_any_step_leaves_one_whole_store() {
+async fn a_kill_at_any_step_leaves_one_intact_store() {
     let bench = TestNode::new(2);
     let everything = mostly_deleted(&bench, bench.options()).await;
     let (data, killed) = (bench.options().data_dir, bench.dir.path().join("killed"));

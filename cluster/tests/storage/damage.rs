@@ -69,7 +69,7 @@ fn database(path: &Path) -> (File, u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_database_cut_short_is_whole_or_refused() {
+async fn a_truncated_database_is_intact_or_rejected() {
     let (bench, wanted) = filled().await;
     let mut rejected = 0;
     for place in 0..PLACES {
@@ -85,7 +85,7 @@ async fn a_database_cut_short_is_whole_or_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_database_with_a_flipped_bit_is_whole_or_refused() {
+async fn a_database_with_a_flipped_bit_is_intact_or_rejected() {
     let (bench, wanted) = filled().await;
     let (_, len) = database(&bench.dir.path().join("data"));
     let mut rejected = 0;
@@ -136,7 +136,7 @@ async fn damage_to_any_file_of_the_state_store_is_harmless_or_rejected() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn missing_and_older_files_are_refused() {
+async fn missing_and_outdated_files_are_rejected() {
     let bench = TestNode::new(2);
     let cluster = bench.start().await;
     bench.propose(&cluster, &user(1), open_session(1)).await.unwrap();
@@ -186,7 +186,7 @@ fn index(data: &Path) -> PathBuf {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_torn_index_is_named_and_without_it_everything_is_there() {
+async fn a_torn_index_is_named_in_the_error_and_deleting_it_loses_no_data() {
     let (bench, everything) = filled().await;
     let data = bench.dir.path().join("data");
     let torn = index(&data);
@@ -201,7 +201,7 @@ async fn a_torn_index_is_named_and_without_it_everything_is_there() {
 
 /// sled replaces its index at a start. If the node is stopped meanwhile, it leaves a newer but incomplete index.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_index_that_was_still_being_written_is_no_reason_to_refuse() {
+async fn an_index_that_was_still_being_written_does_not_prevent_startup() {
     let (bench, everything) = filled().await;
     let data = bench.dir.path().join("data");
     std::fs::write(data.join("store/snap.FFFFFFFFFFFFFFFF.generating"), [0; 100]).unwrap();

@@ -99,7 +99,7 @@ async fn a_read_that_fails_ends_the_process() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_full_disk_at_the_start_is_not_taken_for_damage() {
+async fn a_full_disk_at_startup_is_not_mistaken_for_corruption() {
     let bench = TestNode::new(1);
     bench.start().await.stop().await;
     let full = Environment {
@@ -112,7 +112,7 @@ async fn a_full_disk_at_the_start_is_not_taken_for_damage() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stalled_disk_gives_up_its_homes_until_it_answers_again() {
+async fn a_node_with_a_stalled_disk_gives_up_leadership_until_the_disk_responds() {
     let (bench, trouble) = (TestNode::new(2), Arc::new(Trouble::default()));
     let (environment, mut reasons) = environment(&trouble);
     let cluster = bench.start_with(on_disk(&bench), environment).await.unwrap();

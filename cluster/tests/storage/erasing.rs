@@ -67,7 +67,7 @@ fn applied(cluster: &Cluster, id: PartitionId) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_deleted_users_words_leave_the_log_of_a_group_in_which_nothing_else_happens() {
+async fn a_deleted_users_data_is_purged_from_the_log_of_an_idle_group() {
     let bench = TestNode::new(1);
     let mut options = bench.options();
     options.erase_within_s = 1;
@@ -92,7 +92,7 @@ async fn a_deleted_users_words_leave_the_log_of_a_group_in_which_nothing_else_ha
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restart_does_not_forget_that_something_is_to_be_erased() {
+async fn a_pending_erasure_survives_a_restart() {
     let bench = TestNode::new(2);
     let mut options = bench.options();
     options.erase_within_s = NEVER_S;
@@ -112,7 +112,7 @@ async fn a_restart_does_not_forget_that_something_is_to_be_erased() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_replica_gives_up_its_own_log() {
+async fn erasure_purges_the_log_of_every_replica() {
     let mut several = TestCluster::new(1);
     several.erase_within_s = 1;
     tokio::join!(several.start(1), several.start(2), several.start(3));

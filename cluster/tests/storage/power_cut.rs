@@ -223,7 +223,7 @@ async fn everything_acknowledged_survives_a_power_cut() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_the_last_sync_a_power_cut_loses_writes_and_the_next_start_says_so() {
+async fn without_the_last_sync_a_power_cut_loses_writes_and_the_next_start_detects_it() {
     // Unsynced data may reach the disk anyway, so not every cut loses some.
     for _ in 0..10 {
         let Some(volume) = volume_or_skip() else { return };
@@ -239,7 +239,7 @@ async fn without_the_last_sync_a_power_cut_loses_writes_and_the_next_start_says_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_power_cut_at_any_step_of_a_compaction_leaves_one_whole_store() {
+async fn a_power_cut_at_any_step_of_a_compaction_leaves_one_intact_store() {
     let Some(volume) = volume_or_skip() else { return };
     let bench = TestNode::new(2);
     let mut options = bench.options();
@@ -253,7 +253,7 @@ async fn a_power_cut_at_any_step_of_a_compaction_leaves_one_whole_store() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_power_cut_at_any_step_of_a_migration_leaves_one_whole_store() {
+async fn a_power_cut_at_any_step_of_a_migration_leaves_one_intact_store() {
     let Some(volume) = volume_or_skip() else { return };
     let (bench, everything) = super::migration::unmigrated().await;
     let options = Options { data_dir: volume.point.join("data"), ..bench.options() };
@@ -314,7 +314,7 @@ impl Drop for Writer<'_> {
 
 /// The kernel treats a failed write as done: it still shows the data to readers, and has nothing left to sync.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_the_disk_failed_to_take_is_not_believed_to_be_on_it_at_the_next_start() {
+async fn a_failed_write_left_in_the_page_cache_is_not_trusted_at_the_next_start() {
     // If the write made a file longer, some kernels fail to read that file. Nothing may be lost then either, but only a node that starts
     // could trust the cache.
     for _ in 0..100 {

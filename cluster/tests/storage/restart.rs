@@ -70,7 +70,7 @@ async fn a_stopped_node_proposes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_directory_is_started_from_only_as_it_was_made() {
+async fn startup_rejects_a_directory_in_use_or_a_changed_partition_count_or_node_name() {
     let bench = TestNode::new(2);
     let cluster = bench.start().await;
     assert!(matches!(bench.try_start(bench.options()).await, Err(StartError::InUse(_))));

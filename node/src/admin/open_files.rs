@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_soft_limit_becomes_the_hard_one() {
+    fn the_soft_limit_is_raised_to_the_hard_limit() {
         let raised = raise();
         match getrlimit(Resource::Nofile).maximum {
             Some(hard) => assert_eq!(raised, hard),

@@ -167,7 +167,7 @@ mod tests {
     use rustix::time::{ClockId, clock_gettime};
 
     #[test]
-    fn this_process_has_used_some_time() {
+    fn this_process_reports_nonzero_cpu_time() {
         if !cfg!(target_os = "linux") {
             return rollcall_testkit::skip::not_run("needs /proc");
         }

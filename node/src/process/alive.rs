@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_note_is_read_back_and_a_torn_or_missing_one_is_none() {
+    fn the_alive_file_round_trips_and_a_torn_or_missing_one_reads_as_empty() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(FILE);
         assert_eq!(read(&path), AliveUntil::new());

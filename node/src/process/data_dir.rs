@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_made_is_closed_and_so_is_what_was_open() {
+    fn new_and_existing_data_directories_get_owner_only_permissions() {
         let around = tempfile::tempdir().unwrap();
         let new = around.path().join("a/b/data");
         assert_eq!(prepare_cluster(&new).unwrap(), None);
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_database_that_is_reached_by_a_link_is_closed_too() {
+    fn a_symlinked_database_also_gets_owner_only_permissions() {
         let (around, path) = open_one(0o755);
         let elsewhere = around.path().join("elsewhere");
         fs::rename(path.join("store"), &elsewhere).unwrap();
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_may_count_on_stays_open_and_is_told_but_the_database_is_closed() {
+    fn a_shared_directory_keeps_its_mode_with_a_warning_but_the_database_is_made_private() {
         let (_around, path) = open_one(0o755);
         fs::write(path.join("notes.txt"), "x").unwrap();
         let warning_text = prepare_cluster(&path).unwrap().unwrap();
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn what_belongs_to_another_account_is_left_alone() {
+    fn files_owned_by_another_account_keep_their_permissions() {
         let (_around, path) = open_one(0o755);
         if chown(&path, Some(12_345), None).is_err() {
             return rollcall_testkit::skip::not_run("needs root to change the owner of a directory");

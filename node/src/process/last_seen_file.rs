@@ -80,7 +80,7 @@ mod tests {
     use rollcall_presence::{SessionId, UserId};
 
     #[test]
-    fn what_is_torn_is_read_as_far_as_it_is_whole() {
+    fn a_torn_file_is_read_up_to_the_last_intact_record() {
         let last_seen = |at| {
             let (user, session) = (UserId::new("alice").unwrap(), SessionId::new("s").unwrap());
             vec![SessionSeen { user, session, at, ago_ms: 1 }]

@@ -123,7 +123,7 @@ mod tests {
     const DEFAULT_HTTP: &str = "127.0.0.1:7700";
 
     #[test]
-    fn what_to_try_names_only_what_differs_from_the_defaults() {
+    fn the_suggested_commands_include_only_non_default_options() {
         let settings = Settings::default();
         let text = WelcomeText { http: DEFAULT_HTTP, settings: &settings, config: None }.text("rollcall", None);
         assert!(text.contains("listening on http://127.0.0.1:7700\n"), "{text}");
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn with_keys_of_somebody_elses_what_to_try_asks_for_a_token() {
+    fn with_only_external_keys_the_suggested_command_takes_a_token() {
         let mut settings = Settings::default();
         settings.auth.keys = vec![AuthKey { scopes: Vec::new(), ..AuthKey::new("k", Algorithm::ES256, "k.pem") }];
         let text = WelcomeText { http: DEFAULT_HTTP, settings: &settings, config: None }.text("rollcall", None);

@@ -45,7 +45,7 @@ mod tests {
     use rollcall_presence::Assignment;
 
     #[tokio::test(start_paused = true)]
-    async fn every_other_replica_has_its_turn_at_a_pace() {
+    async fn the_other_replicas_are_polled_round_robin_at_an_interval() {
         let name = |text: &str| NodeName::new(text).unwrap();
         let voters = ["n1", "n2", "n3"].map(name).into();
         let placement =

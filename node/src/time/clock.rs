@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_that_leaps_ahead_is_waited_with_and_one_that_goes_on_or_back_is_not() {
+    fn a_clock_is_distrusted_for_a_while_after_a_forward_jump_but_not_a_backward_one() {
         let mut leaps = ClockJumpDetector::default();
         assert!(leaps.is_trusted(1_000_000, 10, true));
         assert!(leaps.is_trusted(1_060_000, 60_010, true), "a late look is no leap");
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leap_that_nobody_confirms_is_waited_with_for_longer() {
+    fn an_unconfirmed_clock_jump_is_distrusted_for_longer() {
         let mut leaps = ClockJumpDetector::default();
         assert!(leaps.is_trusted(1_000_000, 10, false), "there was none yet");
         assert!(!leaps.is_trusted(4_600_000, 10, false));

@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_long_loss_of_the_majority_or_a_long_stall_outlasts_its_end() {
+    fn only_a_long_quorum_loss_or_a_long_stall_extends_the_pause_beyond_its_end() {
         for (lost_ms, periods) in [(2_000, 1), (6_000, 5)] {
             for is_stalled in [false, true] {
                 let clock = started(1);

@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_is_signed_as_the_example_of_the_standard() {
+    fn the_signature_matches_the_example_in_the_specification() {
         // Source: the test vector of the reference libraries.
         let secrets = Secrets::parse("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw\n").unwrap();
         let signature = secrets.sign("msg_p5jXN8AQM9LWM0D4loKWxJek", 1_614_265_330, r#"{"test": 2432232314}"#);
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_is_read_however_it_was_saved() {
+    fn a_secret_is_read_in_any_file_encoding() {
         let (dir, text) = (tempfile::tempdir().unwrap(), format!("{PREFIX}{}\r\n", STANDARD.encode([7; 24])));
         let file = dir.path().join("secret");
         let wide: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();

@@ -200,7 +200,7 @@ fn messages() -> Vec<PeerMessage> {
 }
 
 #[test]
-fn messages_between_nodes_have_the_bytes_that_they_had() {
+fn messages_between_nodes_have_pinned_bytes() {
     let mut sealed: Vec<Vec<u8>> = requests().iter().map(encode_request).collect();
     sealed.extend(replies().iter().map(encode_reply));
     sealed.extend(messages().iter().map(encode_message));
@@ -218,7 +218,7 @@ fn messages_between_nodes_have_the_bytes_that_they_had() {
 }
 
 #[test]
-fn lagging_replicas_have_the_bytes_that_they_had() {
+fn lagging_replicas_have_pinned_bytes() {
     assert_eq!(hex(&encode_request(&PeerRequest::LaggingReplicas)), "0d0101");
     let node = leader_term().instance.node;
     let lag = rollcall_cluster::ReplicaLag { node, behind_ms: 6, entries: 7, snapshot_percent: Some(8) };
@@ -275,7 +275,7 @@ fn resume_messages_have_pinned_bytes() {
 }
 
 #[test]
-fn warnings_have_the_bytes_that_they_had() {
+fn warnings_have_pinned_bytes() {
     assert_eq!(hex(&encode_request(&PeerRequest::Warnings)), "0b0101");
     let warning = ReportedWarning { code: "c".into(), detail: "d".into(), nodes: vec![leader_term().instance.node] };
     assert_eq!(hex(&encode_reply(&PeerReply::Warnings(vec![warning]))), "09010163016401026e310201");
@@ -340,7 +340,7 @@ fn webhook_requests_have_pinned_bytes() {
 }
 
 #[test]
-fn what_was_sealed_opens_as_what_it_was_and_as_nothing_else() {
+fn messages_round_trip_and_a_wrong_type_version_or_length_does_not_decode() {
     for request in requests() {
         let bytes = encode_request(&request);
         assert_eq!(decode_request(&bytes), Some(request));
@@ -417,7 +417,7 @@ const GOLDEN: &[&str] = &[
 ];
 
 #[test]
-fn every_kept_input_is_read_without_a_panic() {
+fn every_fuzz_corpus_input_is_decoded_without_a_panic() {
     use base64::{Engine, engine::general_purpose::STANDARD};
     let file = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/inputs/presence_lane.txt");
     let packed = std::fs::read_to_string(&file).unwrap();

@@ -23,7 +23,7 @@ async fn put_again(real: &WholeNodes, at: usize, user: &rollcall_presence::UserI
 }
 
 #[tokio::test(start_paused = true)]
-async fn when_a_node_is_killed_its_users_are_written_again_and_only_who_does_not_come_back_is_shown_offline_once() {
+async fn after_a_node_is_killed_writes_resume_and_only_users_that_stay_away_go_offline_once() {
     let mut real = WholeNodes::new().await;
     let (alice, dave, bob) = (real.user_at(2, 0), real.user_at(2, 1), real.user_at(0, 0));
     for user in [&alice, &dave] {
@@ -51,7 +51,7 @@ async fn when_a_node_is_killed_its_users_are_written_again_and_only_who_does_not
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_is_cut_off_acknowledges_nothing_says_stale_and_holds_what_the_homes_hold_once_it_is_back() {
+async fn an_isolated_node_acknowledges_nothing_reports_stale_and_converges_once_it_is_back() {
     let real = WholeNodes::with_grace(15_000).await;
     let (alice, bob) = (real.user_at(2, 0), real.user_at(0, 0));
     real.list(0, &alice, ListKind::Contacts, &[&bob], &[]).await;
@@ -82,7 +82,7 @@ async fn a_node_that_is_cut_off_acknowledges_nothing_says_stale_and_holds_what_t
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_is_emptied_under_writes_and_nobody_sees_anything_but_the_goodbye() {
+async fn draining_a_node_under_writes_is_invisible_to_clients_except_for_the_goodbye() {
     let real = WholeNodes::new().await;
     let (alice, bob) = (real.user_at(2, 0), real.user_at(0, 0));
     real.list(0, &alice, ListKind::Contacts, &[&bob], &[]).await;
@@ -109,7 +109,7 @@ async fn a_node_is_emptied_under_writes_and_nobody_sees_anything_but_the_goodbye
 }
 
 #[tokio::test(start_paused = true)]
-async fn with_one_link_cut_in_one_direction_or_both_nobody_alive_is_shown_offline_and_requests_find_a_way_around() {
+async fn with_one_link_cut_no_connected_user_goes_offline_and_requests_are_relayed() {
     let real = WholeNodes::new().await;
     // The placement leader must reach all nodes. It declares a node dead if its leases do not arrive, even if other nodes still reach it.
     assert_eq!(real.cluster.get(2).placement_leader(), Some(node_name(0)));
@@ -151,7 +151,7 @@ async fn with_one_link_cut_in_one_direction_or_both_nobody_alive_is_shown_offlin
 }
 
 #[tokio::test(start_paused = true)]
-async fn clients_whose_sessions_ended_while_their_node_was_taken_for_dead_are_asked_to_come_back() {
+async fn clients_whose_sessions_ended_while_their_node_was_presumed_dead_must_reconnect() {
     let real = WholeNodes::new().await;
     let bob = real.user_at(0, 0);
     let mut inside = Client::connect(&real, 2, &bob).await;

@@ -43,7 +43,7 @@ fn break_its_actor(stage: &Stage, user: &UserId, times: u32) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_partition_whose_actor_panicked_is_taken_up_anew_and_nobody_misses_anything() {
+async fn a_partition_whose_actor_panicked_is_restarted_and_no_update_is_lost() {
     let stage = Stage::new().await;
     let (alice, bob) = (Stage::user_at(0, 0), Stage::user_at(1, 0));
     stage.list(0, &alice, ListKind::Contacts, &[&bob], &[]).await;
@@ -63,7 +63,7 @@ async fn a_partition_whose_actor_panicked_is_taken_up_anew_and_nobody_misses_any
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_partition_that_fails_thrice_in_a_minute_is_unhealthy_alone_and_is_served_again_later() {
+async fn three_failures_in_a_minute_make_only_that_partition_unhealthy_until_it_recovers() {
     let stage = Stage::new().await;
     let (alice, neighbour) = neighbours();
     let unhealthy = async || -> Vec<PartitionId> {
@@ -93,7 +93,7 @@ async fn a_partition_that_fails_thrice_in_a_minute_is_unhealthy_alone_and_is_ser
 
 /// The lease checks of all partitions run in one task.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_panic_over_one_partition_does_not_keep_the_others_from_being_looked_after() {
+async fn a_panic_in_one_partition_does_not_stop_the_maintenance_of_the_others() {
     let stage = Stage::new().await;
     let (alice, neighbour) = neighbours();
     for user in [&alice, &neighbour] {
@@ -109,7 +109,7 @@ async fn a_panic_over_one_partition_does_not_keep_the_others_from_being_looked_a
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_panic_in_what_all_partitions_need_ends_the_node_with_the_reason() {
+async fn a_panic_in_a_task_shared_by_all_partitions_stops_the_node_with_the_reason() {
     let stage = Stage::new().await;
     stage.nodes[0].clock.is_broken.store(true, Ordering::Relaxed);
     let reasons = || stage.nodes[0].fatal.lock().unwrap().clone();

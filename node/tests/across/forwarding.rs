@@ -50,7 +50,7 @@ async fn any_node_takes_any_request() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stale_hint_costs_a_hop_and_never_a_wrong_answer() {
+async fn a_stale_hint_costs_a_hop_and_never_causes_a_wrong_response() {
     let stage = Stage::new().await;
     let user = Stage::user_at(0, 0);
     let partition = partition_of(&user, PARTITIONS);
@@ -62,7 +62,7 @@ async fn a_stale_hint_costs_a_hop_and_never_a_wrong_answer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_finds_a_home_that_whom_it_asked_did_not_know() {
+async fn a_node_finds_the_home_even_if_the_first_replica_it_queries_does_not_know_it() {
     let stage = Stage::new().await;
     let user = Stage::user_at(1, 0);
     let partition = partition_of(&user, PARTITIONS);
@@ -76,7 +76,7 @@ async fn a_node_finds_a_home_that_whom_it_asked_did_not_know() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_is_asked_nothing_finds_a_home_for_its_watchers() {
+async fn a_node_without_requests_still_finds_the_home_for_its_watchers() {
     let stage = Stage::new().await;
     let user = Stage::user_at(1, 0);
     let partition = partition_of(&user, PARTITIONS);
@@ -90,7 +90,7 @@ async fn a_node_that_is_asked_nothing_finds_a_home_for_its_watchers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_waits_for_a_new_home_and_is_then_carried_out() {
+async fn a_request_waits_for_a_new_home_and_is_then_executed() {
     let stage = Stage::new().await;
     let user = Stage::user_at(0, 0);
     let partition = partition_of(&user, PARTITIONS);
@@ -107,7 +107,7 @@ async fn a_request_waits_for_a_new_home_and_is_then_carried_out() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_a_home_presences_are_stale_and_everything_else_is_refused() {
+async fn without_a_home_presences_are_stale_and_everything_else_is_rejected() {
     let stage = Stage::new().await;
     let user = Stage::user_at(0, 0);
     stage.put(0, &user, "before").await;
@@ -145,7 +145,7 @@ async fn a_read_waits_for_a_home_that_briefly_cannot_confirm_its_lease() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_write_whose_answer_is_lost_is_not_sent_again() {
+async fn a_write_whose_response_is_lost_is_not_retried() {
     let stage = Stage::new().await;
     let user = Stage::user_at(0, 0);
     let (home, other) = (stage.nodes[0].instance.node.clone(), stage.nodes[2].instance.node.clone());
@@ -221,7 +221,7 @@ async fn a_relayed_write_that_may_be_in_transit_is_repeated_only_at_a_new_home()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_home_that_cannot_confirm_itself_acknowledges_no_heartbeat() {
+async fn a_home_that_cannot_confirm_its_lease_acknowledges_no_heartbeat() {
     let stage = Stage::new().await;
     let (user, session) = http_session(&stage).await;
     stage.nodes[2].service.heartbeat(&Caller::EXEMPT, &user, &session, Default::default(), None).await.unwrap();

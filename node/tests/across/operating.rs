@@ -14,7 +14,7 @@ use rollcall_presence::{ListKind, MemberPhase, MemberState, partition_of};
 use std::sync::atomic::Ordering;
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_loses_the_cluster_says_stale_then_isolated_and_takes_clients_again_once_it_is_back() {
+async fn a_cut_off_node_reports_stale_then_isolated_and_accepts_clients_again_once_it_is_back() {
     let stage = Stage::new().await;
     let (alice, bob) = (Stage::user_at(0, 0), Stage::user_at(2, 0));
     stage.list(0, &alice, ListKind::Contacts, &[&bob], &[]).await;
@@ -47,7 +47,7 @@ async fn a_node_that_loses_the_cluster_says_stale_then_isolated_and_takes_client
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_snapshot_that_waited_for_one_home_while_its_node_was_cut_off_marks_those_that_others_had_confirmed() {
+async fn a_snapshot_marks_already_confirmed_presences_stale_if_its_node_is_cut_off_meanwhile() {
     let stage = Stage::new().await;
     let [alice, bob, carol] = [0, 2, 1].map(|home| Stage::user_at(home, 0));
     stage.list(0, &alice, ListKind::Contacts, &[&bob], &[]).await;
@@ -134,7 +134,7 @@ async fn a_removed_node_takes_no_connections() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_node_shows_the_whole_cluster_and_null_for_what_it_cannot_confirm() {
+async fn every_node_shows_the_whole_cluster_and_null_for_unconfirmed_values() {
     let stage = Stage::new().await;
     let user = Stage::user_at(0, 0);
     let online = Client::connect(&stage, 1, &user).await;

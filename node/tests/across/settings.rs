@@ -11,7 +11,7 @@ fn last_is(client: &Client, text: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_setting_is_told_on_every_node_wherever_its_home_moves() {
+async fn a_manual_status_is_sent_on_every_node_wherever_its_home_moves() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
     let mut pickers = Vec::new();
@@ -34,7 +34,7 @@ async fn a_setting_is_told_on_every_node_wherever_its_home_moves() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_setting_whose_batch_was_lost_is_told_once_that_shows() {
+async fn a_manual_status_from_a_lost_batch_is_sent_once_the_loss_is_detected() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
     let mut picker = Client::picker(&stage, 2, &alice).await;

@@ -9,7 +9,7 @@ use rollcall_presence::{PartitionId, Status, UserId};
 use std::collections::BTreeSet;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn users_are_not_listed_while_the_home_of_some_cannot_answer() {
+async fn users_are_not_listed_while_one_of_their_homes_is_unavailable() {
     let stage = Stage::new().await;
     let users: BTreeSet<UserId> = (0..3).flat_map(|at| (0..4).map(move |nth| Stage::user_at(at, nth))).collect();
     let mut online = Vec::new();

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use rollcall_presence::{CommandReply, Intent, PublicPresence, limits::KEY_LIFETIME_MS};
 
 #[test]
-fn the_key_of_a_deletion_goes_once_it_has_expired() {
+fn the_idempotency_key_of_a_deletion_is_dropped_once_it_has_expired() {
     let mut world = World::new();
     let wish = |intent| Wish::Plain(intent);
     world.act(&Step { user: 0, after_ms: 1, key: None, wish: wish(Intent::ClearStatus) });

@@ -82,7 +82,7 @@ fn an_imported_time_is_no_session_after_the_history_was_trimmed() {
 }
 
 #[test]
-fn a_backup_tells_who_had_a_session_after_the_history_was_trimmed() {
+fn a_backup_records_which_users_had_a_session_after_the_history_was_trimmed() {
     let (mut old, mut new) = (visitor_and_imported_user(), World::new());
     for (who, expected) in [(0, EndedAt(new.clock)), (1, Never)] {
         for status in [ManualStatus::Away, ManualStatus::Dnd].repeat(5) {
@@ -96,7 +96,7 @@ fn a_backup_tells_who_had_a_session_after_the_history_was_trimmed() {
 }
 
 #[test]
-fn an_end_from_a_wrong_clock_is_corrected() {
+fn a_session_end_time_from_a_wrong_clock_is_corrected() {
     let mut world = visitor_and_imported_user();
     world.clock -= 60_000;
     world.correct(world.clock);

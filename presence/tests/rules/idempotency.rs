@@ -28,7 +28,7 @@ fn keyed(user: usize, wish: &Wish, digest: u8) -> Step {
 
 proptest! {
     #[test]
-    fn a_repeated_request_has_one_effect_and_one_answer(
+    fn a_repeated_request_has_one_effect_and_the_same_response(
         before in any_history(),
         user in 0..3usize,
         request in wish(),
@@ -86,7 +86,7 @@ fn the_latest_sixteen_keys_are_remembered() {
 }
 
 #[test]
-fn a_deletion_repeated_under_its_key_spares_the_user_who_returned() {
+fn a_deletion_retried_with_its_key_does_not_delete_the_recreated_user() {
     let mut world = World::new();
     let open = Intent::OpenSession {
         session: crate::step::session(1),

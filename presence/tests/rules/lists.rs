@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 proptest! {
     #[test]
-    fn counts_equal_what_is_stored(history in any_history()) {
+    fn list_counts_match_the_stored_entries(history in any_history()) {
         let mut world = World::new();
         for step in &history {
             world.act(step);
@@ -29,7 +29,7 @@ proptest! {
     }
 
     #[test]
-    fn a_list_changes_all_or_nothing_within_its_capacity(history in any_history()) {
+    fn a_list_change_is_atomic_and_respects_the_capacity(history in any_history()) {
         let mut world = World::new();
         for step in &history {
             let done = world.act(step);

@@ -9,7 +9,7 @@ use rollcall_presence::{Correction, Entry, PROTOCOL_VERSION, UserRecord, codec};
 
 proptest! {
     #[test]
-    fn a_replica_that_reads_everything_back_from_bytes_agrees(history in any_history()) {
+    fn a_replica_that_decodes_everything_from_bytes_reaches_the_same_state(history in any_history()) {
         let (mut leader, mut follower) = (World::new(), World::new());
         for step in &history {
             let done = leader.act(step);

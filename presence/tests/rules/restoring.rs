@@ -157,7 +157,7 @@ proptest! {
     }
 
     #[test]
-    fn versions_and_times_go_on_above_what_was_restored(history in any_history(), after in any_history(), who in 0..3usize) {
+    fn versions_and_timestamps_continue_above_the_restored_ones(history in any_history(), after in any_history(), who in 0..3usize) {
         let mut old = World::new();
         for step in &history {
             old.act(step);
@@ -183,7 +183,7 @@ proptest! {
     }
 
     #[test]
-    fn whoever_is_there_is_left_alone_unless_overwritten(
+    fn an_existing_user_is_skipped_unless_overwrite_is_set(
         history in any_history(),
         present in any_history(),
         who in 0..3usize,
@@ -241,7 +241,7 @@ fn in_parts() -> Vec<RestorePart> {
 }
 
 #[test]
-fn whoever_comes_while_the_parts_do_is_left_alone_and_nothing_stays_of_the_parts() {
+fn a_user_created_during_a_restore_is_skipped_and_the_parts_are_discarded() {
     let (mut new, all) = (World::new(), in_parts());
     assert!(all.len() > 2);
     all[..2].iter().for_each(|part| assert!(taken(&take(&mut new, 0, part))));
@@ -252,7 +252,7 @@ fn whoever_comes_while_the_parts_do_is_left_alone_and_nothing_stays_of_the_parts
 }
 
 #[test]
-fn a_deletion_takes_the_parts_of_a_user_who_is_not_known_yet() {
+fn a_deletion_discards_the_parts_of_a_partially_restored_user() {
     let (mut new, all) = (World::new(), in_parts());
     assert!(taken(&take(&mut new, 0, &all[0])));
     assert!(new.put(0, Intent::DeleteUser).outcome.deleted);
@@ -280,7 +280,7 @@ fn only_the_backup_that_restored_a_user_recognizes_them_until_they_are_deleted()
 }
 
 #[test]
-fn another_backup_begins_anew_where_one_was_interrupted() {
+fn another_backup_starts_over_after_an_interrupted_restore() {
     let (mut new, all) = (World::new(), in_parts());
     assert!(taken(&take(&mut new, 0, &all[0])) && taken(&take(&mut new, 0, &all[1])));
     let other: Vec<RestorePart> = all.iter().map(|part| RestorePart { backup: BACKUP + 1, ..part.clone() }).collect();

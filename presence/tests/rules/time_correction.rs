@@ -40,7 +40,7 @@ fn after_a_wrong_clock(before: &[Step], ahead: &[Step]) -> World {
 
 proptest! {
     #[test]
-    fn whatever_is_touched_has_no_time_ahead_of_now(before in any_history(), ahead in any_history()) {
+    fn any_command_corrects_all_future_timestamps_of_its_user(before in any_history(), ahead in any_history()) {
         let mut world = after_a_wrong_clock(&before, &ahead);
         for index in 0..world.users.len() {
             let was = world.users[index].clone();
@@ -73,7 +73,7 @@ fn open() -> Intent {
 }
 
 #[test]
-fn what_was_set_for_a_while_lasts_as_long_from_now_on_and_time_goes_on_from_there() {
+fn an_expiring_status_keeps_its_duration_and_time_continues_from_the_correction() {
     let mut world = World::new();
     let right = world.clock;
     world.clock = right + HOUR_MS;
@@ -96,7 +96,7 @@ fn what_was_set_for_a_while_lasts_as_long_from_now_on_and_time_goes_on_from_ther
 }
 
 #[test]
-fn a_setting_ends_in_time_although_its_own_entry_is_not_kept_any_more() {
+fn a_manual_status_expires_on_time_even_if_its_history_entry_was_trimmed() {
     let mut world = World::new();
     world.policy.history_max = 1;
     let right = world.clock;
@@ -110,7 +110,7 @@ fn a_setting_ends_in_time_although_its_own_entry_is_not_kept_any_more() {
 }
 
 #[test]
-fn a_refused_command_puts_no_times_right() {
+fn a_rejected_command_corrects_no_timestamps() {
     let mut world = World::new();
     world.clock += HOUR_MS;
     world.put(0, open());

@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rightful_history_passes() {
+    fn a_valid_history_passes() {
         let mut check = FrameChecker::default();
         for frame in [
             frame("snapshot", &[presence("a", 3, "online"), presence("b", 0, "offline")]),
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn each_injected_bug_is_seen() {
+    fn each_injected_bug_is_detected() {
         let first = frame("snapshot", &[presence("a", 3, "online")]);
         let fallen = frame("presence", &[presence("a", 2, "away")]);
         assert!(verdict(&[first.clone(), fallen]).contains("the version fell"));

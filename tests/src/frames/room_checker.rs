@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rightful_history_leads_to_who_is_there() {
+    fn a_valid_history_yields_the_current_members() {
         let mut check = RoomChecker::default();
         for frame in [
             members(&[member("a"), member("b")]),
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn each_injected_bug_is_seen() {
+    fn each_injected_bug_is_detected() {
         let first = members(&[member("a")]);
         for (frame, said) in [
             (change(&[member("a")], &[], &[]), "joined twice"),

@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn each_violation_is_found() {
+    fn each_violation_is_detected() {
         let a = [presence("a", 2, "online")];
         let (whole, part) = (roster(&a, true, false), roster(&a, true, true));
         for (first, second, violation) in [

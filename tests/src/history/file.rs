@@ -62,7 +62,7 @@ mod tests {
     use crate::invariants::sample::holding;
 
     #[test]
-    fn a_history_that_was_kept_is_read_back_whole() {
+    fn a_saved_history_is_read_back_in_full() {
         let mut history = holding();
         history.dropped = 3;
         history.findings.push("n2 ended by itself".into());
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_is_no_record_is_named() {
+    fn the_error_for_a_malformed_record_names_its_line() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("run.jsonl");
         std::fs::write(&path, "{\"record\":\"quiet\",\"at\":1}\n{}\n").expect("a file");
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn records_beyond_the_bound_are_counted_and_left_out() {
+    fn records_beyond_the_limit_are_counted_and_dropped() {
         let mut history = History::default();
         for record in holding().roles.iter().cloned().map(Record::Role).take(3) {
             history.push_within(record, 2);

@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn who_came_and_went_is_noted_also_while_the_client_was_away() {
+    fn joins_and_leaves_are_recorded_including_those_during_a_disconnect() {
         let mut record = MemberRecord::new("alice", "r");
         record.take(1, &members(&["alice", "bob"]));
         let (joined, changed) = (member("carol"), json!({"member": "m-alice", "state": {"at": 1}}));

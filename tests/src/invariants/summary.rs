@@ -92,7 +92,7 @@ mod tests {
     use crate::{history::Guarantees, invariants::sample::holding};
 
     #[test]
-    fn the_holding_history_holds_and_every_guarantee_is_tried() {
+    fn the_valid_history_passes_and_exercises_every_guarantee() {
         let summary = check(&holding());
         assert_eq!(summary.finding(), Finding::Holds, "{summary}");
         let untried: Vec<&str> = summary.verdicts.iter().filter(|v| v.checked == 0).map(|v| v.guarantee).collect();
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_guarantee_is_violated_and_shown() {
+    fn a_broken_guarantee_is_reported_as_violated() {
         let mut history = holding();
         history.pages[0].entries.remove(1);
         history.quiet_at = None;
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_run_found_and_what_it_did_not_get_done_counts_whatever_clients_saw() {
+    fn findings_and_failures_of_the_run_count_regardless_of_client_observations() {
         let mut history = holding();
         history.failures.push("a cut hit no packet".into());
         assert_eq!(check(&history).finding(), Finding::Invalid);
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_run_is_invalid_and_says_that_nothing_was_tried() {
+    fn an_empty_run_is_invalid_and_reports_that_nothing_was_checked() {
         let summary = check(&History::new(Guarantees::default()));
         assert_eq!(summary.finding(), Finding::Invalid);
         assert!(summary.to_string().contains("never tried"), "{summary}");

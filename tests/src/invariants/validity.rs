@@ -66,30 +66,30 @@ mod tests {
     }
 
     #[test]
-    fn a_run_without_load_before_the_fault_proves_nothing() {
+    fn a_run_without_load_before_the_fault_is_invalid() {
         assert!(reason(|h| h.faults[0].start = 0).contains("before the first fault"));
     }
 
     #[test]
-    fn a_run_without_its_fault_proves_nothing() {
+    fn a_run_without_its_fault_is_invalid() {
         assert!(reason(|h| drop(h.faults.remove(1))).contains("cut_off"));
         assert!(reason(|h| h.faults[1].end = None).contains("cut_off"), "one that never ended");
     }
 
     #[test]
-    fn a_run_of_which_something_was_left_out_proves_nothing() {
+    fn a_run_with_dropped_records_is_invalid() {
         assert!(reason(|h| h.dropped = 1).contains("dropped"));
     }
 
     #[test]
-    fn a_run_that_did_not_come_to_rest_proves_nothing() {
+    fn a_run_that_did_not_quiesce_is_invalid() {
         assert!(reason(|h| h.quiet_at = None).contains("never reached quiescence"));
         assert!(reason(|h| h.quiet_at = Some(21_000_000)).contains("before the last fault"));
         assert!(reason(|h| h.quiet_at = Some(25_500_000)).contains("after quiescence was declared"));
     }
 
     #[test]
-    fn a_run_whose_end_was_not_read_proves_nothing() {
+    fn a_run_without_final_reads_is_invalid() {
         assert!(reason(|h| drop(h.pages.remove(0))).contains("the history of alice"));
         assert!(reason(|h| h.reads.retain(|r| r.node != "n3")).contains("n3 was not queried"));
     }

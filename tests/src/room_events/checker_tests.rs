@@ -82,7 +82,7 @@ fn the_receiver_must_end_with_the_truth() {
 }
 
 #[test]
-fn a_wrong_count_is_found() {
+fn a_wrong_count_is_detected() {
     for users in [1, 3] {
         assert_eq!(violations(|h| h.deliveries[1] = change(20, 20, "bob", true, users)), [WrongCount]);
     }

@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn an_even_cluster_of_three_is_formed() {
+    fn a_balanced_cluster_of_three_counts_as_formed() {
         assert_eq!(verdict(cluster(&["n1", "n1", "n1", "n2", "n2", "n2", "n3", "n3"])), Ok(()));
     }
 
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_has_applied_less_or_says_nothing_is_seen() {
+    fn a_replica_that_lags_or_reports_no_applied_index_is_detected() {
         let applied = |third: Value| {
             let mut cluster = cluster(&["n1", "n2"]);
             for row in cluster["partitions"].as_array_mut().expect("rows") {
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn each_thing_that_is_missing_is_seen() {
+    fn each_defect_in_the_cluster_status_is_detected() {
         let even = ["n1", "n2", "n3", "n1", "n2", "n3"];
         assert!(verdict(cluster(&["n1", "n1", "n1", "n1", "n2", "n3"])).is_err(), "four of six");
         let mutations: [fn(&mut Value); 6] = [

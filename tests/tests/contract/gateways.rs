@@ -135,7 +135,7 @@ async fn streams_live_without_heartbeats_until_they_are_closed_revoked_or_lost()
 }
 
 #[tokio::test]
-async fn a_resume_keeps_what_is_named_again_and_the_replaced_connection_changes_nothing() {
+async fn a_resume_keeps_reopened_streams_and_the_replaced_connection_changes_nothing() {
     let [kept, forgotten] = usual().people(["kept", "forgotten"]);
     let mut old = gateway_of(usual(), &[&kept, &forgotten]).await;
     assert_eq!(

@@ -18,7 +18,7 @@ use tokio::{sync::Barrier, time::interval};
 const GRACE_MS: u64 = 5_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_node_under_load_costs_no_acknowledged_write_and_no_false_death() {
+async fn a_node_killed_under_load_causes_no_lost_write_and_no_false_offline() {
     let mut cluster = ProcessCluster::plan(3).set("presence.grace_ms", GRACE_MS).start().await;
     // The two watchers connect to the first two nodes, which are not killed.
     let load = Load::begin(Roll::of(&cluster), LoadPlan { watchers: 2, ..LoadPlan::default() }).await;
@@ -60,7 +60,7 @@ fn offlines(shown: &[Value], user: &str) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_does_not_come_back_from_a_killed_node_is_shown_offline_exactly_once_and_who_does_never() {
+async fn users_of_a_killed_node_go_offline_exactly_once_unless_they_reconnect() {
     let mut cluster = ProcessCluster::plan(3).set("presence.grace_ms", GRACE_MS).start().await;
     let [gone, back, bob] = ["gone", "back", "bob"].map(|stem| cluster.person(2, stem));
     befriend(&gone, &bob).await;
@@ -106,7 +106,7 @@ async fn who_does_not_come_back_from_a_killed_node_is_shown_offline_exactly_once
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn http_sessions_outlive_any_node_while_somebody_hears_their_heartbeats() {
+async fn http_sessions_survive_the_loss_of_any_node_while_another_gets_their_heartbeats() {
     let mut cluster = ProcessCluster::plan(3).set("presence.session_ttl_ms", 6_000).start().await;
     let mut users = Vec::new();
     for home in 0..3 {
@@ -147,7 +147,7 @@ async fn http_sessions_outlive_any_node_while_somebody_hears_their_heartbeats() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn http_sessions_outlive_a_time_in_which_no_majority_is_there_to_hear_them() {
+async fn http_sessions_survive_a_period_without_a_quorum() {
     const TTL_MS: u64 = 6_000;
     let mut cluster = ProcessCluster::plan(3).set("presence.session_ttl_ms", TTL_MS).start().await;
     let user = cluster.person_at_home(0, "patient", 0).await;
@@ -175,7 +175,7 @@ async fn http_sessions_outlive_a_time_in_which_no_majority_is_there_to_hear_them
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_home_ends_silent_sessions_also_while_nobody_leads_the_placement() {
+async fn a_home_expires_silent_sessions_even_without_a_placement_leader() {
     let mut cluster = ProcessCluster::plan(2).set("presence.session_ttl_ms", 3_000).start().await;
     let user = cluster.person_at_home(1, "silent", 1).await;
     user.open("web", "active").await;
@@ -190,7 +190,7 @@ async fn a_home_ends_silent_sessions_also_while_nobody_leads_the_placement() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clients_of_a_node_that_stood_still_until_it_was_taken_for_dead_are_told_to_come_back() {
+async fn clients_of_a_node_that_froze_until_declared_dead_are_closed_as_isolated() {
     let cluster = ProcessCluster::plan(3).set("presence.grace_ms", GRACE_MS).start().await;
     let (alice, bob) = (cluster.person(2, "alice"), cluster.person(0, "bob"));
     befriend(&alice, &bob).await;

@@ -169,7 +169,7 @@ fn manifests() -> Vec<PathBuf> {
 }
 
 #[test]
-fn no_manifest_names_what_its_crate_must_never_use() {
+fn no_manifest_has_a_forbidden_dependency() {
     for Rule { folder, ours, never, .. } in &RULES {
         for table in ["dependencies", "build-dependencies", "dev-dependencies"] {
             for dependency in dependencies(folder, table) {
@@ -184,7 +184,7 @@ fn no_manifest_names_what_its_crate_must_never_use() {
 }
 
 #[test]
-fn no_line_names_what_its_crate_must_never_use() {
+fn no_source_line_references_a_forbidden_crate() {
     for Rule { folder, package, ours, never } in &RULES {
         let foreign = RULES.iter().map(|rule| &rule.package).filter(|name| *name != package && !ours.contains(name));
         // Unit tests may name it. Other code could not: it is only a dev-dependency.
@@ -200,7 +200,7 @@ fn no_line_names_what_its_crate_must_never_use() {
 }
 
 #[test]
-fn client_commands_know_the_contract_alone() {
+fn client_commands_do_not_use_the_server_crates() {
     let folder = root().join("cli/src");
     for file in sources(&folder) {
         let name = file.strip_prefix(&folder).unwrap().to_str().unwrap();
@@ -213,7 +213,7 @@ fn client_commands_know_the_contract_alone() {
 }
 
 #[test]
-fn a_line_that_names_a_crate_is_recognised() {
+fn a_line_that_references_a_crate_is_recognized() {
     for line in
         ["use sled::Db;", "    sled::open(p)", "use {sled::Db};", "use sled;", "Box<sled::Db>", "x = ::sled::Db"]
     {
@@ -227,14 +227,14 @@ fn a_line_that_names_a_crate_is_recognised() {
 }
 
 #[test]
-fn the_rules_stand_on_a_few_pure_crates_and_without_std() {
+fn the_presence_crate_is_no_std_and_depends_only_on_pure_crates() {
     let used = dependencies("presence", "dependencies");
     assert!(used.iter().all(|d| PURE.contains(&d.as_str())), "{used:?}");
     assert!(read(root().join("presence/src/lib.rs")).contains("\n#![no_std]\n"));
 }
 
 #[test]
-fn every_version_stands_in_the_root_manifest_only() {
+fn dependency_versions_are_declared_only_in_the_root_manifest() {
     for Rule { folder, .. } in &RULES {
         let manifest: toml::Table = toml::from_str(&read(root().join(folder).join("Cargo.toml"))).unwrap();
         for table in ["dependencies", "build-dependencies", "dev-dependencies"] {
@@ -294,7 +294,7 @@ fn the_extended_tests_are_those_that_cargo_test_leaves_out() {
 }
 
 #[test]
-fn every_file_says_what_it_owns() {
+fn every_source_file_starts_with_a_module_doc_comment() {
     for folder in RULES.iter().map(|rule| rule.folder).chain(["tools"]) {
         for file in sources(&root().join(folder)) {
             let text = read(&file);
@@ -314,7 +314,7 @@ fn paths(page: &str) -> Vec<&str> {
 }
 
 #[test]
-fn the_pages_name_only_what_is_there() {
+fn every_path_mentioned_in_the_docs_exists() {
     let mut named = 0;
     for page in ["README.md", "CONTRIBUTING.md", "docs/ARCHITECTURE.md", "docs/extending.md"] {
         let text = read(root().join(page));
@@ -429,7 +429,7 @@ fn settings(text: &str) -> Vec<String> {
 }
 
 #[test]
-fn every_setting_that_a_message_or_a_page_names_is_there() {
+fn every_setting_mentioned_in_a_message_or_the_docs_exists() {
     let known: BTreeSet<&str> = rollcall_config::table::table().map(|row| row.key).collect();
     let mut named = 0;
     let mut check = |file: &Path, text: &str| {
@@ -465,7 +465,7 @@ fn every_dependency_is_named_in_a_decision() {
 }
 
 #[test]
-fn injected_bugs_are_in_no_program_unless_asked_for() {
+fn injected_bugs_are_not_compiled_in_by_default() {
     for manifest in manifests() {
         let parsed: toml::Table = toml::from_str(&read(&manifest)).unwrap();
         let features = parsed.get("features").and_then(toml::Value::as_table);

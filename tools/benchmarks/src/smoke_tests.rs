@@ -22,8 +22,7 @@ async fn the_comparison_measures_every_row() {
     };
     let scenarios = Scenario::value_variants().iter().copied();
     // These have figures only after many seconds, and other tests look at what they measure.
-    let scenarios =
-        scenarios.filter(|one| !one.is_large() && !matches!(one, Scenario::Idle | Scenario::Kills));
+    let scenarios = scenarios.filter(|one| !one.is_large() && !matches!(one, Scenario::Idle | Scenario::Kills));
     let scenarios: Vec<Scenario> = scenarios.collect();
     let table = compare(&plan, &scenarios).await;
     let printed = table.to_string();

@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clients_text_is_encoded_and_cut() {
+    fn client_supplied_text_is_encoded_and_truncated() {
         let remove = route(Method::DELETE, "/v1/rooms/{room}/users/{user}");
         assert_eq!(remove.target("/v1/rooms/a%3Ab/users/auth0%7C7").unwrap(), "a:b/auth0|7");
         assert_eq!(remove.target("/v1/rooms/a%2fb/users/%0a%22\u{9b}").unwrap(), "a%2Fb/%0A%22%C2%9B");

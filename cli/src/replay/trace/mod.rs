@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn endings_come_before_openings_within_a_second() {
+    fn sessions_end_before_others_open_within_the_same_second() {
         // b's session opens in the second in which a's ends.
         let script = script(&messages("a\tb\t0\nb\ta\t300\n").unwrap());
         let order: Vec<_> = script.steps.iter().map(|s| (s.at_ms, s.user, s.action)).collect();
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_back() {
+    fn a_written_trace_round_trips() {
         let text = "# source\ttarget\tseconds\n1\t2\t0\n2\t1\t7\n";
         assert_eq!(write(&messages(text).unwrap()), text);
     }

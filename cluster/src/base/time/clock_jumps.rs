@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_that_goes_on_while_the_monotonic_one_stands_still_has_leapt() {
+    fn a_clock_that_advances_while_the_monotonic_clock_is_stopped_counts_as_a_jump() {
         let machine: &'static MachineClock = Box::leak(Box::default());
         machine.set_suspended(true);
         let times: [Arc<AtomicU64>; 2] = [1_700_000_000_000, 7].map(|ms| Arc::new(AtomicU64::new(ms)));

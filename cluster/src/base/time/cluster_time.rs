@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_clock_that_leaps_ahead_is_not_believed_once_the_others_were_heard() {
+    async fn a_clock_that_jumps_ahead_is_not_trusted_once_the_other_clocks_are_sampled() {
         let (corrected, clock) = node();
         assert_eq!((corrected.median(), corrected.unix_ms()), (None, EPOCH_MS), "nobody was asked yet");
         corrected.sample(corrected.local(), Instant::now(), EPOCH_MS);
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_clock_that_leaps_alone_is_believed_only_once_it_has_stayed() {
+    async fn a_local_clock_that_jumps_is_trusted_only_once_it_has_been_steady() {
         let (corrected, clock) = node();
         assert!(corrected.is_steady(corrected.local()));
         corrected.sample(corrected.local(), Instant::now(), EPOCH_MS);
@@ -191,14 +191,14 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn clocks_that_were_never_set_do_not_tell_the_time() {
+    async fn clocks_that_were_never_set_are_ignored() {
         let (corrected, _) = node();
         corrected.sample(corrected.local(), Instant::now(), HOUR_MS);
         assert_eq!(corrected.median(), None, "of 1970");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_answer_that_was_long_on_its_way_does_not_put_time_back() {
+    async fn a_delayed_response_does_not_set_the_time_back() {
         let (corrected, _) = node();
         corrected.sample(corrected.local(), Instant::now(), EPOCH_MS);
         corrected.sample(corrected.local(), Instant::now(), EPOCH_MS - 5_000);
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_small_difference_leaves_the_own_clock_in_force() {
+    async fn the_local_clock_is_used_if_the_skew_is_small() {
         let (corrected, clock) = node();
         clock.store(EPOCH_MS + 1_500, Ordering::Relaxed);
         corrected.sample(corrected.local(), Instant::now(), EPOCH_MS);

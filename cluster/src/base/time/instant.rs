@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_clock_of_a_machine_that_stands_still_stands_still_too() {
+    async fn the_clock_of_a_suspended_machine_does_not_advance() {
         const PAUSE: Duration = Duration::from_millis(5);
         let clock: &'static MachineClock = Box::leak(Box::default());
         let begun = MachineClock::scope(Some(clock), async { MachineInstant::now() }).await;

@@ -98,7 +98,7 @@ async fn the_placement_comes_with_a_snapshot() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_foreign_kind_of_proposal_changes_nothing_and_fells_nobody() {
+async fn a_proposal_of_the_wrong_kind_changes_nothing_and_crashes_no_node() {
     let three = TestGroup::start().await;
     three.nodes[&1].replica_set.bootstrap(P).await.unwrap();
     wait_for_home(&three.nodes[&1]).await;

@@ -18,7 +18,7 @@ fn rows(node: &GroupNode) -> usize {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_dropped_replica_leaves_nothing_and_is_rebuilt_from_nothing() {
+async fn a_dropped_replica_leaves_no_data_and_is_rebuilt_from_scratch() {
     let mut three = TestGroup::spread(P).await;
     wait_for_home(&three.nodes[&1]).await;
     for user in 0..10 {
@@ -50,7 +50,7 @@ async fn a_dropped_replica_leaves_nothing_and_is_rebuilt_from_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replica_that_was_dropped_and_opened_in_one_process_goes_on() {
+async fn a_replica_dropped_and_reopened_in_the_same_process_is_rebuilt() {
     let three = TestGroup::spread(P).await;
     wait_for_home(&three.nodes[&1]).await;
     for round in 0..3 {
@@ -118,7 +118,7 @@ impl ChunkSource for TruncatedSnapshot {
 
 /// openraft treats an install that is interrupted as a broken store, and would end the group.
 #[tokio::test(start_paused = true)]
-async fn a_snapshot_that_breaks_off_fells_nobody_and_the_next_one_lands() {
+async fn an_interrupted_snapshot_crashes_no_node_and_the_next_one_is_installed() {
     let three = TestGroup::spread(P).await;
     wait_for_home(&three.nodes[&1]).await;
     three.nodes[&1].put(1, "kept").await.unwrap();
@@ -156,7 +156,7 @@ impl ChunkSource for BlockedSnapshot {
 
 /// Two snapshots that are staged at once would write to the same place: the rows of one under the header of the other.
 #[tokio::test(start_paused = true)]
-async fn a_snapshot_whose_sender_went_away_still_keeps_others_from_landing_until_it_is_done() {
+async fn a_snapshot_install_blocks_others_until_it_ends_even_if_its_sender_is_gone() {
     let three = TestGroup::spread(P).await;
     wait_for_home(&three.nodes[&1]).await;
     let group = three.nodes[&1].group();
@@ -211,7 +211,7 @@ async fn a_drop_that_was_interrupted_is_finished_by_the_next_start() {
 
 /// The control plane removes a replica from its group before it drops it. If a learner is opened again without that, its leader must survive.
 #[tokio::test(start_paused = true)]
-async fn a_learner_whose_log_went_back_does_not_fell_its_leader() {
+async fn a_learner_whose_log_was_reverted_does_not_crash_its_leader() {
     let three = TestGroup::start().await;
     three.nodes[&1].replica_set.bootstrap(P).await.unwrap();
     wait_for_home(&three.nodes[&1]).await;

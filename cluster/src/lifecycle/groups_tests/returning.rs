@@ -81,7 +81,7 @@ async fn takes_part_with_the_rest(three: &TestGroup) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_once_voted_alone_does_not_lead_by_the_old_beginning_of_the_log() {
+async fn a_former_sole_voter_with_only_a_log_prefix_does_not_become_leader() {
     let three = with_returning_replica().await;
     stays_behind(&three).await;
     takes_part_with_the_rest(&three).await;
@@ -89,7 +89,7 @@ async fn who_once_voted_alone_does_not_lead_by_the_old_beginning_of_the_log() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nor_does_it_when_it_is_started_again_half_way() {
+async fn a_former_sole_voter_does_not_become_leader_after_a_restart_during_catch_up() {
     let mut three = with_returning_replica().await;
     three.stop_node(2).await;
     three.start_node(2).await;
@@ -121,7 +121,7 @@ async fn start_and_abort(path: &Path, n: u64) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nor_does_it_after_a_start_that_broke_off() {
+async fn a_former_sole_voter_does_not_become_leader_after_an_aborted_start() {
     let mut three = with_returning_replica().await;
     three.stop_node(2).await;
     start_and_abort(&three.dirs[1].path().join("data"), 2).await;
@@ -146,7 +146,7 @@ async fn follows(three: &TestGroup, leader: u64, term: u64) -> bool {
 /// A leader that was cut off with the old members may still assume that it leads them. It must not commit with a replica that has forgotten
 /// its log.
 #[tokio::test(start_paused = true)]
-async fn who_comes_back_does_not_follow_a_leader_that_it_had_given_up() {
+async fn a_recreated_replica_does_not_follow_a_leader_of_an_earlier_term() {
     let mut three = TestGroup::start().await;
     three.nodes[&2].replica_set.open(P).await.unwrap();
     assert!(follows(&three, 3, 4).await && follows(&three, 1, 5).await);
@@ -168,7 +168,7 @@ async fn who_comes_back_does_not_follow_a_leader_that_it_had_given_up() {
 /// A leader reads under a lease that its members have confirmed. A member that forgot that in a restart must not help another node to
 /// lead.
 #[tokio::test(start_paused = true)]
-async fn who_starts_again_votes_for_nobody_while_its_leader_may_still_read_by_its_word() {
+async fn a_restarted_voter_grants_no_vote_while_its_leaders_read_lease_may_be_valid() {
     let mut three = TestGroup::spread(P).await;
     three.stop_node(2).await;
     let began = Instant::now();
@@ -190,7 +190,7 @@ async fn who_starts_again_votes_for_nobody_while_its_leader_may_still_read_by_it
 
 /// No other node can have a lease from it, so a node that is alone is the home at once after a restart.
 #[tokio::test(start_paused = true)]
-async fn who_votes_alone_waits_for_nobody_when_it_starts_again() {
+async fn a_sole_voter_may_vote_immediately_after_a_restart() {
     let mut three = TestGroup::start().await;
     three.nodes[&1].replica_set.bootstrap(P).await.unwrap();
     wait_for_home(&three.nodes[&1]).await;

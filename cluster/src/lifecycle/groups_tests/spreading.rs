@@ -41,7 +41,7 @@ async fn a_write_is_read_on_all_three_and_survives_the_loss_of_the_home() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn leadership_goes_to_the_voter_that_was_asked_and_never_to_oneself() {
+async fn leadership_transfers_to_the_requested_voter_and_never_to_the_leader_itself() {
     let three = TestGroup::spread(P).await;
     wait_for_home(&three.nodes[&1]).await;
     let first = three.nodes[&1].group();
@@ -56,7 +56,7 @@ async fn leadership_goes_to_the_voter_that_was_asked_and_never_to_oneself() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_home_counts_on_its_lease_until_it_begins_to_hand_over() {
+async fn a_home_relies_on_its_lease_until_it_begins_a_leadership_transfer() {
     // The lease lasts longer than this test waits for anything.
     let three = TestGroup::start_electing_after(60_000).await.spread_over_all(P).await;
     let first = &three.nodes[&1];
@@ -71,7 +71,7 @@ async fn a_home_counts_on_its_lease_until_it_begins_to_hand_over() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn after_a_restart_of_all_three_everything_is_there() {
+async fn all_data_survives_a_restart_of_all_three_nodes() {
     let mut three = TestGroup::spread(P).await;
     wait_for_home(&three.nodes[&1]).await;
     for user in 0..20 {
@@ -93,7 +93,7 @@ async fn after_a_restart_of_all_three_everything_is_there() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_partition_that_is_not_kept_here_says_so_and_names_who_is_said_to_lead() {
+async fn a_partition_not_hosted_here_rejects_requests_and_returns_the_leader_hint() {
     let three = TestGroup::start().await;
     let partition = three.nodes[&2].partition();
     assert!(!partition.is_hosted() && partition.status().is_none());
@@ -125,7 +125,7 @@ async fn one_direction_of_one_link_cut_leaves_the_home_where_it_is() {
 
 /// A group has four voters while its replicas move. Here the home reaches one of the others, and these need the vote of that one.
 #[tokio::test(start_paused = true)]
-async fn a_home_that_reaches_one_of_three_other_voters_gives_way_to_them() {
+async fn a_home_that_reaches_only_one_of_three_other_voters_is_replaced() {
     let mut three = TestGroup::spread(P).await;
     three.dirs.push(tempfile::tempdir().unwrap());
     three.start_node(4).await;
@@ -151,7 +151,7 @@ async fn a_home_that_reaches_one_of_three_other_voters_gives_way_to_them() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_came_back_as_another_under_its_name_is_not_taken_for_the_member() {
+async fn a_node_with_the_same_name_but_another_raft_id_is_not_mistaken_for_the_member() {
     let three = TestGroup::spread(P).await;
     let leadership = Arc::new(ReadLease::new(1, ELECTION_MS, ClockJumps::new(Vec::new(), None)));
     let mut links =
@@ -167,7 +167,7 @@ async fn a_node_that_came_back_as_another_under_its_name_is_not_taken_for_the_me
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_founding_that_broke_off_is_finished_and_a_finished_one_is_not_repeated() {
+async fn an_interrupted_bootstrap_is_finished_and_a_finished_one_is_not_repeated() {
     let mut three = TestGroup::start().await;
     // The store looks like one from before there was a placement group, or from a bootstrap that was interrupted.
     three.nodes[&1].replica_set.bootstrap(P).await.unwrap();
@@ -192,7 +192,7 @@ async fn a_founding_that_broke_off_is_finished_and_a_finished_one_is_not_repeate
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_speaks_in_another_name_is_not_heard() {
+async fn a_raft_request_with_another_nodes_id_is_ignored() {
     let three = TestGroup::spread(P).await;
     let vote = || VoteRequest::new(Vote::new(99, 2), None);
     let as_itself = Peer { name: name(2), raft_id: 2, generation: 1 };
@@ -208,7 +208,7 @@ async fn who_speaks_in_another_name_is_not_heard() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_home_whose_links_take_longer_than_a_heartbeat_is_written_to_all_the_same() {
+async fn writes_succeed_when_link_latency_exceeds_the_heartbeat_interval() {
     let three = TestGroup::spread(P).await;
     let home = &three.nodes[&three.home_among(&[1, 2, 3]).await];
     three.network.delay(Duration::from_millis(60));

@@ -9,7 +9,7 @@ use openraft::raft::AppendEntriesRequest;
 const APPENDS: u64 = 600;
 
 #[tokio::test]
-async fn who_waited_for_its_disk_answers_whatever_came_meanwhile() {
+async fn a_replica_responds_to_all_appends_that_arrived_during_a_disk_stall() {
     let mut three = TestGroup::with_writer_threads();
     three.start_node(1).await;
     let node = &three.nodes[&1];
@@ -37,7 +37,7 @@ async fn who_waited_for_its_disk_answers_whatever_came_meanwhile() {
 }
 
 #[tokio::test]
-async fn a_group_that_panicked_is_noticed_and_one_that_was_ended_is_not_missed() {
+async fn a_group_that_panicked_is_detected_and_one_that_was_shut_down_is_no_failure() {
     let mut three = TestGroup::with_writer_threads();
     three.start_node(1).await;
     let replica_set = &three.nodes[&1].replica_set;
@@ -56,7 +56,7 @@ async fn a_group_that_panicked_is_noticed_and_one_that_was_ended_is_not_missed()
 
 /// Such a group would still lead, and reject every write.
 #[tokio::test]
-async fn a_group_whose_writes_nobody_proposes_any_more_is_noticed() {
+async fn a_group_whose_proposer_died_is_detected() {
     let mut three = TestGroup::with_writer_threads();
     three.start_node(1).await;
     let replica_set = &three.nodes[&1].replica_set;
@@ -71,7 +71,7 @@ async fn a_group_whose_writes_nobody_proposes_any_more_is_noticed() {
 
 /// Callers with timers that depend on a write must learn of its outcome, however late.
 #[tokio::test]
-async fn a_write_that_nobody_waits_for_any_more_has_its_outcome_all_the_same() {
+async fn propose_until_applied_outlasts_a_stall_that_times_out_a_normal_proposal() {
     let mut three = TestGroup::with_writer_threads();
     three.start_node(1).await;
     let node = &three.nodes[&1];

@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_are_split_over_parts_and_the_mark_of_a_deletion_is_left_out() {
+    fn groups_are_split_over_parts_and_tombstones_are_omitted() {
         let (mut replica, mut restored, alice) = (Replica::new(0), Replica::new(0), id("alice"));
         replica.run(5, &alice, Intent::DeleteUser);
         assert_eq!(parts_of(&replica), []);

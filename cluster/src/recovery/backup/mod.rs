@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn an_announced_length_is_not_believed() {
+    fn an_oversized_length_prefix_is_rejected() {
         let mut sealed = Item::CancelSection.sealed();
         sealed[4..8].copy_from_slice(&u32::MAX.to_le_bytes());
         assert!(matches!(Item::split_off(&sealed), Err(BackupError::TooLong { .. })));
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_and_every_cut_of_an_item_is_noticed() {
+    fn every_bit_flip_and_truncation_of_an_item_is_detected() {
         let sealed = Item::End(BackupTotals { users: 5, history: 6 }).sealed();
         for bit in 0..sealed.len() * 8 {
             let mut bad = sealed.clone();

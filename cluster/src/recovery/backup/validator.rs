@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_section_that_began_again_counts_once() {
+    fn a_restarted_section_counts_once() {
         let items = [
             begin(),
             section(0),
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_whole_is_refused() {
+    fn an_incomplete_or_malformed_backup_is_rejected() {
         let bad: [&[Item]; 11] = [
             &[],
             &[begin(), section(0), user("a", 0, true)],

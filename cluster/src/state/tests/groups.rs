@@ -60,7 +60,7 @@ fn the_index_and_the_users_agree_with_a_model() {
 }
 
 #[test]
-fn the_longest_list_is_cut_into_pieces_and_a_deletion_leaves_only_a_mark_for_a_day() {
+fn the_longest_list_is_split_and_a_deletion_leaves_only_a_tombstone_for_a_day() {
     let (mut replica, alice) = (Replica::new(0), id("alice"));
     replica.run(4, &alice, Intent::DeleteUser);
     assert_eq!(replica.rows(), [], "an older protocol version stores no mark");
@@ -78,7 +78,7 @@ fn the_longest_list_is_cut_into_pieces_and_a_deletion_leaves_only_a_mark_for_a_d
 }
 
 #[test]
-fn the_search_after_a_time_correction_finds_a_mark_that_is_ahead() {
+fn the_scan_after_a_time_correction_finds_a_tombstone_dated_in_the_future() {
     let (mut replica, alice) = (Replica::new(0), id("alice"));
     let is_ahead =
         |replica: &Replica| replica.state.read(|view| view.expired(None, 9, 5, u64::MAX, u32::MAX)).unwrap().is_ahead;

@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_oversized_message_passes_alone_and_a_canceled_one_frees_its_room() {
+    async fn an_oversized_message_is_sent_alone_and_a_canceled_one_frees_its_budget() {
         let budget = Budget::new(BACKLOG_WINDOW);
         let oversized = budget.reserve(|room| 100 * room).await;
         let mut next = budget.reserve(|room| room).boxed();

@@ -9,7 +9,7 @@ use rollcall_presence::PartitionId;
 use std::time::Duration;
 
 #[tokio::test(start_paused = true)]
-async fn a_cut_link_is_lost_on_both_sides_and_comes_again() {
+async fn a_cut_link_is_lost_on_both_sides_and_reconnects() {
     let (a, b, first, second) = two_through_proxies().await;
     first.set(ProxyMode::Closed);
     second.set(ProxyMode::Closed);
@@ -26,7 +26,7 @@ async fn a_cut_link_is_lost_on_both_sides_and_comes_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_link_that_is_cut_one_way_is_lost_for_both_while_the_other_way_still_asks() {
+async fn a_link_cut_one_way_is_lost_on_both_sides_but_reverse_requests_still_work() {
     let (a, b, first, _second) = two_through_proxies().await;
     first.set(ProxyMode::Closed);
     until("both hear of it", || a.received.count("-b") == 1 && b.received.count("-a") == 1).await;
@@ -37,7 +37,7 @@ async fn a_link_that_is_cut_one_way_is_lost_for_both_while_the_other_way_still_a
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_silent_link_is_noticed_and_what_was_asked_over_it_is_unanswered() {
+async fn a_silent_link_is_detected_and_its_requests_get_no_response() {
     let (a, b, first, second) = two_through_proxies().await;
     first.set(ProxyMode::Silent);
     second.set(ProxyMode::Silent);
@@ -50,7 +50,7 @@ async fn a_silent_link_is_noticed_and_what_was_asked_over_it_is_unanswered() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn what_is_told_once_a_link_is_there_comes_after_the_other_side_heard_of_it() {
+async fn notifications_on_a_new_link_arrive_after_the_receivers_link_up_event() {
     let (a, b, first, second) = two_through_proxies().await;
     for node in [&a, &b] {
         assert!(node.received.greeting.set(std::sync::Arc::clone(&node.link)).is_ok());
@@ -80,7 +80,7 @@ async fn what_is_told_once_a_link_is_there_comes_after_the_other_side_heard_of_i
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_starts_again_is_linked_afresh() {
+async fn a_restarted_node_is_linked_again() {
     let (a, b) = two().await;
     let listen = Some(b.address);
     b.link.stop().await;
@@ -102,7 +102,7 @@ async fn links_that_are_dropped_end_like_those_of_a_dead_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_full_presence_lane_is_dropped_and_comes_again_and_both_sides_hear_of_it() {
+async fn a_full_presence_lane_is_dropped_and_reconnects_and_both_sides_are_notified() {
     let (a, b) = two().await;
     let heard = std::sync::Arc::clone(&b.received);
     let (stop, stopped) = std::sync::mpsc::channel::<()>();
@@ -127,7 +127,7 @@ async fn a_full_presence_lane_is_dropped_and_comes_again_and_both_sides_hear_of_
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_full_raft_lane_refuses_and_stands() {
+async fn a_full_raft_lane_rejects_requests_and_stays_open() {
     let (a, b, first, _second) = two_through_proxies().await;
     first.set(ProxyMode::Silent);
     let large = vec![0; 3 * 1_024 * 1_024];
@@ -143,7 +143,7 @@ async fn a_full_raft_lane_refuses_and_stands() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn more_questions_than_are_answered_at_once_are_refused_as_not_carried_out() {
+async fn requests_beyond_the_concurrency_limit_are_rejected_as_not_executed() {
     let (a, b) = two().await;
     b.received.voting.forget_permits(usize::MAX);
     let more = 100;

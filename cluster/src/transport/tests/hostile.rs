@@ -40,7 +40,7 @@ async fn channel(to: &TestNode) -> Channel {
 }
 
 #[tokio::test(start_paused = true)]
-async fn noise_on_the_port_does_no_harm() {
+async fn garbage_on_the_peer_port_is_harmless() {
     let (a, b) = two().await;
     for seed in 0..50 {
         let mut stream = TcpStream::connect(a.address).await.unwrap();
@@ -56,7 +56,7 @@ async fn noise_on_the_port_does_no_harm() {
 }
 
 #[tokio::test]
-async fn a_connection_that_does_not_begin_is_hung_up_on() {
+async fn a_connection_without_a_complete_http2_preface_is_closed() {
     let (a, b) = two().await;
     for beginning in [&b""[..], b"PRI * HTTP/2.0"] {
         let mut stream = TcpStream::connect(a.address).await.unwrap();
@@ -69,7 +69,7 @@ async fn a_connection_that_does_not_begin_is_hung_up_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stranger_that_greets_with_noise_or_with_too_much_is_hung_up_on() {
+async fn a_connection_with_a_malformed_or_oversized_handshake_is_closed() {
     let (a, b) = two().await;
     let mut greetings: Vec<_> = (0..50).map(|seed| noise(seed, 40 * seed as usize)).collect();
     greetings.push(vec![0; FRAME_MAX_BYTES + 1]);
@@ -87,7 +87,7 @@ async fn a_stranger_that_greets_with_noise_or_with_too_much_is_hung_up_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn strangers_that_say_nothing_are_few_and_make_room_again() {
+async fn silent_handshakes_are_limited_in_number_and_time_out() {
     let a = TestNode::start("a", NodeOptions::default()).await;
     let mut held = Vec::new();
     let mut rejected = 0;
@@ -155,7 +155,7 @@ impl PeerHandler for NullHandler {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_that_says_what_makes_no_sense_loses_its_lane_and_nothing_else() {
+async fn a_member_that_sends_a_malformed_message_loses_only_its_lane() {
     let (a, b) = two().await;
     let me = Peer { name: name("m"), raft_id: 1, generation: 1 };
     let key = ClusterKey::new(b"the key");
@@ -186,7 +186,7 @@ async fn a_member_that_says_what_makes_no_sense_loses_its_lane_and_nothing_else(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_dialler_without_the_key_is_refused_and_gets_no_proof_to_work_on() {
+async fn a_dialer_without_the_key_is_rejected_and_receives_no_proof() {
     let a = TestNode::start("a", NodeOptions::default()).await;
     let me = Peer { name: name("m"), raft_id: 1, generation: 1 };
     for lane in [Lane::Raft, Lane::Presence, Lane::Snapshot, Lane::Join] {
@@ -225,7 +225,7 @@ impl Acceptor for Impostor {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_welcomes_everybody_without_the_key_is_not_believed() {
+async fn a_listener_without_the_key_that_accepts_any_dialer_is_not_trusted() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let server = transport().server();

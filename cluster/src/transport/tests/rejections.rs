@@ -16,7 +16,7 @@ async fn stays_rejected(node: &TestNode, other: &TestNode) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_with_another_key_gets_no_link_and_is_told_so_when_it_joins() {
+async fn a_node_with_a_different_key_gets_no_link_and_its_join_reports_why() {
     let a = TestNode::start("a", NodeOptions::default()).await;
     let b = TestNode::start("b", NodeOptions { key: Some(b"another key"), ..NodeOptions::default() }).await;
     introduce(&[&a, &b]);
@@ -37,7 +37,7 @@ async fn relink(one: &TestNode, other: &TestNode) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_cluster_key_is_taken_up_while_the_old_one_still_counts() {
+async fn a_new_cluster_key_is_adopted_while_the_old_one_is_still_accepted() {
     let (old, new) = (b"the key".to_vec(), b"the next key".to_vec());
     let (a, b) = super::support::two().await;
     b.link.replace_keys(&[new.clone(), old.clone()]);
@@ -81,7 +81,7 @@ async fn a_node_that_is_not_admitted_is_linked_as_soon_as_it_is() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_of_another_name_at_an_address_is_not_taken_for_the_one_meant() {
+async fn a_node_with_an_unexpected_name_at_the_dialed_address_is_rejected() {
     let (a, b) =
         (TestNode::start("a", NodeOptions::default()).await, TestNode::start("b", NodeOptions::default()).await);
     let meant = PeerAddress { name: name("c"), address: b.address.to_string() };
@@ -93,7 +93,7 @@ async fn a_node_of_another_name_at_an_address_is_not_taken_for_the_one_meant() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn members_that_are_known_no_longer_lose_their_links() {
+async fn members_that_are_no_longer_known_lose_their_links() {
     let (a, b) = super::support::two().await;
     a.link.set_members("c1", vec![a.at()]);
     until("both hear of it", || a.received.count("-b") == 1 && b.received.count("-a") == 1).await;
@@ -103,7 +103,7 @@ async fn members_that_are_known_no_longer_lose_their_links() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn joining_works_before_there_is_a_cluster_and_says_who_is_not_there() {
+async fn a_join_works_before_a_cluster_exists_and_reports_an_unreachable_address() {
     let (a, b) =
         (TestNode::start("a", NodeOptions::default()).await, TestNode::start("b", NodeOptions::default()).await);
     let address = a.address.to_string();

@@ -7,7 +7,7 @@ use rollcall_presence::PartitionId;
 use std::time::Duration;
 
 #[tokio::test(start_paused = true)]
-async fn questions_are_answered_both_ways_on_every_lane() {
+async fn requests_get_responses_in_both_directions_on_every_lane() {
     let (a, b) = two().await;
     for (from, to) in [(&a, &b), (&b, &a)] {
         assert_eq!(from.control(to, b"hello").await.unwrap(), b"control: hello");
@@ -22,7 +22,7 @@ async fn questions_are_answered_both_ways_on_every_lane() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_makes_no_sense_is_unanswered_and_who_is_unknown_unreachable() {
+async fn an_invalid_request_gets_no_response_and_an_unknown_node_is_unreachable() {
     let (a, b) = two().await;
     assert_eq!(a.request(&b, b"nonsense").await, Err(LinkError::NoResponse(b.name.clone())));
     assert_eq!(a.request(&b, b"too much").await, Err(LinkError::NoResponse(b.name.clone())));
@@ -36,7 +36,7 @@ async fn what_makes_no_sense_is_unanswered_and_who_is_unknown_unreachable() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_question_that_is_never_answered_ends_with_its_deadline_and_holds_no_other_up() {
+async fn a_request_without_a_response_times_out_and_blocks_no_other() {
     let (a, b) = two().await;
     let deadline = Duration::from_millis(200);
     let never = || a.link.request_presence(&b.name, b"never".to_vec(), deadline);
@@ -46,7 +46,7 @@ async fn a_question_that_is_never_answered_ends_with_its_deadline_and_holds_no_o
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_group_holds_no_other_up() {
+async fn a_slow_raft_group_blocks_no_other() {
     let (a, b) = two().await;
     let slots = b.received.voting.forget_permits(usize::MAX);
     assert!(slots > 0);
@@ -62,7 +62,7 @@ async fn a_slow_group_holds_no_other_up() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn thousands_that_are_told_come_in_order_and_before_what_is_asked_later() {
+async fn thousands_of_notifications_arrive_in_order_and_before_a_later_request() {
     let (a, b) = two().await;
     for number in 0..20_000_u32 {
         assert!(a.link.notify_presence(&b.name, number.to_le_bytes().to_vec()));
@@ -74,7 +74,7 @@ async fn thousands_that_are_told_come_in_order_and_before_what_is_asked_later() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_large_message_comes_whole() {
+async fn a_large_message_arrives_intact() {
     let (a, b) = two().await;
     let large = vec![7; crate::transport::limits::MESSAGE_MAX_BYTES - 100];
     assert!(a.link.notify_presence(&b.name, large.clone()));

@@ -36,7 +36,7 @@ fn taken(node: &TestNode) -> Vec<Result<Vec<u8>, String>> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_snapshot_of_several_mebibytes_arrives_whole_and_its_answer_comes_back() {
+async fn a_snapshot_of_several_mebibytes_arrives_intact_and_gets_a_response() {
     let (a, b) = two().await;
     let response = sent(&a, &b, chunks(60, false).0).await.unwrap();
     assert_eq!(response.vote, Vote::new_committed(3, 97));
@@ -45,7 +45,7 @@ async fn a_snapshot_of_several_mebibytes_arrives_whole_and_its_answer_comes_back
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_empty_snapshot_is_one() {
+async fn an_empty_snapshot_is_transferred() {
     let (a, b) = two().await;
     sent(&a, &b, chunks(0, false).0).await.unwrap();
     assert_eq!(taken(&b), [Ok(Vec::new())]);
@@ -89,7 +89,7 @@ async fn a_snapshot_whose_source_breaks_is_an_error_on_both_sides() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_snapshot_that_nobody_sends_any_more_is_an_error_at_the_receiver() {
+async fn a_snapshot_abandoned_by_its_sender_is_an_error_at_the_receiver() {
     let (a, b) = two().await;
     b.received.taking.forget_permits(usize::MAX);
     b.received.taking.add_permits(1);
@@ -123,7 +123,7 @@ async fn half_a_snapshot_is_an_error_on_both_sides_when_the_link_is_cut() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nothing_is_sent_to_who_is_not_linked() {
+async fn no_snapshot_is_sent_to_an_unlinked_node() {
     let (a, b) = two().await;
     b.link.stop().await;
     until("the link is gone", || !a.link.reaches(&b.name, u64::from(b'b'))).await;

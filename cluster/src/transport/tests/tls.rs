@@ -41,7 +41,7 @@ async fn node(called: &str, tls: TlsPem) -> TestNode {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nodes_with_certificates_of_one_authority_are_linked() {
+async fn nodes_with_certificates_from_the_same_ca_are_linked() {
     let authority = Authority::new();
     let a = node("a", authority.node("127.0.0.1")).await;
     let b = node("b", authority.node("127.0.0.1")).await;
@@ -52,7 +52,7 @@ async fn nodes_with_certificates_of_one_authority_are_linked() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn whoever_has_no_certificate_of_that_authority_is_refused() {
+async fn a_peer_without_a_certificate_from_the_trusted_ca_is_rejected() {
     let authority = Authority::new();
     let a = node("a", authority.node("127.0.0.1")).await;
     let config = ClientTlsConfig::new().domain_name("127.0.0.1").ca_certificate(Certificate::from_pem(&authority.pem));
@@ -78,7 +78,7 @@ async fn whoever_has_no_certificate_of_that_authority_is_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_whose_certificate_names_another_host_is_not_talked_to() {
+async fn a_node_whose_certificate_names_another_host_is_rejected() {
     let authority = Authority::new();
     let a = node("a", authority.node("elsewhere.example")).await;
     let b = node("b", authority.node("127.0.0.1")).await;
@@ -88,7 +88,7 @@ async fn a_node_whose_certificate_names_another_host_is_not_talked_to() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn certificates_that_cannot_be_used_start_no_links() {
+async fn unusable_certificates_prevent_the_transport_from_starting() {
     let pem = Authority::new().node("127.0.0.1");
     let swapped = TlsPem { private_key: pem.certificate.clone(), ..pem };
     let options = PeersOptions::new("127.0.0.1:0".parse().unwrap(), vec![b"k".to_vec()]);

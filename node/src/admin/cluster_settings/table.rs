@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_node_decides_nothing_until_it_learns_of_a_member_that_is_down_from_a_live_one() {
+    fn a_new_node_decides_nothing_until_a_live_member_relays_the_report_of_a_down_one() {
         let (mut new, members) =
             (ReportTable::new(report(1, Everyone), Vec::new()), placement(&[(1, 5), (1, 5), (0, 5)]));
         new.apply_placement(&members);

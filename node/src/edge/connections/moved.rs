@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rejecting_node_stops_it_early_and_a_few_dead_sockets_do_not() {
+    fn a_rejecting_node_stops_a_rebalance_early_and_a_few_dead_sockets_do_not() {
         assert_eq!((moves(1), moves(30)), (FIRST_WINDOW as u64, 10_000));
         assert!(moves(3) < 25, "{}", moves(3));
     }

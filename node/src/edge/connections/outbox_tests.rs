@@ -107,7 +107,7 @@ fn only_the_latest_state_of_a_watched_user_is_pending() {
 }
 
 #[test]
-fn what_went_out_with_a_snapshot_does_not_come_again() {
+fn a_presence_sent_in_a_snapshot_is_not_sent_again() {
     let watch = Watch::of(&["alice"]);
     watch.set_presence("alice", 2, 2);
     let snapshot = watch.outbox.snapshot(&[(user("alice"), None)]);
@@ -116,7 +116,7 @@ fn what_went_out_with_a_snapshot_does_not_come_again() {
 }
 
 #[test]
-fn a_snapshot_after_known_versions_holds_what_is_newer_and_what_was_lost() {
+fn a_snapshot_after_known_versions_holds_newer_presences_and_revoked_views() {
     let watch = Watch::of(&["alice", "carol", "dave"]);
     watch.set_presence("alice", 5, 5);
     watch.decide("dave", false, 5);
@@ -127,7 +127,7 @@ fn a_snapshot_after_known_versions_holds_what_is_newer_and_what_was_lost() {
 }
 
 #[test]
-fn a_revoked_view_is_told_at_once_and_not_revived_by_a_late_grant() {
+fn a_revocation_is_sent_immediately_and_not_undone_by_a_late_grant() {
     let watch = Watch::of(&["alice"]);
     watch.decide("alice", false, 7);
     assert_eq!(watch.versions(), [sent("alice", 0)]);
@@ -139,7 +139,7 @@ fn a_revoked_view_is_told_at_once_and_not_revived_by_a_late_grant() {
 }
 
 #[test]
-fn the_viewers_own_half_hides_as_well() {
+fn a_denial_on_the_viewers_side_also_hides_the_presence() {
     let watch = Watch::of(&["alice"]);
     watch.outbox.viewer_decides(&user("alice"), Decision { allowed: false, revision: 3 });
     assert_eq!(watch.versions(), [sent("alice", 0)]);
@@ -174,7 +174,7 @@ fn a_first_decision_at_revision_zero_counts() {
 }
 
 #[test]
-fn nothing_comes_of_a_user_who_is_not_watched_any_more_and_its_home_is_told() {
+fn unwatching_a_user_drops_pending_updates_and_unsubscribes_from_the_home() {
     let watch = Watch::of(&["alice", "carol"]);
     watch.set_presence("alice", 2, 2);
     let mut unsubscribed = None;
@@ -228,7 +228,7 @@ fn a_contact_that_is_watched_explicitly_too_stays_watched() {
 }
 
 #[test]
-fn a_contact_whose_explicit_watch_came_to_nothing_is_a_contact_as_before() {
+fn a_contact_stays_watched_after_its_explicit_watch_is_rolled_back() {
     let (outbox, subjects) = (Outbox::new(Viewer { user: user("bob"), service: false }), Subjects::default());
     assert!(outbox.add(&subjects, &user("alice"), false));
     assert!(outbox.add(&subjects, &user("alice"), true));
@@ -238,7 +238,7 @@ fn a_contact_whose_explicit_watch_came_to_nothing_is_a_contact_as_before() {
 }
 
 #[test]
-fn the_last_word_on_a_contact_is_the_one_that_is_followed() {
+fn the_latest_change_to_a_contact_wins() {
     let outbox = Outbox::new(Viewer { user: user("bob"), service: false });
     outbox.follow([(user("alice"), ContactChange::Added { blocked: false, revision: 1 })].into_iter(), 1);
     outbox.follow([(user("alice"), ContactChange::Removed)].into_iter(), 2);
@@ -249,7 +249,7 @@ fn the_last_word_on_a_contact_is_the_one_that_is_followed() {
 }
 
 #[test]
-fn a_goodbye_comes_before_everything_else_and_stays() {
+fn the_first_goodbye_preempts_all_other_deliveries_and_persists() {
     let watch = Watch::of(&["alice"]);
     watch.set_presence("alice", 2, 2);
     watch.outbox.goodbye(GoodbyeReason::Replaced, 0);
@@ -261,7 +261,7 @@ fn a_goodbye_comes_before_everything_else_and_stays() {
 }
 
 #[test]
-fn who_knows_more_is_not_sent_an_older_state_that_cannot_be_confirmed() {
+fn a_client_with_a_newer_version_is_not_sent_an_older_stale_presence() {
     let watch = Watch::of(&["alice"]);
     let alice = watch.subjects.get(&user("alice")).unwrap();
     alice.set_stale(true);
@@ -281,7 +281,7 @@ fn who_knows_more_is_not_sent_an_older_state_that_cannot_be_confirmed() {
 }
 
 #[test]
-fn what_is_not_worth_sending_holds_up_nothing() {
+fn updates_that_need_no_sending_do_not_delay_others() {
     let names: Vec<String> = (0..=2 * DELIVERY_MAX).map(|n| format!("user{n}")).collect();
     let watch = Watch::of(&names.iter().map(String::as_str).collect::<Vec<_>>());
     let (last, others) = names.split_last().unwrap();
@@ -293,7 +293,7 @@ fn what_is_not_worth_sending_holds_up_nothing() {
 }
 
 #[test]
-fn a_contact_that_is_unwatched_while_it_is_being_followed_stays_so() {
+fn a_contact_that_is_unwatched_while_it_is_being_followed_stays_unwatched() {
     let watch = Watch::of(&[]);
     let added = ContactChange::Added { blocked: false, revision: 2 };
     watch.outbox.follow([(user("al"), added)].into_iter(), 2);
@@ -320,7 +320,7 @@ fn a_connection_that_has_stopped_following_ignores_its_contacts_until_it_follows
 }
 
 #[test]
-fn news_of_rooms_take_turns_with_presences() {
+fn room_updates_alternate_with_presences() {
     let watch = Watch::of(&["alice"]);
     let room = RoomId::new("chat").unwrap();
     watch.outbox.notify_removed(room.clone());
@@ -334,7 +334,7 @@ fn news_of_rooms_take_turns_with_presences() {
 }
 
 #[test]
-fn a_user_who_is_watched_again_is_not_said_to_be_unwatched_afterwards() {
+fn a_user_who_is_watched_again_is_not_reported_as_unwatched_afterwards() {
     let watch = Watch::of(&["alice", "carol"]);
     watch.outbox.notify_unwatched(vec![user("alice"), user("carol")]);
     watch.outbox.snapshot(&[(user("alice"), None)]);

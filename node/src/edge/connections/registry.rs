@@ -568,7 +568,7 @@ mod tests {
     use rollcall_presence::{NodeName, Viewer};
 
     #[test]
-    fn a_contact_too_many_ends_the_newest_connection_and_no_other() {
+    fn a_contact_beyond_the_watch_limit_closes_only_the_newest_connection() {
         let instance = NodeInstance { node: NodeName::new("n1").unwrap(), generation: 1 };
         let limits = ConnectionLimits { node: 9, user: 9, watches_of_user: 9 };
         let sockets = ConnectionRegistry::new(instance, limits, 1);

@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_is_closed_by_the_whole_list_and_only_the_difference_is_told() {
+    fn a_gap_is_repaired_with_the_full_list_and_only_the_difference_is_sent() {
         let mut mirror = mirror(&["a", "b"]);
         let before = mirror.revision();
         assert_eq!(mirror.update(update(3, &["d"], &[])), Changed::Nothing);
@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn the_total_of_an_answer_that_was_overtaken_by_an_update_does_not_count() {
+    fn the_total_of_a_response_overtaken_by_an_update_is_ignored() {
         let mut mirror = mirror(&["a"]);
         mirror.update(update(2, &["b"], &[]));
         mirror.apply_response(RoomDelta::Updates(Vec::new()), 1, Some(version(1)));
@@ -418,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_client_is_told_the_sum() {
+    fn a_slow_client_is_sent_the_net_change() {
         let mut mirror = mirror(&["a"]);
         let before = mirror.revision();
         mirror.update(update(2, &["b", "c"], &[]));
@@ -431,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_is_too_far_behind_is_sent_the_list_anew() {
+    fn a_client_that_is_too_far_behind_is_sent_the_full_list_again() {
         let mut mirror = mirror(&[]);
         let before = mirror.revision();
         for change in 0..=ROOM_GONE_KEPT as u64 {

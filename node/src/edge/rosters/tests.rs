@@ -172,7 +172,7 @@ fn sign_off(state: &mut MemberState) {
 }
 
 #[test]
-fn a_slow_reader_gets_the_sum_and_then_the_whole_roster() {
+fn a_slow_reader_gets_the_net_change_or_the_full_roster_if_too_far_behind() {
     let mut f = Fixture::following(100);
     for version in 2..=5 {
         f.change("alice", set_version(version));

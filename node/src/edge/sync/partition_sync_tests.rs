@@ -87,14 +87,14 @@ fn a_reminder_does_not_repeat_an_announcement_in_flight() {
 }
 
 #[test]
-fn a_home_taken_up_again_in_the_same_term_hears_everything_again() {
+fn a_home_that_restarts_within_the_same_term_gets_a_full_announcement() {
     let mut sync = settled();
     sync.on(SyncEvent::TermStarted(LeaderTerm { number: 2, ..leader_term("n1", 1) }), 1);
     assert_eq!(sync.on(TICK, 1), [ANNOUNCE]);
 }
 
 #[test]
-fn a_gap_between_batches_is_repaired_and_none_is_not() {
+fn a_gap_between_batches_causes_an_announcement_and_a_duplicate_does_not() {
     let mut sync = settled();
     for number in [1, 2, 3, 3] {
         sync.on(SyncEvent::UpdateBatch(leader_term("n1", 1), number), 1);
@@ -119,7 +119,7 @@ fn a_gap_while_announcing_is_repaired_too() {
 }
 
 #[test]
-fn a_lost_last_batch_shows_when_digests_are_compared() {
+fn a_lost_last_batch_is_detected_when_digests_are_compared() {
     let mut sync = settled();
     let mut now = COMPARE_INTERVAL_MS;
     for _ in 0..OVERTAKING_DIGESTS_MAX {
@@ -131,7 +131,7 @@ fn a_lost_last_batch_shows_when_digests_are_compared() {
 }
 
 #[test]
-fn what_is_the_same_on_both_sides_is_left_alone() {
+fn equal_digests_cause_no_announcement() {
     let mut sync = settled();
     assert_eq!(sync.on(TICK, COMPARE_INTERVAL_MS), [SyncEffect::Compare]);
     sync.on(compared(0, 9, 0), COMPARE_INTERVAL_MS);
@@ -140,7 +140,7 @@ fn what_is_the_same_on_both_sides_is_left_alone() {
 }
 
 #[test]
-fn what_is_held_is_stale_while_its_home_is_lost_and_fresh_once_it_was_told_again() {
+fn presences_are_stale_while_their_home_is_lost_and_fresh_after_an_announcement() {
     let mut sync = settled();
     sync.on(SyncEvent::Unlinked(node("n2")), 10);
     assert!(sync.on(TICK, 10 + HOME_LOST_MS).is_empty(), "another node's link");
@@ -154,7 +154,7 @@ fn what_is_held_is_stale_while_its_home_is_lost_and_fresh_once_it_was_told_again
 }
 
 #[test]
-fn a_node_that_is_cut_off_believes_no_home_not_even_itself() {
+fn an_isolated_node_trusts_no_home_not_even_itself() {
     let mut sync = settled();
     sync.on(SyncEvent::ReachesMajority(false), 0);
     sync.on(SyncEvent::Leader(Some(node("n3"))), 1);
@@ -169,7 +169,7 @@ fn a_node_that_is_cut_off_believes_no_home_not_even_itself() {
 }
 
 #[test]
-fn a_home_that_cannot_confirm_itself_is_asked_again() {
+fn a_home_that_cannot_confirm_its_lease_is_retried() {
     let mut sync = settled();
     sync.on(SyncEvent::Linked(node("n1")), 0);
     assert_eq!(sync.on(TICK, 0), [ANNOUNCE]);
@@ -179,7 +179,7 @@ fn a_home_that_cannot_confirm_itself_is_asked_again() {
 }
 
 #[test]
-fn what_no_home_confirmed_is_announced_again_and_fresh_after_that() {
+fn an_unconfirmed_presence_causes_an_announcement_and_is_fresh_afterwards() {
     let mut sync = settled();
     sync.on(SyncEvent::Unconfirmed, 5);
     assert!(!sync.is_settled());
@@ -189,7 +189,7 @@ fn what_no_home_confirmed_is_announced_again_and_fresh_after_that() {
 }
 
 #[test]
-fn what_no_home_confirms_becomes_stale_as_a_whole_in_the_end() {
+fn the_whole_partition_turns_stale_if_no_home_confirms_it_in_time() {
     let mut sync = settled();
     sync.on(SyncEvent::Unconfirmed, 5);
     assert_eq!(sync.on(TICK, 5 + SYNC_RETRY_MS), [ANNOUNCE]);
@@ -198,14 +198,14 @@ fn what_no_home_confirms_becomes_stale_as_a_whole_in_the_end() {
 }
 
 #[test]
-fn a_node_that_is_linked_again_may_be_the_home_by_now() {
+fn a_relinked_node_triggers_a_comparison_because_it_may_be_the_new_home() {
     let mut sync = settled();
     sync.on(SyncEvent::Linked(node("n2")), 10);
     assert_eq!(sync.on(TICK, 10), [SyncEffect::Compare]);
 }
 
 #[test]
-fn a_home_of_which_nobody_told_is_looked_for_at_a_pace() {
+fn announcements_to_an_unknown_home_are_retried_at_an_interval() {
     let mut sync = settled();
     sync.on(SyncEvent::Leader(None), 10);
     assert!(sync.on(TICK, 9 + SYNC_RETRY_MS).is_empty());
@@ -219,7 +219,7 @@ fn a_home_of_which_nobody_told_is_looked_for_at_a_pace() {
 }
 
 #[test]
-fn what_came_while_all_was_stale_is_marked_when_the_home_is_lost_again() {
+fn presences_received_while_stale_are_marked_stale_when_the_home_is_lost_again() {
     let mut sync = settled();
     sync.on(SyncEvent::Unlinked(node("n1")), 0);
     assert_eq!(sync.on(TICK, HOME_LOST_MS), [SyncEffect::Stale(true)]);
@@ -235,7 +235,7 @@ fn what_came_while_all_was_stale_is_marked_when_the_home_is_lost_again() {
 }
 
 #[test]
-fn what_comes_after_a_gap_is_followed_only_once_the_home_has_heard_everything() {
+fn batches_after_a_gap_are_trusted_only_once_the_home_has_the_full_announcement() {
     let (mut sync, home) = (settled(), leader_term("n1", 1));
     let decided = |number| SyncEvent::Decided { leader_term: leader_term("n1", 1), number, stale: false };
     sync.on(SyncEvent::UpdateBatch(home.clone(), 1), 1);
@@ -255,7 +255,7 @@ fn what_comes_after_a_gap_is_followed_only_once_the_home_has_heard_everything() 
 }
 
 #[test]
-fn a_home_that_cannot_be_told_is_followed_as_long_as_nothing_is_missing() {
+fn batches_from_an_unreachable_home_are_trusted_as_long_as_none_is_missing() {
     let (mut sync, home) = (settled(), leader_term("n1", 1));
     sync.on(SyncEvent::Unlinked(node("n1")), 0);
     for number in 1..5 {
@@ -268,7 +268,7 @@ fn a_home_that_cannot_be_told_is_followed_as_long_as_nothing_is_missing() {
 }
 
 #[test]
-fn a_new_home_is_followed_once_it_has_heard_everything_and_what_an_old_one_sent_comes_late() {
+fn a_new_home_is_trusted_after_the_announcement_and_batches_of_the_old_one_are_outdated() {
     let (mut sync, old, new) = (settled(), leader_term("n1", 1), leader_term("n2", 2));
     assert!(!sync.has_all_decisions(&new, 0), "be it this very node");
     sync.on(SyncEvent::TermStarted(new.clone()), 1);

@@ -67,7 +67,7 @@ fn the_flag_applies_at_once_and_each_connection_gets_one_delivery_in_its_turn() 
 }
 
 #[test]
-fn a_home_that_returns_during_the_sweep_concerns_only_those_already_notified() {
+fn a_home_that_returns_during_the_sweep_affects_only_connections_already_notified() {
     let (registry, watches, marks) = connect();
     marks.set(&registry, LOST, true);
     marks.advance(&registry, 1);

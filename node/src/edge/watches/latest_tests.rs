@@ -9,7 +9,7 @@ use rollcall_api::service::Delivery;
 use rollcall_presence::Viewer;
 
 #[test]
-fn what_came_ahead_of_the_homes_decisions_is_for_those_allowed_since() {
+fn a_presence_ahead_of_the_homes_decisions_goes_only_to_viewers_allowed_since() {
     let watch = Watch::of(&["alice"]);
     let alice = watch.subjects.get(&user("alice")).unwrap();
     alice.set_presence(&presence("alice", 5), 5, false, KnownDecisions::Partial);
@@ -28,7 +28,7 @@ fn what_came_ahead_of_the_homes_decisions_is_for_those_allowed_since() {
 }
 
 #[test]
-fn each_watcher_is_told_that_what_it_holds_is_stale_whatever_came_after_it() {
+fn each_watcher_is_sent_its_own_last_version_as_stale_despite_newer_versions() {
     let bob = Watch::of(&["alice"]);
     let alice = bob.subjects.get(&user("alice")).unwrap();
     alice.set_presence(&presence("alice", 5), 5, false, KnownDecisions::Partial);
@@ -51,7 +51,7 @@ fn each_watcher_is_told_that_what_it_holds_is_stale_whatever_came_after_it() {
 }
 
 #[test]
-fn what_was_pending_when_decisions_went_missing_is_still_told() {
+fn a_presence_that_was_pending_when_decisions_were_lost_is_still_sent() {
     let watch = Watch::of(&["alice"]);
     let alice = watch.subjects.get(&user("alice")).unwrap();
     watch.set_presence("alice", 5, 5);
@@ -70,7 +70,7 @@ fn what_was_pending_when_decisions_went_missing_is_still_told() {
 }
 
 #[test]
-fn whom_a_replica_allows_is_shown_nothing_newer_until_the_home_has_said_the_same() {
+fn a_viewer_allowed_by_a_replica_sees_nothing_newer_until_the_home_confirms() {
     let watch = Watch::of(&["alice"]);
     watch.set_presence("alice", 12, 12);
     let join = |name: &str, known: Option<u64>| {
@@ -100,7 +100,7 @@ fn whom_a_replica_allows_is_shown_nothing_newer_until_the_home_has_said_the_same
 }
 
 #[test]
-fn whom_a_replica_allows_is_shown_what_it_holds() {
+fn a_viewer_allowed_by_a_replica_sees_the_version_of_that_replica() {
     let watch = Watch::of(&["alice"]);
     watch.set_presence("alice", 12, 12);
     let alice = watch.subjects.get(&user("alice")).unwrap();
@@ -135,7 +135,7 @@ fn a_permission_from_a_replica_stays_stale_when_the_home_confirms_the_presence_f
 }
 
 #[test]
-fn a_home_without_its_lease_holds_up_nobody_whom_it_allowed_before() {
+fn a_home_without_a_lease_does_not_delay_updates_to_viewers_already_allowed() {
     let watch = Watch::of(&["alice"]);
     watch.subjects.get(&user("alice")).unwrap().decide(3, false, |_| Some(true));
     watch.set_presence("alice", 4, 4);
@@ -143,7 +143,7 @@ fn a_home_without_its_lease_holds_up_nobody_whom_it_allowed_before() {
 }
 
 #[test]
-fn who_asks_a_replica_anew_is_not_shown_what_the_home_may_have_hidden() {
+fn a_watch_renewed_by_a_replica_does_not_reveal_a_version_the_home_may_have_hidden() {
     let watch = Watch::of(&["alice"]);
     watch.subjects.get(&user("alice")).unwrap().set_presence(&presence("alice", 12), 12, false, KnownDecisions::Ahead);
     watch.outbox.granted(&user("alice"), allowed_at(1), allowed_at(0), true);
@@ -181,7 +181,7 @@ fn claiming_a_future_version_does_not_reveal_it_after_a_lost_revocation() {
 }
 
 #[test]
-fn what_a_replica_allowed_counts_once_the_home_says_so_at_the_same_revision() {
+fn a_grant_from_a_replica_takes_effect_once_the_home_confirms_the_same_revision() {
     let watch = Watch::of(&["alice"]);
     watch.outbox.granted(&user("alice"), allowed_at(1), allowed_at(10), true);
     watch.set_presence("alice", 11, 11);
@@ -191,7 +191,7 @@ fn what_a_replica_allowed_counts_once_the_home_says_so_at_the_same_revision() {
 }
 
 #[test]
-fn what_was_asked_for_waits_for_the_homes_own_word() {
+fn a_fetched_presence_is_withheld_until_the_home_confirms_that_version() {
     let watch = Watch::of(&["alice"]);
     let alice = watch.subjects.get(&user("alice")).unwrap();
     alice.set_presence(&presence("alice", 5), 5, false, KnownDecisions::Ahead);
@@ -206,7 +206,7 @@ fn what_was_asked_for_waits_for_the_homes_own_word() {
 }
 
 #[test]
-fn a_permission_that_is_renewed_shows_what_came_ahead_of_it() {
+fn a_renewed_permission_releases_the_presence_that_arrived_before_it() {
     let watch = Watch::of(&["alice"]);
     watch.subjects.get(&user("alice")).unwrap().set_presence(&presence("alice", 5), 5, false, KnownDecisions::Ahead);
     assert_eq!(watch.versions(), []);
@@ -215,7 +215,7 @@ fn a_permission_that_is_renewed_shows_what_came_ahead_of_it() {
 }
 
 #[test]
-fn who_is_allowed_after_a_gap_is_not_shown_what_was_before() {
+fn a_viewer_allowed_after_a_gap_is_not_sent_the_presence_from_before_it() {
     let watch = Watch::of(&["alice"]);
     let alice = watch.subjects.get(&user("alice")).unwrap();
     watch.decide("alice", false, 2);

@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_actor_that_fails_thrice_within_a_minute_rests_for_one() {
+    fn an_actor_that_fails_three_times_within_a_minute_is_paused_for_a_minute() {
         let mut failures = Failures::default();
         assert!(failures.record_failure(0) && failures.record_failure(30_000));
         assert!(failures.record_failure(60_000), "the first one was a minute ago");

@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn an_actor_that_stops_leaves_an_answer_as_far_as_one_is_known() {
+    fn a_dropped_responder_sends_the_outcome_as_far_as_it_is_known() {
         assert!(matches!(left(|_| ()), Err(HomeError::NoHome)), "nothing was done: the request goes to the next home");
         assert!(matches!(left(Responder::mark_proposed), Err(HomeError::OutcomeUnknown)));
         let moved = Err(ProposeError::NotLeader { leader: None });
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_actor_fails_on_is_not_tried_again() {
+    fn a_request_that_panics_its_actor_has_an_unknown_outcome_and_is_not_retried() {
         let (reply, response) = Responder::new();
         let failing = std::panic::catch_unwind(std::panic::AssertUnwindSafe(move || {
             let _reply = reply;

@@ -140,7 +140,7 @@ fn with_two() -> (Home, [RoomMember; 2]) {
 }
 
 #[test]
-fn a_new_home_answers_once_every_live_node_has_announced() {
+fn a_new_home_responds_once_every_live_node_has_announced() {
     let (_, [alice, bob]) = with_two();
     let mut next = Home::new(2, &["n1", "n2"]);
     assert_eq!(next.report("n1", MemberChange::Nothing, 0), RoomReply::NotReady);
@@ -170,7 +170,7 @@ fn a_new_home_reminds_the_nodes_until_all_have_announced() {
 }
 
 #[test]
-fn a_node_that_does_not_announce_holds_up_the_home_for_a_grace_only() {
+fn a_node_that_does_not_announce_delays_the_home_for_only_one_grace_period() {
     let (_, [alice, bob]) = with_two();
     let mut next = Home::new(2, &["n1", "n2"]);
     next.announce("n1", vec![(session("alice", 1), alice)], vec![bob]);
@@ -183,7 +183,7 @@ fn a_node_that_does_not_announce_holds_up_the_home_for_a_grace_only() {
 }
 
 #[test]
-fn the_grace_of_a_dead_nodes_members_begins_when_it_is_declared_dead() {
+fn the_grace_period_of_a_dead_nodes_members_begins_when_it_is_declared_dead() {
     let (_, [alice, bob]) = with_two();
     let mut next = Home::new(2, &["n1", "n2"]);
     next.announce("n1", vec![(session("alice", 1), alice)], vec![bob]);
@@ -198,7 +198,7 @@ fn the_grace_of_a_dead_nodes_members_begins_when_it_is_declared_dead() {
 }
 
 #[test]
-fn members_of_a_dead_node_stay_for_the_grace_and_keep_their_place_on_another() {
+fn members_of_a_dead_node_stay_for_the_grace_period_and_keep_their_place_on_another() {
     for home_dies_too in [false, true] {
         let (mut home, [alice, bob]) = with_two();
         let before = bob.member.clone();
@@ -268,7 +268,7 @@ fn a_report_that_comes_late_undoes_nothing() {
 }
 
 #[test]
-fn whoever_an_announcement_does_not_name_has_left() {
+fn members_missing_from_an_announcement_are_removed() {
     let (mut home, [alice, _]) = with_two();
     home.announce("n1", vec![(session("alice", 1), alice)], Vec::new());
     assert_eq!(home.users(), ["alice", "bob"]);
@@ -277,7 +277,7 @@ fn whoever_an_announcement_does_not_name_has_left() {
 }
 
 #[test]
-fn a_total_alone_is_told_once_a_second() {
+fn a_change_of_only_the_total_is_sent_at_most_once_a_second() {
     let (mut home, _) = with_two();
     home.pass(2_000);
     home.sent.clear();
@@ -292,7 +292,7 @@ fn a_total_alone_is_told_once_a_second() {
 }
 
 #[test]
-fn the_first_change_of_a_new_room_is_news() {
+fn the_first_change_of_a_new_room_raises_its_version() {
     let mut home = Home::new(1, &["n1"]);
     home.announce("n1", Vec::new(), Vec::new());
     let known = home.whole().version;
@@ -301,7 +301,7 @@ fn the_first_change_of_a_new_room_is_news() {
 }
 
 #[test]
-fn a_full_room_takes_nobody_but_those_who_are_there() {
+fn a_full_room_accepts_only_existing_members() {
     let (mut home, _) = with_two();
     home.enter("n1", session("carol", 1));
     let entering = |name: &str| {
@@ -314,7 +314,7 @@ fn a_full_room_takes_nobody_but_those_who_are_there() {
 }
 
 #[test]
-fn the_counted_are_bounded_over_all_nodes() {
+fn the_limit_on_counted_members_applies_across_all_nodes() {
     let (mut home, _) = with_two();
     let half = u32::try_from(ROOM_COUNTED_MAX / 2).unwrap();
     let mut count = |from, counted| home.report(from, MemberChange::Nothing, counted);
@@ -327,7 +327,7 @@ fn the_counted_are_bounded_over_all_nodes() {
 }
 
 #[test]
-fn a_time_that_a_wrong_clock_put_ahead_does_not_come_back_with_the_next_stay() {
+fn a_future_timestamp_from_a_wrong_clock_does_not_carry_over_to_the_next_membership() {
     let since = |not_before_in_ms: u64| {
         let (mut home, _) = with_two();
         let (held, user, device) = (session("carol", 2), UserId::new("carol").unwrap(), Device::new("web").unwrap());
@@ -343,7 +343,7 @@ fn a_time_that_a_wrong_clock_put_ahead_does_not_come_back_with_the_next_stay() {
 }
 
 #[test]
-fn another_device_is_another_stay() {
+fn joining_with_another_device_starts_a_new_membership() {
     let (mut home, [alice, _]) = with_two();
     home.sent.clear();
     let (held, user, device) = (session("alice", 1), UserId::new("alice").unwrap(), Device::new("unknown").unwrap());

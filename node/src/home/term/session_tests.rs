@@ -110,7 +110,7 @@ fn pages_list_every_session_once() {
 }
 
 #[test]
-fn a_reused_slot_has_nothing_of_the_session_before() {
+fn a_reused_slot_keeps_no_state_of_the_previous_session() {
     let mut home = recovered(1);
     let end = Outcome { user: user(0), ended: vec![id()], ..change(1) };
     home.apply(end, &UserRecord::unknown().into());
@@ -170,7 +170,7 @@ fn a_node_that_dies_again_gives_its_sessions_a_new_grace_period() {
 }
 
 #[test]
-fn the_remaining_grace_is_unknown_until_all_sessions_are_recovered() {
+fn the_remaining_grace_period_is_unknown_until_all_sessions_are_recovered() {
     let mut home = Home::new();
     home.on(TermEvent::Sweep);
     assert_eq!(home.with(|state, cx| state.sessions.remaining_grace(&cx.nodes.live(), cx)), None);

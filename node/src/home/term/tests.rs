@@ -217,7 +217,7 @@ fn a_change_of_visibility_leaves_a_gap_in_the_batches_to_other_nodes() {
 }
 
 #[test]
-fn an_announcement_keeps_only_what_it_names_and_what_was_added_during_it() {
+fn an_announcement_keeps_only_the_entries_it_lists_and_those_added_during_it() {
     let mut home = Home::new();
     let announce = |home: &mut Home, during: fn(&mut Home)| {
         home.with(|state, cx| state.begin_announcement(&node("n2"), cx)).unwrap();
@@ -265,7 +265,7 @@ fn a_session_that_is_found_before_its_entry_arrives_gets_a_timer() {
 }
 
 #[test]
-fn time_without_a_quorum_is_not_silence() {
+fn time_without_a_quorum_does_not_count_toward_session_expiry() {
     let (mut home, record) = (Home::new(), online(None, 0));
     home.apply(change(1), &record);
     home.on(TermEvent::QuorumChecked { has_quorum: false });

@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_user_is_watched_by_the_nodes_that_said_so() {
+    fn a_user_is_watched_by_the_nodes_that_registered_a_watch() {
         let (a, b, alice) = (instance("a", 1), instance("b", 1), UserId::new("alice").unwrap());
         let mut watching = WatchTable::default();
         assert!(watching.add(&a, [alice.clone()]));
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restarted_node_watches_nobody_until_it_says_so() {
+    fn a_restarted_node_has_no_watches_until_it_registers_them_again() {
         let (alice, bob) = (UserId::new("alice").unwrap(), UserId::new("bob").unwrap());
         let mut watching = WatchTable::default();
         watching.add(&instance("a", 1), [alice.clone()]);
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_table_has_room_in_the_place_of_a_node_that_is_no_member_any_more() {
+    fn a_full_table_evicts_a_node_that_is_no_longer_a_member() {
         let (alice, new) = (UserId::new("alice").unwrap(), instance("new", 1));
         let mut watching = WatchTable::default();
         for n in 0..WATCHING_NODES_MAX {

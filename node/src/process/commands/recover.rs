@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_be_lost_is_named_before_the_question() {
+    fn possible_data_loss_is_listed_before_the_confirmation_prompt() {
         let (text, failure, forced) = run_with(false, Some("n3\n"), &plain());
         let prompt = text.find("Type the node's name").unwrap();
         for part in
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn any_other_word_and_an_end_of_input_touch_nothing() {
+    fn a_wrong_confirmation_or_end_of_input_changes_nothing() {
         for typed in ["yes\n", "n1\n", "\n", ""] {
             let (_, failure, forced) = run_with(false, Some(typed), &plain());
             assert!(failure.is_some_and(|f| f.contains("nothing was changed")) && !forced, "{typed:?}");
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pipe_is_not_asked_and_yes_asks_nobody() {
+    fn piped_input_requires_the_yes_flag_which_skips_the_prompt() {
         let (_, failure, forced) = run_with(false, None, &plain());
         assert!(failure.is_some_and(|f| f.contains("--yes")) && !forced);
         let (text, failure, forced) = run_with(true, None, &plain());
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn many_partitions_are_counted() {
+    fn a_long_partition_list_is_truncated_with_a_count() {
         let partitions: Vec<SurvivingPartition> =
             (0..25).map(PartitionId).map(|id| SurvivingPartition { id, completeness: Completeness::Nothing }).collect();
         assert!(list_partitions(&partitions.iter().collect::<Vec<_>>()).ends_with("18, 19 and 5 more"));

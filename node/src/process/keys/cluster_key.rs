@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_cluster_key_is_refused_wherever_it_stands() {
+    fn an_empty_current_or_old_cluster_key_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let (good, empty) = (dir.path().join("good"), dir.path().join("empty"));
         std::fs::write(&good, "0123456789\n").unwrap();
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_key_counts_however_it_was_saved_and_as_earlier_releases_read_it() {
+    fn a_cluster_key_is_accepted_in_any_file_encoding_and_as_earlier_releases_read_it() {
         let key = "0123456789abcdef0123456789abcdef";
         let utf_16: Vec<u8> = format!("\u{feff}{key}\r\n").encode_utf16().flat_map(u16::to_le_bytes).collect();
         let texts =
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_check_makes_no_key_and_finds_what_a_start_would() {
+    fn a_check_creates_no_key_and_reports_the_same_errors_as_startup() {
         let dir = tempfile::tempdir().unwrap();
         let at = |name: &str| Some(dir.path().join(name));
         let mut settings = Settings::default();
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_follow_others_while_one_counts_in_both() {
+    fn two_key_sets_overlap_if_they_share_a_key() {
         let (old, both, new) = (keys("a", None), keys("b", Some("a")), keys("b", None));
         assert!(
             both.overlaps(&old)
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_weak_is_said_with_what_to_set() {
+    fn weak_cluster_security_is_reported_with_the_fix() {
         let (long, here, everywhere) = ("x".repeat(32), "127.0.0.1:1".parse().unwrap(), "0.0.0.0:1".parse().unwrap());
         let mut settings = Settings::default();
         assert_eq!(weaknesses(&settings, &keys(&long, None), here), [""; 0]);

@@ -64,7 +64,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
-    fn a_key_is_made_once_and_is_the_owners_alone() {
+    fn a_key_is_generated_once_with_owner_only_permissions() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("auth.key");
         let stored = read_or_create(&path).unwrap();

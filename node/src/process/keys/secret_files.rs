@@ -89,7 +89,7 @@ mod tests {
     };
 
     #[test]
-    fn a_key_file_in_a_folder_that_is_closed_to_others_is_closed() {
+    fn a_key_file_in_an_owner_only_directory_counts_as_private() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("auth.key");
         fs::write(&file, "x").unwrap();
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn advice_on_a_key_file_leaves_rollcall_its_own_access() {
+    fn the_permission_advice_for_a_key_file_keeps_it_readable_by_rollcall() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("auth.key");
         let warning = |mode| {

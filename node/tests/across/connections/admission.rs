@@ -12,7 +12,7 @@ use rollcall_presence::partition_of;
 use std::sync::atomic::Ordering;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_users_of_a_lost_partition_take_no_opening_from_others() {
+async fn users_of_an_isolated_partition_do_not_use_up_the_connect_slots_of_others() {
     let stage = Stage::with(|settings| settings.limits.connects_in_flight = 1).await;
     let (alice, bob) = (Stage::user_at(1, 0), Stage::user_at(0, 0));
     let (gate, lost) = (&stage.nodes[0].assembled.node.gate, partition_of(&alice, PARTITIONS));

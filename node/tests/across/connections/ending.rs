@@ -44,7 +44,7 @@ async fn graces(stage: &Stage, count: usize) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn sessions_of_a_dead_node_end_once_after_their_grace() {
+async fn sessions_of_a_dead_node_end_once_after_their_grace_period() {
     let stage = Stage::new().await;
     let (alice, mut friend) = watched(&stage, 0).await;
     let online = Client::connect(&stage, 2, &alice).await;
@@ -63,7 +63,7 @@ async fn sessions_of_a_dead_node_end_once_after_their_grace() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_session_resumed_on_another_node_takes_no_harm_from_the_death_of_the_first() {
+async fn a_session_resumed_on_another_node_survives_the_death_of_the_first() {
     let stage = Stage::new().await;
     let (alice, mut friend) = watched(&stage, 0).await;
     let first = Client::connect(&stage, 2, &alice).await;
@@ -84,7 +84,7 @@ async fn a_session_resumed_on_another_node_takes_no_harm_from_the_death_of_the_f
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_older_connection_hears_that_it_was_replaced_on_another_node() {
+async fn an_older_connection_is_notified_that_it_was_replaced_on_another_node() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
     let mut first = Client::connect(&stage, 2, &alice).await;
@@ -120,7 +120,7 @@ async fn a_session_that_ended_while_its_node_was_out_of_reach_is_not_revived() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_was_lost_with_a_node_that_was_taken_for_dead_comes_back_whatever_the_clocks_of_that_node_say() {
+async fn a_client_of_a_node_presumed_dead_must_reconnect_regardless_of_that_nodes_clocks() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
     let mut online = Client::connect(&stage, 2, &alice).await;
@@ -139,7 +139,7 @@ async fn who_was_lost_with_a_node_that_was_taken_for_dead_comes_back_whatever_th
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_connection_is_told_whether_its_session_was_lost_or_revoked_whatever_its_node_went_through() {
+async fn a_goodbye_distinguishes_a_lost_session_from_a_revoked_one_after_any_node_failure() {
     let stage = Stage::new().await;
     let reported = async |nth, cause| {
         let alice = Stage::user_at(0, nth);
@@ -158,7 +158,7 @@ async fn a_connection_is_told_whether_its_session_was_lost_or_revoked_whatever_i
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_user_who_was_deleted_while_a_node_was_taken_for_dead_is_not_told_to_come_back() {
+async fn a_user_deleted_while_their_node_was_presumed_dead_is_not_instructed_to_reconnect() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
     let mut online = Client::connect(&stage, 2, &alice).await;
@@ -174,7 +174,7 @@ async fn a_user_who_was_deleted_while_a_node_was_taken_for_dead_is_not_told_to_c
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_session_whose_live_node_does_not_know_it_ends_after_its_grace() {
+async fn a_session_unknown_to_its_live_node_ends_after_its_grace_period() {
     let stage = Stage::new().await;
     let (alice, mut friend) = watched(&stage, 0).await;
     // This is what a node leaves behind that forgot a connection without ending its session.
@@ -197,7 +197,7 @@ async fn a_session_whose_live_node_does_not_know_it_ends_after_its_grace() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_home_does_not_end_what_a_live_node_has_not_announced_yet() {
+async fn a_new_home_does_not_end_sessions_that_a_live_node_has_not_announced_yet() {
     let stage = Stage::new().await;
     let (alice, mut friend) = watched(&stage, 0).await;
     let online = Client::connect(&stage, 2, &alice).await;
@@ -216,7 +216,7 @@ async fn a_new_home_does_not_end_what_a_live_node_has_not_announced_yet() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_handed_over_session_gets_no_fresh_time_to_live_and_its_last_sign_of_life_is_kept() {
+async fn a_handed_over_session_keeps_its_remaining_ttl_and_its_last_heartbeat_time() {
     let stage = Stage::with(|settings| {
         settings.presence.session_ttl_ms = 6_000;
         settings.presence.heartbeat_ms = 1_000;
@@ -250,7 +250,7 @@ async fn a_handed_over_session_gets_no_fresh_time_to_live_and_its_last_sign_of_l
 }
 
 #[tokio::test(start_paused = true)]
-async fn replicas_know_when_sessions_were_last_heard() {
+async fn replicas_know_the_last_heartbeat_time_of_each_session() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
     let open = http(&SessionId::new("http").unwrap());
@@ -318,7 +318,7 @@ fn http(session: &SessionId) -> Intent {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_sign_of_life_counts_at_a_new_home_also_while_nothing_else_happens_to_its_user() {
+async fn a_liveness_signal_is_recorded_at_a_new_home_even_for_an_idle_user() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
     let online = Client::connect(&stage, 2, &alice).await;
@@ -338,7 +338,7 @@ async fn a_sign_of_life_counts_at_a_new_home_also_while_nothing_else_happens_to_
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replica_forgets_when_a_session_was_heard_once_it_has_ended() {
+async fn a_replica_drops_the_last_heartbeat_time_of_an_ended_session() {
     let stage = Stage::new().await;
     let (alice, session) = (Stage::user_at(0, 0), SessionId::new("http").unwrap());
     let partition = partition_of(&alice, PARTITIONS);
@@ -359,7 +359,7 @@ async fn a_replica_forgets_when_a_session_was_heard_once_it_has_ended() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_is_not_empty_while_somebody_who_closes_waits_for_the_session_to_end() {
+async fn a_node_is_not_drained_while_a_closing_connection_waits_for_its_session_to_end() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
     let Client { connection, .. } = Client::connect(&stage, 2, &alice).await;
@@ -376,7 +376,7 @@ async fn a_node_is_not_empty_while_somebody_who_closes_waits_for_the_session_to_
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_actor_of_a_quiet_user_rests_and_the_session_goes_on() {
+async fn the_actor_of_an_idle_user_stops_and_the_session_stays_open() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
     let home = stage.group_home(0, partition_of(&alice, PARTITIONS));

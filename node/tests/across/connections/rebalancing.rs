@@ -73,7 +73,7 @@ async fn peer_request(stage: &Stage, request: PeerRequest) -> PeerReply {
 }
 
 #[tokio::test]
-async fn each_node_closes_what_it_has_above_the_mean() {
+async fn each_node_closes_its_connections_above_the_mean() {
     let stage = Stage::new().await;
     let sockets = [Sockets::open(&stage, 0, 8).await, Sockets::open(&stage, 1, 6).await];
     stage.nodes[0].assembled.node.warnings.raise(WarningCode::MemoryNearlyFull, "test", "no obstacle above the mean");

@@ -34,7 +34,7 @@ fn lose_batches(stage: &Stage) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_home_sends_what_the_old_one_could_not() {
+async fn a_new_home_sends_the_updates_that_the_old_one_could_not() {
     let stage = Stage::new().await;
     let [bob, quiet, changing, revoking, granting, added] = users();
     for user in [&quiet, &changing, &revoking, &granting, &added] {

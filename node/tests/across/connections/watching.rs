@@ -46,7 +46,7 @@ async fn a_watcher_on_another_node_sees_changes_grants_and_revokes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_change_is_one_batch_a_watching_node_however_many_watch() {
+async fn a_change_is_one_batch_per_watching_node_regardless_of_the_number_of_watchers() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
     let online = Client::connect(&stage, 1, &alice).await;
@@ -75,7 +75,7 @@ async fn a_change_is_one_batch_a_watching_node_however_many_watch() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn after_a_cut_heals_a_watcher_holds_what_the_home_holds() {
+async fn after_a_cut_heals_a_watcher_converges_to_the_state_of_the_home() {
     let stage = Stage::new().await;
     let (alice, bob) = friends(&stage).await;
     let dave = Stage::user_at(0, 1);
@@ -102,7 +102,7 @@ async fn after_a_cut_heals_a_watcher_holds_what_the_home_holds() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_home_that_moves_is_told_of_watches_and_connections_and_nobody_seems_offline() {
+async fn watches_and_connections_are_announced_to_a_moved_home_and_no_user_appears_offline() {
     let stage = Stage::new().await;
     let (alice, bob) = friends(&stage).await;
     let online = Client::connect(&stage, 2, &alice).await;
@@ -126,7 +126,7 @@ async fn a_home_that_moves_is_told_of_watches_and_connections_and_nobody_seems_o
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_note_is_mended_when_the_next_one_shows_the_gap() {
+async fn a_lost_notification_is_repaired_when_the_next_one_reveals_the_gap() {
     let stage = Stage::new().await;
     let (alice, bob) = friends(&stage).await;
     let dave = Stage::user_at(0, 0);
@@ -147,7 +147,7 @@ async fn a_lost_note_is_mended_when_the_next_one_shows_the_gap() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_missed_the_end_of_a_permission_is_not_shown_what_came_after() {
+async fn a_watcher_that_missed_a_revocation_is_not_sent_later_changes() {
     let stage = Stage::new().await;
     let (alice, bob) = friends(&stage).await;
     let mut friend = Client::connect(&stage, 2, &bob).await;
@@ -164,7 +164,7 @@ async fn who_missed_the_end_of_a_permission_is_not_shown_what_came_after() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nor_is_it_shown_what_others_on_its_node_ask_for() {
+async fn a_watcher_that_missed_a_revocation_is_not_sent_changes_fetched_for_other_watchers() {
     let stage = Stage::new().await;
     let (alice, bob) = friends(&stage).await;
     let carol = Stage::user_at(2, 0);
@@ -191,7 +191,7 @@ async fn nor_is_it_shown_what_others_on_its_node_ask_for() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_last_note_is_mended_when_digests_are_compared() {
+async fn a_lost_last_notification_is_repaired_when_digests_are_compared() {
     let stage = Stage::new().await;
     let (alice, bob) = friends(&stage).await;
     let mut friend = Client::connect(&stage, 2, &bob).await;
@@ -207,7 +207,7 @@ async fn a_lost_last_note_is_mended_when_digests_are_compared() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_watcher_on_a_node_that_the_home_takes_for_down_is_told_all_the_same() {
+async fn a_watcher_is_notified_even_if_the_home_considers_its_node_down() {
     let stage = Stage::with(|settings| settings.presence.grace_ms = 60_000).await;
     let (alice, bob) = friends(&stage).await;
     let online = Client::connect(&stage, 0, &alice).await;
@@ -309,7 +309,7 @@ async fn a_home_stops_repeating_its_term_once_its_lease_lapses() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_watch_that_began_stale_is_fresh_once_the_home_can_confirm_itself() {
+async fn a_watch_that_began_stale_is_fresh_once_the_home_can_confirm_its_lease() {
     let stage = Stage::new().await;
     let (alice, bob) = friends(&stage).await;
     stage.put(0, &alice, "here").await;
@@ -340,7 +340,7 @@ async fn a_watch_is_stale_until_the_viewers_own_home_has_confirmed_its_blocks() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn contacts_that_cannot_be_followed_leave_the_connection_as_it_was() {
+async fn a_failure_to_follow_contacts_leaves_the_connection_unchanged() {
     let stage = Stage::new().await;
     let (alice, bob) = friends(&stage).await;
     let (carol, partition) = (Stage::user_at(2, 0), partition_of(&alice, PARTITIONS));

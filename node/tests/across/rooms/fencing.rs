@@ -90,7 +90,7 @@ async fn a_returning_node_does_not_list_a_member_who_has_left_elsewhere() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_write_that_waits_for_its_partition_does_not_outlast_a_resume() {
+async fn a_write_waiting_for_its_partition_is_fenced_by_a_resume() {
     let (stage, room) = stage(LONG_GRACE_MS, 1).await;
     let (old, user) = (gateway(&stage, 2, None).await, Stage::user_at(0, 0));
     let (_stream, partition) = (stream_in(&old, 1, &user, &room).await, partition_of(&user, PARTITIONS));

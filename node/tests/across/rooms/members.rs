@@ -20,7 +20,7 @@ async fn until_members(stage: &Stage, room: &RoomId, count: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_invisible_user_is_in_no_list_whatever_the_client_says_meanwhile() {
+async fn an_invisible_user_is_in_no_member_list_whatever_the_client_sends() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
     let mut rooms = (0..).map(|n| RoomId::new(&format!("room{n}")).unwrap());

@@ -77,7 +77,7 @@ fn a_profile() -> Profile {
 }
 
 #[test]
-fn an_entry_under_the_second_rules_carries_the_age_of_history() {
+fn an_entry_of_protocol_version_2_encodes_the_history_age() {
     let mut second = entry(Intent::DropExpired);
     (second.protocol_version, second.policy.history_age_ms) = (2, 300);
     golden(&second, "0201020304 fb2c01 0103626f620607000d");
@@ -86,7 +86,7 @@ fn an_entry_under_the_second_rules_carries_the_age_of_history() {
 }
 
 #[test]
-fn an_entry_under_the_fourth_rules_may_put_time_right() {
+fn an_entry_of_protocol_version_4_encodes_a_time_correction() {
     let mut fourth = entry(Intent::ClearStatus);
     (fourth.protocol_version, fourth.policy.history_age_ms) = (4, 300);
     golden(&fourth, "0401020304 fb2c01 00 0103626f6206070005");
@@ -102,7 +102,7 @@ fn an_entry_under_the_fourth_rules_may_put_time_right() {
 }
 
 #[test]
-fn an_age_is_not_carried_nor_counted_under_the_first_rules() {
+fn protocol_version_1_neither_encodes_nor_applies_the_history_age() {
     let first = entry(Intent::ClearStatus);
     let mut aged = first.clone();
     aged.policy.history_age_ms = 300;
@@ -140,7 +140,7 @@ fn in_a_call() -> SessionStatus {
 }
 
 #[test]
-fn a_session_that_carries_a_status() {
+fn a_session_with_a_session_status() {
     let plain = "02733103776562 01 01fbe803fbd0070301026e32020201abababababababababababababababababababababababababababababababab";
     golden(&a_session(), plain);
     let carrying = Session { session_status: in_a_call(), ..a_session() };
@@ -149,7 +149,7 @@ fn a_session_that_carries_a_status() {
 }
 
 #[test]
-fn an_entry_that_sets_what_a_session_carries() {
+fn an_entry_that_sets_a_session_status() {
     let (session, device, activity) = (session(1), device(0), Activity::Idle);
     golden(
         &entry(Intent::OpenSessionWithStatus {
@@ -234,7 +234,7 @@ fn an_entry_that_changes_the_status() {
 }
 
 #[test]
-fn an_entry_that_changes_lists_privacy_profile_or_all() {
+fn an_entry_that_changes_lists_privacy_or_profile_or_deletes_the_user() {
     let change = |list| ListChanges { list, add: vec![user(0)], remove: vec![user(2)] };
     golden(
         &entry(Intent::ChangeList(change(ListKind::Contacts))),
@@ -269,7 +269,7 @@ fn a_command_with_a_key() {
 }
 
 #[test]
-fn an_answer() {
+fn a_command_reply() {
     golden(&CommandReply::Done, "00");
     golden(
         &CommandReply::Session(a_session()),
@@ -287,7 +287,7 @@ fn an_answer() {
 }
 
 #[test]
-fn a_refusal() {
+fn a_rejection() {
     golden(&Rejection::UnknownSession, "00");
     golden(&Rejection::OldAttachment, "01");
     golden(&Rejection::KeyReused, "02");
@@ -334,7 +334,7 @@ fn a_ledger() {
 }
 
 #[test]
-fn a_word_of_each_enumeration() {
+fn the_variants_of_each_enum() {
     golden(&[ManualStatus::Online, ManualStatus::Away, ManualStatus::Dnd, ManualStatus::Invisible], "00010203");
     golden(&[Activity::Active, Activity::Idle], "0001");
     golden(&[SessionKind::Http, SessionKind::WebSocket], "0001");

@@ -53,7 +53,7 @@ proptest! {
 }
 
 #[test]
-fn a_hostile_length_is_refused_without_taking_memory() {
+fn a_hostile_length_is_rejected_without_allocating() {
     // A list that claims to have 2^56 entries.
     let claim = [0xfd, 0, 0, 0, 0, 0, 0, 0, 1];
     assert_eq!(codec::decode::<KeyTable>(&claim), Err(CodecError::Malformed));
@@ -61,7 +61,7 @@ fn a_hostile_length_is_refused_without_taking_memory() {
 }
 
 #[test]
-fn bytes_left_over_are_refused() {
+fn trailing_bytes_are_rejected() {
     let mut bytes = codec::encode(&Ledger::default());
     bytes.extend([0, 0]);
     assert_eq!(codec::decode::<Ledger>(&bytes), Err(CodecError::Trailing(2)));

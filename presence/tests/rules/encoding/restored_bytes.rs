@@ -58,7 +58,7 @@ fn a_restored_part() {
 }
 
 #[test]
-fn what_became_of_it() {
+fn restore_outcomes_and_progress() {
     golden(&CommandReply::Restored(RestoreOutcome::Accepted), "0600");
     golden(&CommandReply::Restored(RestoreOutcome::RestoredEarlier), "0602");
     golden(&CommandReply::Restored(RestoreOutcome::Skipped), "0601");
@@ -66,7 +66,7 @@ fn what_became_of_it() {
 }
 
 #[test]
-fn what_would_move_time_or_versions_too_far_or_is_too_long_is_refused() {
+fn a_part_with_an_excessive_timestamp_version_or_length_is_rejected() {
     use rollcall_presence::limits::{RESTORED_AHEAD_MAX_MS, RESTORED_VERSION_MAX, TEXT_MAX_BYTES};
     let now = 1_000;
     assert_eq!(a_part().validation_error(now), None);

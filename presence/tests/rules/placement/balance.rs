@@ -105,7 +105,7 @@ fn a_joining_node_moves_no_more_than_its_share() {
 }
 
 #[test]
-fn a_leaving_node_moves_little_more_than_what_it_kept() {
+fn removing_a_node_moves_few_more_replicas_than_it_hosted() {
     let (mut runner, mut replicas) = (runner(), Moved::default());
     for _ in 0..CLUSTERS {
         let (partitions, others) = draw(&mut runner, &any_cluster(4));
@@ -254,7 +254,7 @@ fn matched(left: usize, right: usize, fits: &dyn Fn(usize, usize) -> bool) -> us
 }
 
 #[test]
-fn the_ring_decides_between_nodes_that_have_as_much() {
+fn the_ring_breaks_ties_between_equally_loaded_nodes() {
     let names: Names = (0..6).map(node).collect();
     let all: Vec<NodeName> = names.into_iter().collect();
     let cluster = formed(100, &[1, 2, 3, 4, 5]);

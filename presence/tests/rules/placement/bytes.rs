@@ -88,7 +88,7 @@ fn a_command() {
 }
 
 #[test]
-fn a_refusal_of_a_command() {
+fn a_command_rejection() {
     let rejections = [
         Rejection::NotBootstrapped,
         Rejection::AlreadyBootstrapped("c".into()),

@@ -93,7 +93,7 @@ fn each_change_of_a_member_is_one_event() {
 }
 
 #[test]
-fn a_node_is_down_since_its_declaration_until_it_returns() {
+fn a_node_is_down_from_when_it_is_declared_down_until_it_returns() {
     let mut log = Log::of_four();
     let declared_at = log.now + 1;
     log.commit(Command::DeclareDown { name: node(1), generation: 1 });
@@ -132,7 +132,7 @@ fn an_upgrade_by_an_entry_without_a_time_is_recorded_once() {
 }
 
 #[test]
-fn a_backup_is_no_event_and_a_long_restore_is_one() {
+fn a_backup_records_no_event_and_a_long_restore_records_one() {
     let mut log = Log::of_four();
     assert!(log.report(EventReport::BackupConfirmed).is_empty());
     assert_eq!(log.summary.last_backup_at, Some(log.now));
@@ -148,7 +148,7 @@ fn a_backup_is_no_event_and_a_long_restore_is_one() {
 }
 
 #[test]
-fn undrain_ends_a_drain_in_any_stage_but_no_removal() {
+fn undrain_cancels_a_drain_in_any_stage_but_not_a_removal() {
     let mut log = Log::of_four();
     let undrain = |at| Command::Undrain { name: node(at) };
     assert_eq!(apply_placement(&mut log.placement, &undrain(1)), Ok(Applied::Unchanged));

@@ -36,7 +36,7 @@ fn begin(voters: &[usize], learners: &[usize]) -> Command {
 }
 
 #[test]
-fn nothing_can_be_done_before_a_cluster_is_founded_and_it_is_founded_once() {
+fn a_cluster_is_bootstrapped_once_and_accepts_no_command_before_that() {
     let mut placement = Placement::default();
     let mut apply = |command| rollcall_presence::apply_placement(&mut placement, &command);
     assert_eq!(apply(Command::Admit(newcomer(1, 1))), Err(Rejection::NotBootstrapped));
@@ -71,7 +71,7 @@ fn a_name_belongs_to_one_identity_until_it_is_forgotten() {
 }
 
 #[test]
-fn a_newcomer_with_an_address_or_version_that_is_none_is_refused() {
+fn a_joining_node_with_an_invalid_address_or_version_is_rejected() {
     let mut cluster = of(1);
     for bad in ["", "host", ":7700", "host:", "host:0", "host:65536", "ho st:1", "host:port", &"h".repeat(400)] {
         let http = Command::Admit(JoiningNode { http: bad.into(), ..newcomer(1, 1) });
@@ -90,7 +90,7 @@ fn a_newcomer_with_an_address_or_version_that_is_none_is_refused() {
 }
 
 #[test]
-fn programs_one_version_apart_run_together_and_older_ones_stay_out_once_all_are_new() {
+fn adjacent_protocol_versions_coexist_and_the_older_is_rejected_once_all_upgrade() {
     let mut cluster = of(2);
     let at = |index, generation, protocol_version| {
         Command::Admit(JoiningNode { protocol_version, ..newcomer(index, generation) })
@@ -116,7 +116,7 @@ fn only_the_sole_member_of_a_cluster_may_skip_protocol_versions() {
 }
 
 #[test]
-fn a_cluster_has_a_greatest_size() {
+fn a_cluster_has_a_maximum_size() {
     let mut cluster = of(1);
     for at in 1..limits::MEMBERS_MAX {
         cluster.commit(&Command::Admit(newcomer(at, 1))).unwrap();
@@ -126,7 +126,7 @@ fn a_cluster_has_a_greatest_size() {
 }
 
 #[test]
-fn a_restart_ends_a_drain_but_no_removal_and_an_old_start_says_nothing() {
+fn a_restart_cancels_a_drain_but_not_a_removal_and_old_generations_are_rejected() {
     let mut cluster = of(4);
     cluster.commit(&Command::Drain { name: node(1) }).unwrap();
     cluster.settle();
@@ -146,7 +146,7 @@ fn a_restart_ends_a_drain_but_no_removal_and_an_old_start_says_nothing() {
 }
 
 #[test]
-fn a_member_goes_on_with_what_it_did_when_it_is_heard_again() {
+fn a_member_resumes_its_previous_state_when_it_is_declared_up() {
     let mut cluster = of(4);
     let up = |at| Command::DeclareUp { name: node(at), generation: 1 };
     cluster.commit(&Command::Admit(newcomer(5, 1))).unwrap();
@@ -186,7 +186,7 @@ fn a_node_that_is_gone_is_replaced_only_if_enough_remain() {
 }
 
 #[test]
-fn the_last_replica_of_anything_is_not_removed() {
+fn the_last_replica_of_a_group_is_not_removed() {
     let remove = |at| Command::Remove { name: node(at) };
     assert_eq!(of(1).commit(&remove(0)), Err(Rejection::LastReplica(node(0))));
     assert_eq!(of(1).commit(&remove(1)), Err(Rejection::UnknownMember(node(1))));
@@ -203,7 +203,7 @@ fn the_last_replica_of_anything_is_not_removed() {
 }
 
 #[test]
-fn two_nodes_share_the_votes_and_follow_each_other() {
+fn two_nodes_split_the_votes_and_are_learners_for_each_other() {
     let mut cluster = of(2);
     for at in &cluster.placement.partitions {
         assert_eq!((at.voters.len(), at.learners.len()), (1, 1));
@@ -249,7 +249,7 @@ fn a_drain_moves_leaderships_at_once_and_is_finished_when_the_groups_have_follow
 }
 
 #[test]
-fn a_change_that_breaks_a_rule_is_refused() {
+fn a_change_that_breaks_a_rule_is_rejected() {
     let mut cluster = of(6);
     let voters = &cluster.placement.partitions[0].voters;
     let (stays, others): (Vec<usize>, Vec<usize>) = (0..6).partition(|at| voters.contains(&node(*at)));
@@ -304,7 +304,7 @@ fn a_report_from_before_a_cancellation_drops_no_replica() {
 }
 
 #[test]
-fn changes_that_can_neither_go_on_nor_back_hold_no_other_up() {
+fn changes_that_can_neither_finish_nor_roll_back_do_not_block_others() {
     let mut cluster = Cluster::new(9, 3);
     for pair in [[1, 2], [3, 4]] {
         pair.into_iter().for_each(|at| cluster.start(at));
@@ -329,7 +329,7 @@ fn changes_that_can_neither_go_on_nor_back_hold_no_other_up() {
 }
 
 #[test]
-fn changes_whose_voters_are_lost_hold_no_other_up() {
+fn changes_whose_voters_are_lost_do_not_block_others() {
     let mut cluster = Cluster::new(24, 1);
     cluster.start(1);
     cluster.declare_all();
@@ -374,7 +374,7 @@ fn any_state() -> impl Strategy<Value = MemberState> {
 
 proptest! {
     #[test]
-    fn voters_of_the_placement_are_odd_at_most_five_and_stay(
+    fn the_placement_voter_set_is_odd_sized_at_most_five_and_stable(
         states in proptest::collection::vec(any_state(), 1..12),
         current in btree_set(0..12usize, 0..5),
     ) {
@@ -398,7 +398,7 @@ proptest! {
 }
 
 #[test]
-fn what_one_node_has_left_becomes_a_cluster_of_its_own() {
+fn salvage_turns_one_surviving_node_into_a_new_cluster() {
     let mut placement = Placement::default();
     let found = Command::Bootstrap { cluster_id: "c".into(), partitions: 2, replication: 3, first: newcomer(0, 1) };
     for command in [found, Command::Admit(newcomer(1, 1)), Command::Drain { name: node(1) }] {

@@ -156,7 +156,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 150, max_shrink_iters: 20_000, ..ProptestConfig::default() })]
 
     #[test]
-    fn placement_keeps_every_replica_that_counts_and_always_comes_to_rest(
+    fn placement_keeps_every_required_replica_and_always_converges(
         history in any_history(),
         partitions in 1..14u16,
         replication in prop_oneof![1 => Just(1u8), 4 => Just(3u8)],

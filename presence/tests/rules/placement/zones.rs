@@ -84,7 +84,7 @@ fn zones_of_different_size_are_used_as_evenly_as_they_allow() {
 }
 
 #[test]
-fn zones_change_nothing_before_all_nodes_know_them() {
+fn zones_have_no_effect_until_all_nodes_support_them() {
     let mut old = Cluster::new(4, 3);
     let set = Command::SetZone { name: node(0), zone: Some(zone("a")) };
     assert!(matches!(old.commit(&set), Err(Rejection::IncompatibleProtocol { .. })));

@@ -47,7 +47,7 @@ proptest! {
     }
 
     #[test]
-    fn what_a_connection_held_ends_unless_another_took_it_over(history in any_history()) {
+    fn ending_by_connection_ends_its_session_unless_another_connection_took_it_over(history in any_history()) {
         let mut world = World::new();
         for step in &history {
             let done = world.act(step);

@@ -23,7 +23,7 @@ proptest! {
     }
 
     #[test]
-    fn time_and_revision_never_fall_whatever_clocks_say(history in any_history()) {
+    fn time_and_revision_never_decrease_regardless_of_clocks(history in any_history()) {
         let mut world = World::new();
         for step in &history {
             let before = world.ledger;

@@ -9,7 +9,7 @@ use rollcall_presence::{Intent, StatusSetting};
 
 proptest! {
     #[test]
-    fn an_expiry_clears_the_setting_that_it_was_set_for_and_no_other(history in any_history(), late in any::<bool>()) {
+    fn an_expiry_clears_only_the_manual_status_that_it_was_set_for(history in any_history(), late in any::<bool>()) {
         let mut world = World::new();
         for step in &history {
             let done = world.act(step);

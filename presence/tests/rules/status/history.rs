@@ -101,7 +101,7 @@ proptest! {
     }
 
     #[test]
-    fn expired_entries_go_with_new_ones_and_when_asked_and_no_others(history in any_history(), age_ms in 1u64..400_000) {
+    fn only_expired_entries_are_dropped_on_append_and_on_request(history in any_history(), age_ms in 1u64..400_000) {
         let mut world = World::new();
         world.policy.history_age_ms = age_ms;
         for step in &history {

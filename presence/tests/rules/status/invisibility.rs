@@ -45,7 +45,7 @@ fn afterwards() -> impl Strategy<Value = Vec<(i64, bool, Wish)>> {
 
 proptest! {
     #[test]
-    fn turning_invisible_cannot_be_told_from_signing_off(
+    fn turning_invisible_is_indistinguishable_from_signing_off(
         before in history_of(living(), false),
         pause_ms in 0..60_000i64,
         after in afterwards(),
@@ -76,7 +76,7 @@ proptest! {
     }
 
     #[test]
-    fn turning_invisible_changes_nothing_for_whom_is_shown_offline(before in history_of(living(), false)) {
+    fn turning_invisible_changes_nothing_for_a_user_shown_offline(before in history_of(living(), false)) {
         let mut world = World::new();
         for step in &before {
             world.act(step);

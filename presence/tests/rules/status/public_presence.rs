@@ -95,7 +95,7 @@ fn bytes_without_version(mut presence: PublicPresence) -> Vec<u8> {
 
 proptest! {
     #[test]
-    fn it_is_a_pure_function_of_sessions_setting_and_privacy(history in any_history()) {
+    fn public_presence_is_a_pure_function_of_sessions_manual_status_and_privacy(history in any_history()) {
         let mut world = World::new();
         let mut times = [Times::default(); 3];
         for step in &history {
@@ -106,7 +106,7 @@ proptest! {
     }
 
     #[test]
-    fn its_version_rises_exactly_when_its_bytes_change_and_is_never_reused(history in any_history()) {
+    fn the_version_rises_exactly_when_the_bytes_change_and_is_never_reused(history in any_history()) {
         let mut world = World::new();
         let mut given = BTreeSet::new();
         for step in &history {
@@ -146,7 +146,7 @@ proptest! {
     }
 
     #[test]
-    fn a_refusal_touches_nothing(history in any_history()) {
+    fn a_rejected_command_changes_nothing(history in any_history()) {
         let mut world = World::new();
         for step in &history {
             let revision = world.ledger.revision;
@@ -162,7 +162,7 @@ proptest! {
     }
 
     #[test]
-    fn no_more_sessions_live_than_the_capacity_allows(history in any_history()) {
+    fn the_session_count_never_exceeds_the_capacity(history in any_history()) {
         let mut world = World::new();
         for step in &history {
             let done = world.act(step);

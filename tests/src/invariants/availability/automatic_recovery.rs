@@ -141,19 +141,19 @@ mod tests {
     }
 
     #[test]
-    fn a_history_that_holds_passes() {
+    fn a_valid_history_passes() {
         let verdict = automatic_recovery(&holding());
         assert!(verdict.holds() && verdict.checked == 6, "{verdict:?}");
     }
 
     #[test]
-    fn a_fault_after_which_a_user_is_not_served_in_time_is_seen() {
+    fn a_user_not_served_in_time_after_a_fault_is_detected() {
         let told = broken_by(automatic_recovery, |h| silent(h, 8_000_000, 14_000_000));
         assert!(told.contains("kill of n3 ended at 8000000 µs, and alice has no acknowledged write"), "{told}");
     }
 
     #[test]
-    fn a_user_who_can_be_read_only_as_stale_after_a_fault_is_seen() {
+    fn a_user_with_only_stale_reads_after_a_fault_is_detected() {
         let told = broken_by(automatic_recovery, |h| {
             let stale = Presence { stale: true, ..presence("dnd", Some("s-a-4"), 5) };
             h.ops.retain(|op| op.kind != OpKind::Read);
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watcher_and_a_user_whom_nobody_serves_any_more_are_seen() {
+    fn a_watcher_or_user_left_disconnected_at_the_end_is_detected() {
         let told = broken_by(automatic_recovery, |h| {
             let mut gone = h.links[0].clone();
             (gone.up, gone.at) = (false, 26_000_000);
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_first_tries_when_the_bound_is_nearly_over_is_not_checked() {
+    fn a_user_whose_first_request_is_just_before_the_deadline_is_not_checked() {
         let mut history = holding();
         let carols = |start, outcome| Op { user: "carol".into(), ..write(40, start, outcome, Some(3), "n1") };
         history.ops.extend([carols(12_950, RequestOutcome::Ok), carols(15_000, RequestOutcome::Ok)]);

@@ -50,19 +50,19 @@ mod tests {
     }
 
     #[test]
-    fn a_history_that_holds_passes() {
+    fn a_valid_history_passes() {
         let verdict = majority_available(&holding());
         assert!(verdict.holds() && verdict.checked == 1, "{verdict:?}");
     }
 
     #[test]
-    fn a_killed_node_that_nobody_stands_in_for_in_time_is_seen() {
+    fn a_late_failover_from_a_killed_node_is_detected() {
         let told = broken_by(majority_available, in_vain);
         assert!(told.contains("kill of n3 began"), "{told}");
     }
 
     #[test]
-    fn a_node_that_stands_still_or_is_cut_off_must_be_stood_in_for_as_well() {
+    fn a_paused_or_isolated_node_also_requires_a_failover() {
         for kind in [PAUSE, CUT_OFF] {
             let told = broken_by(majority_available, |h| {
                 h.faults[0].kind = kind.into();
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_read_only_as_stale_while_a_node_is_down_is_seen_and_what_that_node_says_does_not_count() {
+    fn a_user_with_only_stale_reads_is_detected_unless_they_come_from_the_down_node() {
         let stale = Presence { stale: true, ..presence("dnd", Some("s-a-2"), 3) };
         let reads = |h: &mut History, node| {
             h.ops.retain(|op| op.kind != OpKind::Read);
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_most_replicas_on_lost_nodes_is_not_checked() {
+    fn a_user_with_a_majority_of_replicas_on_lost_nodes_is_not_checked() {
         let mut history = holding();
         in_vain(&mut history);
         history.roles.clear();
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn who_came_back_before_the_bound_proves_nothing() {
+    fn a_fault_that_ends_before_the_deadline_is_not_checked() {
         let mut history = holding();
         in_vain(&mut history);
         history.faults[0].end = Some(4_900_000);

@@ -126,13 +126,13 @@ mod tests {
     };
 
     #[test]
-    fn a_history_that_holds_passes() {
+    fn a_valid_history_passes() {
         let verdict = minority_rejects_writes(&holding());
         assert!(verdict.holds() && verdict.checked == 2, "{verdict:?}");
     }
 
     #[test]
-    fn a_watcher_who_is_not_told_is_seen() {
+    fn a_watcher_not_notified_of_staleness_is_detected() {
         let watched_there = |h: &mut History, told: bool| {
             h.links.push(Link { watcher: "w3".into(), node: "n3".into(), ..h.links[0].clone() });
             let mut shown = h.sightings.iter().rfind(|s| s.watcher == "w1" && s.at < 10_000_000).expect("one").clone();
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn an_acknowledgement_of_a_node_alone_is_seen() {
+    fn a_write_acknowledged_by_an_isolated_node_is_detected() {
         let told = broken_by(minority_rejects_writes, |h| {
             h.ops.iter_mut().filter(|op| op.start == 23_000_000).for_each(|op| op.outcome = RequestOutcome::Ok);
         });
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_that_is_not_marked_is_seen_once_the_lease_has_run_out() {
+    fn a_read_not_marked_stale_after_the_lease_expired_is_detected() {
         let told = broken_by(minority_rejects_writes, |h| {
             h.ops.push(read(22_000, presence("dnd", Some("s-a-4"), 5), "n3"));
         });
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_that_is_not_marked_is_seen() {
+    fn a_frame_not_marked_stale_is_detected() {
         let told = broken_by(minority_rejects_writes, |h| {
             let (watcher, viewer, node) = ("w3".into(), "the-service".into(), "n3".into());
             h.links.push(Link { watcher, viewer, connection: 1, node, at: 22_000_000, up: true });
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_with_its_quorum_among_the_cut_off_goes_on_and_the_others_do_not() {
+    fn only_a_partition_with_its_quorum_on_the_isolated_side_stays_available_there() {
         let two_of_five = |replicas: [&str; 3]| {
             let mut history = holding();
             history.guarantees.nodes.extend(["n4".into(), "n5".into()]);
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn where_every_node_is_alone_none_acknowledges_anything() {
+    fn no_node_may_acknowledge_a_write_when_all_are_isolated() {
         let told = broken_by(minority_rejects_writes, |h| {
             (h.faults[1].kind, h.faults[1].nodes) = (CUT_ALL.into(), h.guarantees.nodes.clone());
             let acknowledged = h.ops.iter_mut().filter(|op| op.start == 23_000_000);
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn the_larger_side_goes_on() {
+    fn the_majority_side_is_not_checked() {
         let mut history = holding();
         history.faults[1].nodes = vec!["n1".into(), "n2".into()];
         assert_eq!(minority_rejects_writes(&history).checked, 0);

@@ -51,13 +51,13 @@ mod tests {
     }
 
     #[test]
-    fn a_history_that_holds_passes() {
+    fn a_valid_history_passes() {
         let verdict = resources_released(&holding());
         assert!(verdict.holds() && verdict.checked == 9, "{verdict:?}");
     }
 
     #[test]
-    fn each_leak_is_seen() {
+    fn each_leak_is_detected() {
         let told = broken_by(resources_released, |h| last(h).rss_bytes = Some(200_000_000));
         assert!(told.contains("bytes of memory"), "{told}");
         let told = broken_by(resources_released, |h| last(h).fds = Some(117));
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn another_process_is_not_checked_by_the_one_before() {
+    fn a_restarted_process_is_not_compared_with_its_predecessor() {
         let mut history = holding();
         last(&mut history).process = 8;
         let verdict = resources_released(&history);
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_sampled_is_said_to_be_unchecked() {
+    fn missing_samples_are_reported_as_unchecked() {
         let mut history = holding();
         history.samples.retain(|s| s.phase != Phase::After);
         let verdict = resources_released(&history);

@@ -136,7 +136,7 @@ fn a_join_that_may_have_taken_effect_permits_the_view() {
 }
 
 #[test]
-fn a_frame_that_does_not_fit_is_caught() {
+fn an_inconsistent_frame_is_caught() {
     assert_caught([frame(4_000, Changes, &[], &[], 3)], "2 are held and 3 online");
     assert_caught([frame(4_000, Changes, &[], &["carol"], 2)], "without being held");
     let version = |at, version| frame(at, Changes, &[("bob", version)], &[], 2);

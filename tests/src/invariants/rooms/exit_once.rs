@@ -58,13 +58,13 @@ mod tests {
     use crate::invariants::room_sample::{MS, broken_by, holding, shows};
 
     #[test]
-    fn a_history_that_holds_passes() {
+    fn a_valid_history_passes() {
         let verdict = exit_once(&holding());
         assert!(verdict.holds() && verdict.checked == 2, "{verdict:?}");
     }
 
     #[test]
-    fn one_who_is_dead_and_stays_or_leaves_too_late_is_seen() {
+    fn a_dead_member_that_leaves_late_or_never_is_detected() {
         let told = broken_by(exit_once, |h| h.views[0].sightings.retain(|s| s.is_there));
         assert!(told.contains("alice in lobby saw carol, disconnected since 10000000 µs, until the end"), "{told}");
         let told = broken_by(exit_once, |h| {
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn one_who_is_dead_and_comes_again_or_leaves_twice_is_seen() {
+    fn a_dead_member_that_reappears_or_leaves_twice_is_detected() {
         let told = broken_by(exit_once, |h| shows(&mut h.views[0], 14_000, "carol", true));
         assert!(told.contains("again at 14000000 µs"), "{told}");
         let told = broken_by(exit_once, |h| shows(&mut h.views[0], 14_000, "carol", false));
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_was_away_is_told_later() {
+    fn a_disconnected_client_may_be_notified_later() {
         let mut history = holding();
         let left = history.views[0].sightings.iter_mut().find(|s| !s.is_there).expect("carol leaves");
         left.at = 15_000 * MS;

@@ -46,13 +46,13 @@ mod tests {
     use crate::invariants::room_sample::{MS, broken_by, holding, shows};
 
     #[test]
-    fn a_history_that_holds_passes() {
+    fn a_valid_history_passes() {
         let verdict = no_false_exit(&holding());
         assert!(verdict.holds() && verdict.checked == 9, "{verdict:?}");
     }
 
     #[test]
-    fn one_who_lives_and_seems_to_leave_and_return_is_seen() {
+    fn a_live_member_shown_leaving_and_rejoining_is_detected() {
         let told = broken_by(no_false_exit, |h| {
             shows(&mut h.views[0], 5_000, "bob", false);
             shows(&mut h.views[0], 5_100, "bob", true);
@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn one_who_came_back_in_time_has_not_left() {
+    fn an_exit_of_a_member_that_reconnected_in_time_is_detected() {
         let away = Absence { from: 4_000 * MS, to: 5_500 * MS };
         broken_by(no_false_exit, |h| {
             h.views[1].absences.push(away);
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn one_who_is_lost_leaves_after_the_grace_and_not_before() {
+    fn a_lost_member_that_leaves_before_its_grace_period_ends_is_detected() {
         broken_by(no_false_exit, |h| {
             let left = h.views[0].sightings.iter_mut().find(|s| !s.is_there).expect("carol leaves");
             left.at = 11_000 * MS;

@@ -52,19 +52,19 @@ mod tests {
     type Mutation = fn(&mut RoomList);
 
     #[test]
-    fn a_history_that_holds_passes() {
+    fn a_valid_history_passes() {
         let verdict = room_convergence(&holding());
         assert!(verdict.holds() && verdict.checked == 2 && verdict.unchecked == 1, "{verdict:?}");
     }
 
     #[test]
-    fn a_frame_that_contradicts_an_earlier_one_is_seen() {
+    fn a_frame_that_contradicts_an_earlier_one_is_detected() {
         let told = broken_by(room_convergence, |h| h.views[0].broken.push("joined twice".into()));
         assert!(told.contains("alice in lobby: joined twice"), "{told}");
     }
 
     #[test]
-    fn every_difference_from_the_home_is_seen() {
+    fn every_difference_from_the_home_is_detected() {
         let faults: [(Mutation, &str); 4] = [
             (|held| drop(held.members.insert("m-carol".into(), json!({"user": "carol"}))), "still lists"),
             (|held| drop(held.members.remove("m-bob")), "does not list"),

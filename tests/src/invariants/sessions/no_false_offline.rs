@@ -146,13 +146,13 @@ mod tests {
     }
 
     #[test]
-    fn a_history_that_holds_passes() {
+    fn a_valid_history_passes() {
         let verdict = no_false_offline(&holding());
         assert!(verdict.holds() && verdict.checked > 8, "{verdict:?}");
     }
 
     #[test]
-    fn a_false_death_is_seen_also_if_it_is_stale() {
+    fn a_false_offline_is_detected_even_if_it_is_stale() {
         let told = broken_by(no_false_offline, |h| offline(h, 9_200_000));
         assert!(told.contains("saw alice offline"), "{told}");
         broken_by(no_false_offline, |h| {
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn an_end_in_the_history_of_a_time_in_which_somebody_was_alive_is_seen() {
+    fn a_session_end_recorded_while_the_user_was_alive_is_detected() {
         for reason in ENDS {
             let told = broken_by(no_false_offline, |h| h.pages[0].entries[2].reason = reason.into());
             assert!(told.contains("in the history of alice"), "{told}");
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn an_end_is_placed_by_the_writes_around_it_where_clocks_were_wrong() {
+    fn a_session_end_is_dated_by_the_surrounding_writes_after_a_clock_jump() {
         let with_a_jump = |h: &mut History| {
             h.faults[0].kind = CLOCK_JUMP.into();
             h.pages[0].entries[2].at = Some(3_600_000_000);
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_shown_of_before_the_first_sign_is_seen_only_behind_a_sight_of_the_living() {
+    fn an_offline_just_after_connecting_is_a_violation_only_once_the_user_was_shown_online() {
         let mut history = holding();
         offline(&mut history, 1_100_000);
         assert!(no_false_offline(&history).holds(), "just come");
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_break_in_the_signs_is_no_life() {
+    fn a_user_may_be_shown_offline_during_a_heartbeat_gap() {
         let mut history = holding();
         offline(&mut history, 9_200_000);
         history.lives.retain(|l| l.at < 8_000_000 || l.at > 9_500_000);
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn signs_that_only_a_cut_off_node_heard_are_no_evidence() {
+    fn heartbeats_received_only_by_an_isolated_node_do_not_prove_liveness() {
         let mut history = holding();
         offline(&mut history, 9_200_000);
         history.lives.iter_mut().for_each(|l| l.node = "n3".into());
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn signs_that_reach_the_home_through_another_node_are_evidence() {
+    fn heartbeats_that_reach_the_home_through_another_node_prove_liveness() {
         let mut history = holding();
         offline(&mut history, 9_200_000);
         history.faults[0].nodes = ["n1", "n2", "n3"].map(String::from).into();
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn signs_that_a_node_heard_before_its_links_were_back_are_no_evidence() {
+    fn heartbeats_received_before_the_links_healed_do_not_prove_liveness() {
         let mut history = holding();
         offline(&mut history, 9_200_000);
         history.lives.iter_mut().for_each(|l| l.node = "n3".into());

@@ -50,13 +50,13 @@ mod tests {
     use crate::invariants::sample::{broken_by, holding};
 
     #[test]
-    fn a_history_that_holds_passes() {
+    fn a_valid_history_passes() {
         let verdict = no_ghosts(&holding());
         assert!(verdict.holds() && verdict.checked == 9 && verdict.unchecked == 0, "{verdict:?}");
     }
 
     #[test]
-    fn a_ghost_on_one_node_is_seen() {
+    fn a_ghost_on_one_node_is_detected() {
         let told = broken_by(no_ghosts, |h| {
             let ghost = h.reads.iter_mut().find(|r| r.user == "carol" && r.node == "n3").expect("one");
             ghost.presence.status = "online".into();
@@ -65,13 +65,13 @@ mod tests {
     }
 
     #[test]
-    fn somebody_alive_who_is_offline_in_the_end_is_seen() {
+    fn a_live_user_shown_offline_at_the_end_is_detected() {
         let told = broken_by(no_ghosts, |h| h.reads[0].presence.status = "offline".into());
         assert!(told.contains("alice as offline"), "{told}");
     }
 
     #[test]
-    fn whoever_has_just_fallen_silent_may_be_either() {
+    fn a_user_who_just_went_silent_may_be_online_or_offline() {
         let mut history = holding();
         history.lives.iter_mut().filter(|l| l.sign == Sign::Silent).for_each(|l| l.at = 34_000_000);
         history.lives.sort_by_key(|l| l.at);

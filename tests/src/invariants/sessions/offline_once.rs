@@ -100,13 +100,13 @@ mod tests {
     }
 
     #[test]
-    fn a_history_that_holds_passes() {
+    fn a_valid_history_passes() {
         let verdict = offline_once(&holding());
         assert!(verdict.holds() && verdict.checked == 1, "{verdict:?}");
     }
 
     #[test]
-    fn a_death_that_is_shown_too_late_or_never_is_seen() {
+    fn a_late_or_missing_offline_is_detected() {
         let told = broken_by(offline_once, |h| {
             let death = death(h);
             h.sightings[death].at = 18_500_000;
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ghost_is_seen_also_by_who_connected_again_meanwhile() {
+    fn a_ghost_is_detected_even_if_the_watcher_reconnected() {
         broken_by(offline_once, |h| {
             let death = death(h);
             h.sightings.remove(death);
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_death_that_is_shown_twice_is_seen() {
+    fn a_duplicate_offline_is_detected() {
         let told = broken_by(offline_once, |h| {
             let mut again = h.sightings[death(h)].clone();
             again.at += 1_000_000;
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dead_user_who_is_shown_again_is_seen() {
+    fn a_dead_user_shown_online_again_is_detected() {
         let told = broken_by(offline_once, |h| {
             let mut again = h.sightings[death(h)].clone();
             again.at = 20_000_000;
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_power_cut_of_all_nodes_begins_the_silence_anew_and_one_of_some_does_not() {
+    fn a_full_outage_restarts_the_offline_deadline_and_a_partial_one_does_not() {
         let mut history = holding();
         let (since, nodes) = (1_000_000, history.guarantees.nodes.clone());
         let usual = since + history.guarantees.death_us();
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_death_that_was_shown_counts_also_if_there_was_time_left() {
+    fn an_observed_offline_counts_as_checked_even_before_its_deadline() {
         let mut history = holding();
         history.guarantees.failover_us = 60_000_000;
         assert_eq!(offline_once(&history).checked, 1);
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_comes_back_may_be_shown_again() {
+    fn a_user_who_reconnects_may_be_shown_online_again() {
         let mut history = holding();
         let mut back = history.lives.iter().rev().find(|l| l.user == "carol").expect("one").clone();
         (back.at, back.sign) = (20_150_000, Sign::Alive);

@@ -59,13 +59,13 @@ mod tests {
     };
 
     #[test]
-    fn a_history_that_holds_passes() {
+    fn a_valid_history_passes() {
         let verdict = convergence(&holding());
         assert!(verdict.holds() && verdict.checked == 12 && verdict.unchecked == 0, "{verdict:?}");
     }
 
     #[test]
-    fn a_node_that_says_something_else_is_seen() {
+    fn a_node_that_disagrees_is_detected() {
         let told = broken_by(convergence, |h| h.reads[4].presence.version += 1);
         assert!(told.contains("reports"), "{told}");
         let told = broken_by(convergence, |h| h.reads[4].presence.digest += 1);
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_stale_for_ever_is_seen() {
+    fn a_node_that_stays_stale_is_detected() {
         let told = broken_by(convergence, |h| {
             h.reads.iter_mut().for_each(|read| read.presence.stale = true);
         });
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watcher_that_missed_the_last_change_is_seen() {
+    fn a_watcher_that_missed_the_last_change_is_detected() {
         let told = broken_by(convergence, |h| {
             h.sightings.retain(|s| s.watcher != "w1" || s.presence.as_ref().is_none_or(|p| p.version != 6));
         });
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watcher_that_holds_it_stale_is_seen() {
+    fn a_watcher_left_with_a_stale_presence_is_detected() {
         let told = broken_by(convergence, |h| {
             h.sightings.last_mut().expect("one").presence.as_mut().expect("shown").stale = true;
         });
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watch_that_was_taken_away_is_seen() {
+    fn a_dropped_watch_is_detected() {
         let told = broken_by(convergence, |h| {
             let last = h.sightings.iter_mut().rfind(|s| s.watcher == "w1" && s.subject == "alice").expect("one");
             (last.source, last.presence) = (Source::Removed, None);
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watcher_that_had_gone_is_not_checked() {
+    fn a_disconnected_watcher_is_not_checked() {
         let mut history = holding();
         let mut gone = history.links[0].clone();
         (gone.up, gone.at) = (false, 10_000_000);

@@ -71,13 +71,13 @@ mod tests {
     use crate::invariants::sample::{broken_by, holding};
 
     #[test]
-    fn a_history_that_holds_passes() {
+    fn a_valid_history_passes() {
         let verdict = gapless_snapshots(&holding());
         assert!(verdict.holds() && verdict.checked == 2, "{verdict:?}");
     }
 
     #[test]
-    fn a_change_that_does_not_come_is_seen_also_if_the_next_one_does() {
+    fn a_missing_change_is_detected_even_if_the_next_one_arrives() {
         let told = broken_by(gapless_snapshots, |h| {
             h.sightings.retain(|s| s.watcher != "w2" || s.presence.as_ref().is_none_or(|p| p.version != 2));
         });
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_late_because_of_a_fault_is_not_checked() {
+    fn a_change_delayed_by_a_fault_is_not_checked() {
         let mut history = holding();
         history.faults[0].start = 2_050_000;
         history.sightings.retain(|s| s.presence.as_ref().is_none_or(|p| p.version != 2));

@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_history_that_holds_passes() {
+    fn a_valid_history_passes() {
         let mut history = holding();
         calm(&mut history);
         let verdict = lasting_revocation(&history);
@@ -141,13 +141,13 @@ mod tests {
     }
 
     #[test]
-    fn a_late_frame_that_revives_a_view_is_seen() {
+    fn a_late_frame_that_revives_a_view_is_detected() {
         let told = broken_by(lasting_revocation, |h| shown(h, 28_400, 6));
         assert!(told.contains("after the never-seen user"), "{told}");
     }
 
     #[test]
-    fn a_node_that_does_not_know_of_the_loss_may_show_the_view_as_stale_after_a_reconnect() {
+    fn a_node_unaware_of_the_revocation_may_show_a_stale_view_after_a_reconnect() {
         let again = |h: &mut History, connection: u32, stale: bool| {
             shown(h, 28_400, 6);
             for sighting in h.sightings.iter_mut().filter(|s| s.at == 28_400_000) {
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_after_the_permission_had_ended_is_seen_though_the_view_was_still_there() {
+    fn a_write_made_after_the_revocation_and_shown_to_the_viewer_is_detected() {
         let later = |h: &mut History| {
             h.ops.push(write(8, 28_200, RequestOutcome::Ok, Some(7), "n1"));
             h.ops.sort_by_key(|op| op.end);
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_without_an_answer_excuses_what_follows_soon_and_not_for_ever() {
+    fn a_grant_with_an_unknown_outcome_permits_a_view_only_for_a_limited_time() {
         let mutate = |h: &mut History, revoked_ms: Micros| {
             calm(h);
             h.sightings.retain(|s| s.presence.as_ref().is_none_or(|p| p.version > 0));
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_view_that_is_never_taken_away_is_seen() {
+    fn a_view_that_is_never_revoked_is_detected() {
         let told = broken_by(lasting_revocation, |h| {
             calm(h);
             h.sightings.retain(|s| s.presence.as_ref().is_none_or(|p| p.version > 0));
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_ends_a_view_whoever_made_it() {
+    fn a_block_from_either_side_revokes_a_view() {
         for (user, other) in [("alice", "bob"), ("bob", "alice")] {
             let told = broken_by(lasting_revocation, |h| {
                 calm(h);
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_view_that_is_given_again_may_come_back() {
+    fn a_view_may_return_after_a_new_grant() {
         let mut history = holding();
         shown(&mut history, 30_300, 7);
         assert!(lasting_revocation(&history).holds());

@@ -71,13 +71,13 @@ mod tests {
     use crate::invariants::sample::{broken_by, holding, shown_again};
 
     #[test]
-    fn a_history_that_holds_passes() {
+    fn a_valid_history_passes() {
         let verdict = monotonic_versions(&holding());
         assert!(verdict.holds() && verdict.checked > 10, "{verdict:?}");
     }
 
     #[test]
-    fn who_asks_anew_for_what_was_stale_may_be_shown_an_older_stale_one() {
+    fn a_watcher_that_resubscribes_to_a_stale_presence_may_get_an_older_stale_one() {
         let show = |history: &mut History, connections: u32, version: u64, stale: bool| {
             shown_again(history, |s| {
                 s.connection += connections;
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn who_asks_anew_after_losing_a_permission_may_be_shown_an_older_stale_one() {
+    fn a_watcher_that_resubscribes_after_a_revocation_may_get_an_older_stale_presence() {
         let lose_and_ask = |stale: bool| {
             let mut history = holding();
             history.links.iter_mut().for_each(|link| link.viewer = "bob".into());
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_that_falls_is_seen_over_connections_too() {
+    fn a_decreasing_version_is_detected_even_across_connections() {
         let told =
             broken_by(monotonic_versions, |h| shown_again(h, |s| s.presence.as_mut().expect("shown").version = 2));
         assert!(told.contains("version 2 after"), "{told}");
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fall_to_zero_is_seen_where_no_permission_can_have_ended_and_a_low_version_after_it_everywhere() {
+    fn a_drop_to_version_0_needs_a_revocation_and_never_excuses_a_lower_version_after_it() {
         let never_seen = |h: &mut History| {
             shown_again(h, |s| {
                 let presence = s.presence.as_mut().expect("shown");
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn one_version_in_two_states_is_seen_of_two_watchers_too() {
+    fn two_states_with_one_version_are_detected_even_across_watchers() {
         let told =
             broken_by(monotonic_versions, |h| shown_again(h, |s| s.presence.as_mut().expect("shown").digest = 77));
         assert!(told.contains("in two states"), "{told}");
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_is_sent_twice_is_seen() {
+    fn a_change_that_is_sent_twice_is_detected() {
         let told = broken_by(monotonic_versions, |h| shown_again(h, |s| s.source = Source::Change));
         assert!(told.contains("twice"), "{told}");
         let mut history = holding();

@@ -99,13 +99,13 @@ mod tests {
     use crate::invariants::sample::{broken_by, holding};
 
     #[test]
-    fn a_history_that_holds_passes() {
+    fn a_valid_history_passes() {
         let verdict = durability(&holding());
         assert!(verdict.holds() && verdict.checked >= 5, "{verdict:?}");
     }
 
     #[test]
-    fn an_entry_that_is_gone_is_seen() {
+    fn a_lost_history_entry_is_detected() {
         let told = broken_by(durability, |h| {
             h.pages[0].entries.retain(|e| e.text.as_deref() != Some("s-a-2"));
         });
@@ -113,19 +113,19 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_of_another_version_than_was_answered_is_seen() {
+    fn an_entry_whose_version_differs_from_the_acknowledged_one_is_detected() {
         let told = broken_by(durability, |h| h.pages[0].entries[2].version = 9);
         assert!(told.contains("recorded with [9]"), "{told}");
     }
 
     #[test]
-    fn an_older_state_in_the_end_is_seen() {
+    fn an_outdated_final_state_is_detected() {
         let told = broken_by(durability, |h| h.reads[0].presence.version = 3);
         assert!(told.contains("at final version 3"), "{told}");
     }
 
     #[test]
-    fn a_user_of_whom_nothing_is_left_is_seen() {
+    fn a_completely_lost_user_is_detected() {
         let never_seen = |h: &mut History| {
             let read = h.reads.iter_mut().find(|read| read.viewer == SERVICE && read.user == "alice").expect("one");
             read.presence.version = 0;
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_the_contacts_that_is_gone_is_seen() {
+    fn a_lost_contact_change_is_detected() {
         let told = broken_by(durability, |h| {
             h.reads.iter_mut().filter(|read| read.viewer == "bob").for_each(|read| read.presence.version = 0);
         });
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_without_text_stands_for_one_write_of_its_version_while_offline_only() {
+    fn an_entry_without_text_matches_one_write_of_its_version_only_while_offline() {
         let nameless = |h: &mut History, status: &str, version: u64| {
             let entry = &mut h.pages[0].entries[2];
             (entry.text, entry.status, entry.version) = (None, status.into(), version);
@@ -170,13 +170,13 @@ mod tests {
     }
 
     #[test]
-    fn another_status_than_was_set_is_seen() {
+    fn a_status_that_differs_from_the_written_one_is_detected() {
         let told = broken_by(durability, |h| h.pages[0].entries[2].status = "away".into());
         assert!(told.contains("with the status dnd"), "{told}");
     }
 
     #[test]
-    fn what_is_older_than_a_shortened_history_is_not_checked() {
+    fn writes_older_than_a_trimmed_history_are_not_checked() {
         let mut history = holding();
         history.pages[0].complete = false;
         history.pages[0].entries.drain(..3);

@@ -60,13 +60,13 @@ mod tests {
     use crate::invariants::sample::{broken_by, holding};
 
     #[test]
-    fn a_history_that_holds_passes() {
+    fn a_valid_history_passes() {
         let verdict = exactly_once_history(&holding());
         assert!(verdict.holds() && verdict.checked > 6, "{verdict:?}");
     }
 
     #[test]
-    fn an_acknowledged_change_that_is_missing_or_there_twice_is_seen() {
+    fn a_missing_or_duplicated_acknowledged_change_is_detected() {
         let told = broken_by(exactly_once_history, |h| {
             h.pages[0].entries.remove(1);
         });
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn a_try_that_arrives_when_its_key_is_forgotten_is_a_write_of_its_own() {
+    fn a_retry_after_its_idempotency_key_expired_is_a_separate_write() {
         for (others, holds) in [(KEYS_KEPT, true), (KEYS_KEPT - 1, false)] {
             let mut history = holding();
             let serial = history.pages[0].entries[1].text.clone();
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_change_may_be_missing_but_not_be_there_twice() {
+    fn a_change_with_an_unknown_outcome_may_be_missing_but_not_duplicated() {
         let mut history = holding();
         history.pages[0].entries.retain(|e| e.text.as_deref() != Some("s-a-3"));
         assert!(exactly_once_history(&history).holds(), "it never took effect");
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_change_in_history_is_seen() {
+    fn a_rejected_change_in_the_history_is_detected() {
         let told = broken_by(exactly_once_history, |h| {
             h.pages[0].entries[3].text = Some("s-a-5".into());
         });
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_that_fall_in_a_history_are_seen() {
+    fn decreasing_versions_in_a_history_are_detected() {
         let told = broken_by(exactly_once_history, |h| h.pages[0].entries.swap(1, 2));
         assert!(told.contains("version 2 follows 3"), "{told}");
     }

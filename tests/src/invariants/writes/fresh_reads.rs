@@ -63,20 +63,20 @@ mod tests {
     use crate::invariants::sample::{broken_by, holding, presence, read};
 
     #[test]
-    fn a_history_that_holds_passes() {
+    fn a_valid_history_passes() {
         let verdict = fresh_reads(&holding());
         assert!(verdict.holds() && verdict.checked == 3 && verdict.unchecked == 1, "{verdict:?}");
     }
 
     #[test]
-    fn a_read_that_misses_an_acknowledged_write_is_seen() {
+    fn a_read_that_misses_an_acknowledged_write_is_detected() {
         let missing = read(3_200, presence("dnd", Some("s-a-1"), 2), "n3");
         let told = broken_by(fresh_reads, |h| h.ops.push(missing));
         assert!(told.contains("version 2; 3 was visible"), "{told}");
     }
 
     #[test]
-    fn a_read_that_falls_behind_another_read_is_seen() {
+    fn a_read_older_than_an_earlier_read_is_detected() {
         let unknown = || presence("dnd", Some("s-a-3"), 4);
         let told = broken_by(fresh_reads, |h| {
             h.ops.push(read(7_600, unknown(), "n1"));
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn a_user_who_is_shown_to_himself_as_never_seen_is_seen() {
+    fn a_self_read_that_returns_the_never_seen_user_is_detected() {
         let never_seen = || read(3_200, presence("offline", None, 0), "n3");
         let told = broken_by(fresh_reads, |h| h.ops.push(Op { sees_all: true, ..never_seen() }));
         assert!(told.contains("version 0; 3 was visible"), "{told}");
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_beside_a_write_may_show_either_and_a_stale_one_anything() {
+    fn a_read_concurrent_with_a_write_may_show_either_value_and_a_stale_read_any() {
         let mut history = holding();
         history.ops.push(read(3_020, presence("dnd", Some("s-a-1"), 2), "n3"));
         let mut stale = presence("dnd", Some("s-a-1"), 2);

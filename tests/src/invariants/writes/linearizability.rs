@@ -206,19 +206,19 @@ mod tests {
     }
 
     #[test]
-    fn a_history_that_holds_passes() {
+    fn a_valid_history_passes() {
         let verdict = linearizability(&holding());
         assert!(verdict.holds() && verdict.checked == 7, "{verdict:?}");
     }
 
     #[test]
-    fn a_read_of_what_was_overwritten_is_seen() {
+    fn a_read_of_an_overwritten_value_is_detected() {
         let told = broken_by(linearizability, |h| h.ops.push(shows(1, 3_300)));
         assert!(told.contains("no order"), "{told}");
     }
 
     #[test]
-    fn two_reads_that_disagree_about_the_order_of_concurrent_writes_are_seen() {
+    fn two_reads_that_disagree_about_the_order_of_concurrent_writes_are_detected() {
         broken_by(linearizability, |h| {
             let both = |number| Op { end: 52_000_000, ..write(number, 50_000, RequestOutcome::Ok, Some(9), "n1") };
             h.ops.extend([both(20), both(21)]);
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_without_an_answer_may_come_late_but_does_not_come_again() {
+    fn a_write_with_an_unknown_outcome_may_take_effect_late_but_only_once() {
         let mut history = holding();
         // s-a-3 had no answer. It is read long afterwards, and then it stays.
         history.ops.extend([shows(3, 7_600), shows(3, 7_800)]);
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_that_came_again_when_its_key_was_forgotten_may_be_read_again() {
+    fn a_write_retried_after_its_idempotency_key_expired_may_be_read_again() {
         for (others, holds) in [(kept::KEYS_KEPT, true), (kept::KEYS_KEPT - 1, false)] {
             let mut history = History::default();
             let count = u32::try_from(others).expect("a few");
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_is_found_behind_any_number_of_windows() {
+    fn a_violation_is_detected_after_any_number_of_windows() {
         let mut history = History::default();
         for number in 0..500 {
             let start = u64::from(number) * 1_000;
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_without_an_answer_that_was_shown_in_one_window_does_not_come_again_in_another() {
+    fn a_write_with_an_unknown_outcome_cannot_take_effect_in_two_windows() {
         let mut history = History::default();
         history.ops.push(write(900, 0, RequestOutcome::Unknown, None, "n1"));
         history.ops.push(shows(900, 500));
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn what_never_comes_to_rest_is_checked_up_to_the_bound_and_said_to_be_unchecked_after_it() {
+    fn a_history_that_never_quiesces_is_checked_up_to_the_limit_and_unchecked_beyond() {
         let mut history = History::default();
         // Each write overlaps the next one.
         for number in 0..600 {

@@ -84,13 +84,13 @@ mod tests {
     }
 
     #[test]
-    fn a_history_that_holds_passes() {
+    fn a_valid_history_passes() {
         let verdict = no_phantom_values(&holding());
         assert!(verdict.holds() && verdict.checked > 10, "{verdict:?}");
     }
 
     #[test]
-    fn an_invented_text_is_seen_in_a_frame_a_read_and_a_history() {
+    fn a_phantom_text_is_detected_in_a_frame_a_read_and_a_history() {
         let told = broken_by(no_phantom_values, |h| text(h, 3, "torn"));
         assert!(told.contains("it was never written"), "{told}");
         let told = broken_by(no_phantom_values, |h| h.reads[0].presence.text = Some("torn".into()));
@@ -100,25 +100,25 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_text_is_seen() {
+    fn a_text_from_a_rejected_write_is_detected() {
         let told = broken_by(no_phantom_values, |h| text(h, 3, "s-a-5"));
         assert!(told.contains("it was rejected"), "{told}");
     }
 
     #[test]
-    fn a_text_before_it_was_sent_is_seen() {
+    fn a_text_shown_before_it_was_sent_is_detected() {
         let told = broken_by(no_phantom_values, |h| text(h, 0, "s-a-1"));
         assert!(told.contains("it was sent at"), "{told}");
     }
 
     #[test]
-    fn a_text_under_a_lower_version_than_was_acknowledged_is_seen() {
+    fn a_text_with_a_lower_version_than_acknowledged_is_detected() {
         let told = broken_by(no_phantom_values, |h| h.reads[0].presence.version = 5);
         assert!(told.contains("acknowledged with 6"), "{told}");
     }
 
     #[test]
-    fn another_status_than_was_sent_is_seen() {
+    fn a_status_that_differs_from_the_sent_one_is_detected() {
         let told = broken_by(no_phantom_values, |h| {
             let shown = h.sightings.iter_mut().filter_map(|s| s.presence.as_mut());
             shown.filter(|p| p.text.as_deref() == Some("s-a-2")).for_each(|p| p.status = "away".into());

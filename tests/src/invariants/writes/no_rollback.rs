@@ -52,13 +52,13 @@ mod tests {
     use crate::invariants::sample::{broken_by, holding};
 
     #[test]
-    fn a_history_that_holds_passes() {
+    fn a_valid_history_passes() {
         let verdict = no_rollback(&holding());
         assert!(verdict.holds() && verdict.checked > 10 && verdict.unchecked == 0, "{verdict:?}");
     }
 
     #[test]
-    fn a_write_that_was_shown_and_is_gone_is_seen() {
+    fn an_observed_write_that_was_rolled_back_is_detected() {
         // This write had no answer, so it may be missing. But it may not be missing after it was shown.
         let told = broken_by(no_rollback, |h| {
             h.pages[0].entries.retain(|entry| entry.text.as_deref() != Some("s-a-3"));
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_of_what_is_gone_is_seen() {
+    fn a_read_of_a_rolled_back_write_is_detected() {
         let told = broken_by(no_rollback, |h| {
             h.sightings.clear();
             h.pages[0].entries[1].text = Some("s-a-9".into());
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_older_than_the_history_is_not_checked() {
+    fn writes_older_than_the_history_are_not_checked() {
         let mut history = holding();
         history.pages[0].entries.drain(..3);
         assert!(!no_rollback(&history).holds(), "it was the whole history");

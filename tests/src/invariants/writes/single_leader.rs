@@ -35,13 +35,13 @@ mod tests {
     use crate::invariants::sample::{broken_by, holding};
 
     #[test]
-    fn a_history_that_holds_passes() {
+    fn a_valid_history_passes() {
         let verdict = single_leader(&holding());
         assert!(verdict.holds() && verdict.checked == 2, "{verdict:?}");
     }
 
     #[test]
-    fn two_homes_of_one_term_are_seen() {
+    fn two_homes_in_one_term_are_detected() {
         let told = broken_by(single_leader, |h| h.roles[0].leader = "n2".into());
         assert!(told.contains("in term 1 is led by n2") && told.contains("and by n3"), "{told}");
     }

@@ -21,7 +21,7 @@ async fn until(events: &mut Events, person: &Client, wanted: impl Fn(&Value) -> 
 }
 
 #[tokio::test]
-async fn a_backend_hears_of_every_user_who_changes() {
+async fn a_backend_is_notified_of_every_user_who_changes() {
     let [alice] = server().people(["alice"]);
     let mut events = server().service().events("watch=all", None).await;
     let first = events.next().await;
@@ -42,7 +42,7 @@ async fn a_backend_hears_of_every_user_who_changes() {
 }
 
 #[tokio::test]
-async fn a_backend_hears_of_each_of_many_who_change_at_once() {
+async fn a_backend_is_notified_of_each_of_many_users_who_change_at_once() {
     let crowd: Vec<Client> = (0..100).map(|_| server().people(["crowd"])).map(|[one]| one).collect();
     join_all(crowd.iter().map(|one| one.open("web", "active"))).await;
     let mut events = server().service().events("watch=all", None).await;
@@ -67,7 +67,7 @@ async fn a_backend_hears_of_each_of_many_who_change_at_once() {
 }
 
 #[tokio::test]
-async fn an_id_is_good_on_every_node_and_leads_to_whoever_has_changed_since() {
+async fn an_event_id_resumes_on_any_node_with_the_users_changed_since() {
     let [changes, stays, goes] = server().people(["changes", "stays", "goes"]);
     for person in [&changes, &stays, &goes] {
         person.open("web", "active").await;
@@ -95,7 +95,7 @@ async fn an_id_is_good_on_every_node_and_leads_to_whoever_has_changed_since() {
 }
 
 #[tokio::test]
-async fn a_backend_that_starts_or_brings_a_foreign_id_is_told_of_all_who_are_not_offline() {
+async fn a_backend_that_starts_or_sends_a_foreign_id_gets_all_users_who_are_not_offline() {
     let [here, away] = server().people(["here", "away"]);
     here.open("web", "active").await;
     let session = away.open("web", "active").await;
@@ -113,7 +113,7 @@ async fn a_backend_that_starts_or_brings_a_foreign_id_is_told_of_all_who_are_not
 }
 
 #[tokio::test]
-async fn every_user_is_for_services_alone() {
+async fn the_change_feed_requires_the_service_scope_and_a_valid_query() {
     let [alice] = server().people(["alice"]);
     alice.get("/v1/events?watch=all").await.problem(403, "forbidden");
     for bad in ["watch=all&users=a", "from=start", "watch=contacts&from=start", "watch=all&from=end", "watch=some"] {

@@ -37,7 +37,7 @@ async fn a_clean_close_ends_the_session_at_once() {
 }
 
 #[tokio::test]
-async fn whoever_has_the_answer_to_a_clean_close_reads_that_the_session_is_over() {
+async fn a_read_after_a_clean_close_handshake_shows_the_session_ended() {
     for _ in 0..20 {
         let [alice] = patient().people(["alice"]);
         let socket = alice.connect("watch=none").await;
@@ -53,7 +53,7 @@ async fn whoever_has_the_answer_to_a_clean_close_reads_that_the_session_is_over(
 }
 
 #[tokio::test]
-async fn any_other_close_leaves_the_session_its_grace() {
+async fn any_other_close_starts_the_grace_period() {
     let (alice, socket, mut friend) = watched(patient(), "device=web").await;
     let resume = socket.resume();
     socket.close(Some(1001)).await;
@@ -64,7 +64,7 @@ async fn any_other_close_leaves_the_session_its_grace() {
 }
 
 #[tokio::test]
-async fn a_resume_within_the_grace_makes_no_event() {
+async fn a_resume_within_the_grace_period_emits_no_event() {
     let (alice, mut socket, mut friend) = watched(patient(), "device=mobile").await;
     socket.must(json!({"type": "activity", "state": "idle"})).await;
     let before = friend.until_status(&alice.id, "away").await;
@@ -84,7 +84,7 @@ async fn a_resume_within_the_grace_makes_no_event() {
 }
 
 #[tokio::test]
-async fn a_lost_connection_is_shown_offline_exactly_once_after_its_grace() {
+async fn a_lost_connection_is_shown_offline_exactly_once_after_its_grace_period() {
     let (alice, socket, mut friend) = watched(server(), "device=web").await;
     let resume = socket.resume();
     drop(socket);
@@ -101,7 +101,7 @@ async fn a_lost_connection_is_shown_offline_exactly_once_after_its_grace() {
 }
 
 #[tokio::test]
-async fn a_resumed_session_survives_the_grace_of_its_lost_connection() {
+async fn a_resumed_session_survives_the_grace_period_of_its_lost_connection() {
     let (alice, mut back, mut friend) = eventually("a resume within the grace period", async || {
         let (alice, socket, friend) = watched(server(), "device=web").await;
         let (resume, lost_at) = (socket.resume(), Instant::now());
@@ -176,7 +176,7 @@ async fn a_watched_set_is_not_resumed() {
 }
 
 #[tokio::test]
-async fn the_welcome_tells_the_configured_interval_of_pings() {
+async fn the_welcome_reports_the_configured_ping_interval() {
     let [alice] = server().people(["alice"]);
     assert_eq!(alice.connect("watch=none").await.welcome["ping_ms"], PING_MS);
 }
@@ -191,7 +191,7 @@ async fn a_requested_ping_interval_is_clamped() {
 }
 
 #[tokio::test]
-async fn a_client_that_answers_no_ping_is_dead() {
+async fn a_client_that_responds_to_no_ping_is_considered_dead() {
     let [alice, bob] = server().people(["alice", "bob"]);
     befriend(&alice, &bob).await;
     let mut friend = bob.connect("session=false").await;
@@ -216,7 +216,7 @@ async fn a_client_that_answers_no_ping_is_dead() {
 }
 
 #[tokio::test]
-async fn an_expired_token_closes_in_time_and_leaves_the_session_its_grace() {
+async fn an_expired_token_closes_the_connection_in_time_and_starts_the_grace_period() {
     // The next ping is 20 s away here, so the end does not depend on one.
     let [alice] = patient().people(["alice"]);
     let mut socket = eventually("a handshake before the token expires", async || {

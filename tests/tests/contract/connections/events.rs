@@ -23,7 +23,7 @@ async fn a_stream_starts_with_a_snapshot_of_the_contacts() {
 }
 
 #[tokio::test]
-async fn a_change_is_an_event_presence_with_one_line_of_data() {
+async fn a_change_is_a_presence_event_with_one_data_line() {
     let (alice, _, mut events, snapshot) = pair().await;
     let set = alice.set_status(json!({"status": "dnd", "text": "x"})).await;
     let told = events.next().await;
@@ -32,7 +32,7 @@ async fn a_change_is_an_event_presence_with_one_line_of_data() {
 }
 
 #[tokio::test]
-async fn a_removed_contact_is_an_event_unwatched() {
+async fn removing_a_contact_sends_an_unwatched_event() {
     let (alice, bob, mut events, _) = pair().await;
     let _ = bob.delete(&format!("/v1/users/me/contacts/{}", alice.id)).await.must(204);
     let told = events.until(|t| t.event == "unwatched").await;
@@ -65,7 +65,7 @@ async fn contacts_and_named_users_are_not_watched_together() {
 }
 
 #[tokio::test]
-async fn a_bad_query_of_events_is_refused() {
+async fn an_invalid_events_query_is_rejected() {
     let [bob] = server().people(["bob"]);
     for bad in [
         "watch=none",
@@ -92,7 +92,7 @@ async fn events_take_the_token_in_the_header_only() {
 }
 
 #[tokio::test]
-async fn after_a_last_event_id_comes_only_what_is_newer() {
+async fn a_stream_resumed_with_last_event_id_sends_only_newer_changes() {
     let (alice, bob, events, snapshot) = pair().await;
     let [carol] = server().people(["carol"]);
     befriend(&carol, &bob).await;
@@ -108,7 +108,7 @@ async fn after_a_last_event_id_comes_only_what_is_newer() {
 }
 
 #[tokio::test]
-async fn an_id_that_does_not_fit_gives_the_full_snapshot_and_never_an_error() {
+async fn an_unusable_event_id_yields_the_full_snapshot_and_never_an_error() {
     let (alice, bob, ..) = pair().await;
     let [eve] = server().people(["eve"]);
     let theirs = eve.events("", None).await.next().await.id;
@@ -120,7 +120,7 @@ async fn an_id_that_does_not_fit_gives_the_full_snapshot_and_never_an_error() {
 }
 
 #[tokio::test]
-async fn an_id_that_a_stream_did_not_give_does_not_fit() {
+async fn an_event_id_that_the_stream_never_issued_yields_the_full_snapshot() {
     let (alice, bob, ..) = pair().await;
     let bob = bob.at_one_node();
     let given = bob.events("", None).await.next().await.id;
@@ -133,7 +133,7 @@ async fn an_id_that_a_stream_did_not_give_does_not_fit() {
 }
 
 #[tokio::test]
-async fn a_reader_of_events_is_no_session() {
+async fn an_event_stream_opens_no_session() {
     let (_, bob, ..) = pair().await;
     assert_eq!(bob.get("/v1/users/me/sessions").await.must(200), json!({"sessions": []}));
 }

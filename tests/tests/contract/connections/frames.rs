@@ -21,7 +21,7 @@ fn fields(value: &Value) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn each_answer_has_exactly_its_fields() {
+async fn each_response_has_exactly_its_fields() {
     let (alice, mut socket) = one().await;
     for (frame, expected) in [
         (json!({"type": "ping"}), vec!["id", "type"]),
@@ -41,7 +41,7 @@ async fn each_answer_has_exactly_its_fields() {
 }
 
 #[tokio::test]
-async fn an_id_is_an_integer_and_comes_back_as_it_was() {
+async fn an_id_is_an_integer_and_is_echoed_unchanged() {
     let (_, mut socket) = one().await;
     for id in [json!(0), json!(1), json!(1), json!(9_007_199_254_740_991_u64)] {
         socket.send(&json!({"type": "ping", "id": id})).await;
@@ -72,7 +72,7 @@ async fn a_frame_without_id_has_its_effect_and_no_ok() {
 }
 
 #[tokio::test]
-async fn a_ping_and_a_watch_without_id_are_answered_with_null() {
+async fn a_ping_or_watch_without_an_id_gets_a_response_with_a_null_id() {
     let (alice, mut socket) = one().await;
     socket.send(&json!({"type": "ping"})).await;
     assert_eq!(socket.frame().await, json!({"type": "pong", "id": null}));
@@ -82,7 +82,7 @@ async fn a_ping_and_a_watch_without_id_are_answered_with_null() {
 }
 
 #[tokio::test]
-async fn an_unknown_field_is_refused_in_every_frame() {
+async fn an_unknown_field_is_rejected_in_every_frame() {
     let (alice, mut socket) = one().await;
     for frame in [
         json!({"type": "ping"}),
@@ -132,7 +132,7 @@ async fn a_status_frame_is_a_put_and_clear_status_a_delete() {
 }
 
 #[tokio::test]
-async fn what_is_ok_over_a_socket_is_read_on_any_node_at_once() {
+async fn a_write_acknowledged_over_a_socket_is_readable_on_any_node_at_once() {
     let (alice, mut socket) = one().await;
     for number in 0..12 {
         let text = format!("{number}");
@@ -146,7 +146,7 @@ async fn what_is_ok_over_a_socket_is_read_on_any_node_at_once() {
 }
 
 #[tokio::test]
-async fn a_refused_token_is_an_error_and_the_old_one_stays() {
+async fn a_rejected_token_is_an_error_and_the_old_one_stays() {
     let (alice, mut socket) = one().await;
     let [bob] = server().people(["bob"]);
     let claims = || Claims::of(&alice.id);
@@ -176,7 +176,7 @@ async fn a_refused_token_is_an_error_and_the_old_one_stays() {
 }
 
 #[tokio::test]
-async fn a_close_is_answered_with_a_close() {
+async fn a_close_frame_gets_a_close_frame_in_response() {
     for code in [1000_u16, 1001] {
         let (_, mut socket) = one().await;
         let close = CloseFrame { code: CloseCode::from(code), reason: "".into() };
@@ -199,7 +199,7 @@ async fn ten_binary_frames_in_a_row_close_with_1008() {
 }
 
 #[tokio::test]
-async fn frames_that_say_no_json_object_have_an_error_without_id() {
+async fn a_frame_that_is_not_a_json_object_gets_an_error_without_an_id() {
     let (_, mut socket) = one().await;
     for text in
         ["\"ping\"", "{\"type\":\"ping\",}", "{\"type\":\"ping\"} {}", "[{\"type\":\"ping\"}]", "ping", "\u{feff}{}"]
@@ -212,7 +212,7 @@ async fn frames_that_say_no_json_object_have_an_error_without_id() {
 }
 
 #[tokio::test]
-async fn a_session_closed_for_bad_frames_has_its_grace() {
+async fn a_session_closed_for_bad_frames_gets_its_grace_period() {
     let [alice, bob] = server().people(["alice", "bob"]);
     befriend(&alice, &bob).await;
     let mut friend = bob.connect("session=false").await;
@@ -234,7 +234,7 @@ async fn a_session_closed_for_bad_frames_has_its_grace() {
 }
 
 #[tokio::test]
-async fn an_observer_may_do_all_but_be_active() {
+async fn an_observer_may_send_every_frame_except_activity() {
     let [alice, bob] = server().people(["alice", "bob"]);
     befriend(&alice, &bob).await;
     let mut socket = alice.connect("session=false").await;

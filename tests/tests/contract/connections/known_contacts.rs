@@ -19,7 +19,7 @@ fn presences(snapshot: &Value) -> &Vec<Value> {
 }
 
 #[tokio::test]
-async fn a_client_that_knows_the_contacts_gets_what_is_newer_or_not_named_and_learns_which_are_gone() {
+async fn known_contacts_yield_only_changed_new_and_removed_contacts() {
     let [bob, same, changed, gone, new, hidden] = server().people(["bob", "same", "changed", "gone", "new", "hidden"]);
     for friend in [&same, &changed, &gone] {
         befriend(friend, &bob).await;
@@ -48,7 +48,7 @@ async fn a_client_that_knows_the_contacts_gets_what_is_newer_or_not_named_and_le
 }
 
 #[tokio::test]
-async fn contacts_named_as_known_are_followed_from_then_on() {
+async fn known_contacts_are_watched_from_then_on() {
     let [bob, alice, carol] = server().people(["bob", "alice", "carol"]);
     befriend(&alice, &bob).await;
     alice.open("web", "active").await;
@@ -67,7 +67,7 @@ async fn contacts_named_as_known_are_followed_from_then_on() {
 }
 
 #[tokio::test]
-async fn known_contacts_are_named_in_several_frames_of_which_the_last_is_answered() {
+async fn known_contacts_may_span_several_frames_and_only_the_last_gets_a_response() {
     let [bob] = server().people(["bob"]);
     let friends = server().people(["fay", "fin", "fox"]);
     let mut versions = Vec::new();
@@ -89,7 +89,7 @@ async fn known_contacts_are_named_in_several_frames_of_which_the_last_is_answere
 }
 
 #[tokio::test]
-async fn known_contacts_that_are_asked_for_wrongly_are_refused_and_nobody_is_followed() {
+async fn an_invalid_known_contacts_request_is_rejected_and_watches_nobody() {
     let [bob, alice] = server().people(["bob", "alice"]);
     befriend(&alice, &bob).await;
     let mut socket = back(&bob).await;
@@ -117,7 +117,7 @@ async fn known_contacts_that_are_asked_for_wrongly_are_refused_and_nobody_is_fol
 }
 
 #[tokio::test]
-async fn one_who_is_watched_by_name_does_not_end_with_the_known_contacts() {
+async fn an_explicit_watch_survives_a_known_contacts_request() {
     let [bob, alice] = server().people(["bob", "alice"]);
     alice.adds(&bob).await;
     alice.open("web", "active").await;

@@ -12,7 +12,7 @@ async fn told(socket: &mut Socket) -> Value {
 }
 
 #[tokio::test]
-async fn the_own_setting_comes_after_the_welcome_and_whenever_it_changes_whoever_changed_it() {
+async fn the_own_manual_status_is_sent_after_the_welcome_and_on_every_change() {
     let [alice] = server().people(["alice"]);
     let first = alice.set_status(json!({"status": "away", "text": "lunch", "meta": {"a": 1}})).await;
     let mut web = alice.connect("setting=true&watch=none&device=web").await;
@@ -38,7 +38,7 @@ async fn the_own_setting_comes_after_the_welcome_and_whenever_it_changes_whoever
 }
 
 #[tokio::test]
-async fn a_setting_that_expires_is_told_as_a_change() {
+async fn an_expiring_manual_status_is_sent_as_a_change() {
     let [alice] = server().people(["alice"]);
     alice.set_status(json!({"status": "away"})).await;
     let mut socket = alice.connect("setting=true&watch=none").await;
@@ -56,7 +56,7 @@ async fn a_setting_that_expires_is_told_as_a_change() {
 }
 
 #[tokio::test]
-async fn nothing_of_the_setting_comes_unless_asked_for() {
+async fn the_manual_status_is_not_sent_unless_requested() {
     let [alice] = server().people(["alice"]);
     let mut silent = [alice.connect("watch=none").await, alice.connect("watch=none&setting=false").await];
     let mut told_of = alice.connect("watch=none&setting=true").await;

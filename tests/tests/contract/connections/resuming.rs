@@ -30,7 +30,7 @@ async fn a_resumed_session_keeps_device_activity_and_age() {
 }
 
 #[tokio::test]
-async fn a_resume_token_is_worth_nothing_without_a_token_of_its_user() {
+async fn a_resume_token_works_only_with_an_access_token_of_its_user() {
     let [alice, mallory] = server().people(["alice", "mallory"]);
     let mut socket = alice.connect("watch=none").await;
     let query = format!("watch=none&resume={}", socket.resume());
@@ -46,7 +46,7 @@ async fn a_resume_token_is_worth_nothing_without_a_token_of_its_user() {
 }
 
 #[tokio::test]
-async fn of_a_chain_of_connections_only_the_newest_holds_the_session() {
+async fn after_repeated_resumes_only_the_newest_connection_holds_the_session() {
     let [alice] = server().people(["alice"]);
     let mut first = alice.connect("watch=none").await;
     let mut second = resumed(&alice, &first.resume()).await;
@@ -75,7 +75,7 @@ async fn a_session_that_ended_cleanly_is_never_resumed() {
 }
 
 #[tokio::test]
-async fn a_lost_session_may_be_ended_over_http_within_its_grace() {
+async fn a_lost_session_may_be_ended_over_http_within_its_grace_period() {
     let [alice, bob] = server().people(["alice", "bob"]);
     befriend(&alice, &bob).await;
     let mut friend = bob.connect("session=false").await;
@@ -89,7 +89,7 @@ async fn a_lost_session_may_be_ended_over_http_within_its_grace() {
 }
 
 #[tokio::test]
-async fn activity_that_is_set_within_the_grace_is_kept() {
+async fn activity_set_within_the_grace_period_is_kept() {
     let [alice] = server().people(["alice"]);
     let socket = alice.connect("watch=none").await;
     let (session, token) = (socket.session().to_owned(), socket.resume());
@@ -102,7 +102,7 @@ async fn activity_that_is_set_within_the_grace_is_kept() {
 }
 
 #[tokio::test]
-async fn of_two_devices_the_lost_one_alone_is_gone_after_its_grace() {
+async fn only_the_lost_one_of_two_devices_is_gone_after_its_grace_period() {
     let [alice] = brief().people(["alice"]);
     let mut web = alice.connect(&format!("watch=none&device=web&{RARE_PINGS}")).await;
     let mobile = alice.connect("watch=none&device=mobile").await;
@@ -114,7 +114,7 @@ async fn of_two_devices_the_lost_one_alone_is_gone_after_its_grace() {
 }
 
 #[tokio::test]
-async fn neither_a_session_nor_a_users_name_is_a_resume_token() {
+async fn neither_a_session_id_nor_a_user_id_works_as_a_resume_token() {
     let [alice] = server().people(["alice"]);
     let http = alice.open("web", "active").await;
     let socket = alice.connect("watch=none").await;
@@ -130,7 +130,7 @@ async fn neither_a_session_nor_a_users_name_is_a_resume_token() {
 }
 
 #[tokio::test]
-async fn the_setting_survives_a_reconnect_with_and_without_resume() {
+async fn the_manual_status_survives_a_reconnect_with_and_without_resume() {
     let [alice] = server().people(["alice"]);
     let mut socket = alice.connect("watch=none").await;
     socket.must(json!({"type": "status", "status": "dnd", "text": "kept"})).await;

@@ -31,7 +31,7 @@ async fn told_by_a_frame(query: &str, offer: &str, code: &str, close: u16) {
 }
 
 #[tokio::test]
-async fn a_browser_reads_every_refusal_in_a_frame() {
+async fn a_browser_receives_every_rejection_as_a_frame() {
     let [alice] = server().people(["alice"]);
     let good = format!("rollcall.v1, bearer.{}", alice.token);
     for bad in ["device=Web", "watch=all", "session=perhaps", "gadget=1", "watch=none&watch=none"] {
@@ -43,7 +43,7 @@ async fn a_browser_reads_every_refusal_in_a_frame() {
 }
 
 #[tokio::test]
-async fn the_thirty_third_session_is_refused_to_a_socket_too() {
+async fn the_thirty_third_session_is_rejected_over_a_socket_too() {
     let [alice] = server().people(["alice"]);
     for _ in 0..31 {
         alice.open("web", "active").await;
@@ -112,7 +112,7 @@ async fn an_allowed_origin_connects_and_a_foreign_one_is_a_plain_403() {
 }
 
 #[tokio::test]
-async fn a_token_in_the_query_is_never_taken() {
+async fn a_token_in_the_query_is_never_accepted() {
     let [alice] = server().people(["alice"]);
     for name in ["token", "access_token", "bearer", "authorization"] {
         let refused = open(&format!("{name}={}", alice.token), &[]).await.expect_err(name);
@@ -161,7 +161,7 @@ async fn answered(lines: &[String]) -> String {
 }
 
 #[tokio::test]
-async fn lists_on_two_lines_are_the_same_handshake() {
+async fn handshake_header_lists_may_be_split_over_two_lines() {
     let [alice] = server().people(["alice"]);
     let bearer = format!("Authorization: Bearer {}", alice.token);
     for connection in [&["keep-alive, Upgrade"][..], &["Upgrade", "keep-alive"], &["keep-alive", "Upgrade"]] {

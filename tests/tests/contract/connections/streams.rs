@@ -35,7 +35,7 @@ async fn a_large_snapshot_comes_in_events_of_at_most_500() {
 }
 
 #[tokio::test]
-async fn sight_that_ends_and_returns_is_told_in_events() {
+async fn losing_and_regaining_visibility_is_sent_as_events() {
     let (alice, bob) = friends().await;
     let mut events = bob.events("", None).await;
     let first = events.next().await.data["presences"][0].clone();
@@ -51,7 +51,7 @@ async fn sight_that_ends_and_returns_is_told_in_events() {
 }
 
 #[tokio::test]
-async fn a_new_contact_comes_by_itself() {
+async fn a_new_contact_is_sent_automatically() {
     let [alice, bob] = server().people(["alice", "bob"]);
     alice.adds(&bob).await;
     alice.open("web", "active").await;
@@ -63,7 +63,7 @@ async fn a_new_contact_comes_by_itself() {
 }
 
 #[tokio::test]
-async fn after_a_last_event_id_what_was_lost_comes_at_0() {
+async fn a_resumed_stream_sends_users_no_longer_visible_at_version_0() {
     let (alice, bob) = friends().await;
     let [carol] = server().people(["carol"]);
     befriend(&carol, &bob).await;
@@ -79,7 +79,7 @@ async fn after_a_last_event_id_what_was_lost_comes_at_0() {
 }
 
 #[tokio::test]
-async fn after_a_last_event_id_contacts_that_are_gone_are_named_and_what_was_not_read_comes_again() {
+async fn a_resumed_stream_reports_removed_contacts_and_resends_unread_changes() {
     let [alice, bob, carol, dave, erin] = server().people(["alice", "bob", "carol", "dave", "erin"]);
     for friend in [&bob, &carol, &dave, &erin] {
         befriend(friend, &alice).await;
@@ -110,7 +110,7 @@ async fn after_a_last_event_id_contacts_that_are_gone_are_named_and_what_was_not
 }
 
 #[tokio::test]
-async fn a_stream_whose_token_expires_says_goodbye() {
+async fn a_stream_whose_token_expires_sends_goodbye() {
     let (_, bob) = friends().await;
     let open = async |token: &str| server().holder(&bob.id, token.into()).events_if_served("", None).await;
     let (_, mut events) = with_short_token(server(), &bob.id, open).await;
@@ -121,7 +121,7 @@ async fn a_stream_whose_token_expires_says_goodbye() {
 }
 
 #[tokio::test]
-async fn a_user_named_twice_is_told_of_once() {
+async fn a_user_named_twice_is_sent_once() {
     let (alice, bob) = friends().await;
     let mut events = bob.events(&format!("users={0},{0},{0}", alice.id), None).await;
     assert_eq!(events.next().await.data["presences"], json!([alice.sees("me").await]));
@@ -132,7 +132,7 @@ async fn a_user_named_twice_is_told_of_once() {
 }
 
 #[tokio::test]
-async fn one_follows_oneself_and_a_service_every_user_by_events() {
+async fn a_user_can_stream_their_own_presence_and_a_service_that_of_any_user() {
     let [alice] = server().people(["alice"]);
     let query = format!("users={}", alice.id);
     let mut own = alice.events(&query, None).await;
@@ -148,7 +148,7 @@ async fn one_follows_oneself_and_a_service_every_user_by_events() {
 }
 
 #[tokio::test]
-async fn ids_of_events_are_different_and_carry_no_line() {
+async fn event_ids_are_unique_and_contain_no_line_breaks() {
     let (alice, bob) = friends().await;
     let mut events = bob.events("", None).await;
     let mut ids: BTreeSet<String> = BTreeSet::from([events.next().await.id]);
@@ -162,7 +162,7 @@ async fn ids_of_events_are_different_and_carry_no_line() {
 }
 
 #[tokio::test]
-async fn a_stream_tells_nothing_of_who_may_not_be_seen() {
+async fn a_stream_reveals_nothing_about_users_hidden_from_the_viewer() {
     let [alice, bob] = server().people(["alice", "bob"]);
     alice.open("web", "active").await;
     let mut events = bob.events(&format!("users={},nobody-at-all", alice.id), None).await;

@@ -22,7 +22,7 @@ async fn remove(user: &Client, contact: &Client) {
 }
 
 #[tokio::test]
-async fn watching_again_with_the_version_known_brings_nothing() {
+async fn watching_again_with_the_current_version_sends_nothing() {
     let (alice, _, mut socket) = pair("none").await;
     socket.watch(json!([alice.id])).await;
     let known = socket.version(&alice.id);
@@ -36,7 +36,7 @@ async fn watching_again_with_the_version_known_brings_nothing() {
 }
 
 #[tokio::test]
-async fn one_who_may_not_be_seen_any_more_comes_at_0_where_more_was_known() {
+async fn a_user_no_longer_visible_is_sent_at_version_0_if_a_higher_one_was_known() {
     let (alice, bob, mut socket) = pair("none").await;
     socket.watch(json!([alice.id])).await;
     let known = socket.version(&alice.id);
@@ -73,7 +73,7 @@ async fn an_empty_watch_has_an_empty_snapshot() {
 }
 
 #[tokio::test]
-async fn nothing_of_contacts_comes_to_one_that_watches_none() {
+async fn a_connection_with_watch_none_receives_no_contact_updates() {
     let (alice, bob, mut socket) = pair("none").await;
     let [carol] = server().people(["carol"]);
     befriend(&carol, &bob).await;
@@ -89,7 +89,7 @@ async fn nothing_of_contacts_comes_to_one_that_watches_none() {
 }
 
 #[tokio::test]
-async fn a_contact_that_is_watched_explicitly_stays_watched_without_being_one() {
+async fn an_explicitly_watched_contact_stays_watched_after_its_removal() {
     let (alice, bob, mut socket) = pair("contacts").await;
     socket.watch(json!([alice.id])).await;
     remove(&bob, &alice).await;
@@ -101,7 +101,7 @@ async fn a_contact_that_is_watched_explicitly_stays_watched_without_being_one() 
 }
 
 #[tokio::test]
-async fn every_contact_removed_at_once_is_named_as_unwatched_once() {
+async fn each_contact_of_a_bulk_removal_is_reported_as_unwatched_once() {
     let [bob] = server().people(["bob"]);
     let friends = server().people(["fay", "fin", "fox"]);
     for friend in &friends {
@@ -157,7 +157,7 @@ async fn an_unwatched_contact_is_watched_again_at_its_next_watch() {
 }
 
 #[tokio::test]
-async fn a_new_connection_knows_nothing_of_what_another_one_unwatched() {
+async fn a_new_connection_does_not_inherit_the_unwatches_of_another() {
     let (alice, bob, mut socket) = pair("contacts").await;
     socket.must(json!({"type": "unwatch", "users": [alice.id]})).await;
     let mut other = bob.connect("session=false").await;
@@ -168,7 +168,7 @@ async fn a_new_connection_knows_nothing_of_what_another_one_unwatched() {
 }
 
 #[tokio::test]
-async fn all_connections_of_a_user_are_told_alike() {
+async fn all_connections_of_a_user_get_the_same_notifications() {
     let (alice, bob, mut first) = pair("contacts").await;
     let mut second = bob.connect("session=false").await;
     let mut third = bob.connect("device=bot").await;
@@ -181,7 +181,7 @@ async fn all_connections_of_a_user_are_told_alike() {
 }
 
 #[tokio::test]
-async fn who_watches_oneself_sees_what_all_see() {
+async fn a_user_watching_themselves_sees_their_public_presence() {
     let [alice] = server().people(["alice"]);
     let mut socket = alice.connect("watch=none&device=web").await;
     socket.watch(json!([alice.id])).await;
@@ -195,7 +195,7 @@ async fn who_watches_oneself_sees_what_all_see() {
 }
 
 #[tokio::test]
-async fn a_service_is_told_of_every_user_it_watches() {
+async fn a_service_is_notified_of_every_user_it_watches() {
     let [alice] = server().people(["alice"]);
     let service = server().service();
     let mut socket = service.connect("session=false&watch=none").await;
@@ -221,7 +221,7 @@ async fn a_reader_that_pauses_gets_the_latest_state_and_nothing_older() {
 }
 
 #[tokio::test]
-async fn what_is_undone_at_once_leaves_the_last_word_with_every_watcher() {
+async fn a_watcher_converges_on_the_final_state_after_rapidly_reverted_changes() {
     let (alice, bob, mut socket) = pair("contacts").await;
     for _ in 0..10 {
         alice.set_status(json!({"status": "dnd"})).await;

@@ -44,7 +44,7 @@ async fn the_welcome_comes_first_with_all_its_fields() {
 }
 
 #[tokio::test]
-async fn an_observer_has_no_session_and_shows_nobody() {
+async fn an_observer_has_no_session_and_its_user_stays_offline() {
     let [alice] = server().people(["alice"]);
     let mut socket = alice.connect("session=false&watch=none").await;
     assert_eq!((&socket.welcome["session"], &socket.welcome["resume"]), (&Value::Null, &Value::Null));
@@ -73,7 +73,7 @@ async fn the_snapshot_of_contacts_follows_the_welcome() {
 }
 
 #[tokio::test]
-async fn a_watch_is_answered_by_its_snapshot_and_followed_by_changes() {
+async fn a_watch_returns_a_snapshot_followed_by_changes() {
     let (alice, _, mut socket) = pair().await;
     let snapshot = socket.ask(json!({"type": "watch", "users": [alice.id, "nobody-at-all"]})).await;
     assert_eq!(snapshot["type"], "snapshot");
@@ -88,7 +88,7 @@ async fn a_watch_is_answered_by_its_snapshot_and_followed_by_changes() {
 }
 
 #[tokio::test]
-async fn known_versions_bring_only_what_is_newer() {
+async fn a_watch_with_known_versions_returns_only_newer_presences() {
     let (alice, bob, mut socket) = pair().await;
     let [carol, stranger] = server().people(["carol", "stranger"]);
     befriend(&carol, &bob).await;
@@ -107,7 +107,7 @@ async fn known_versions_bring_only_what_is_newer() {
 }
 
 #[tokio::test]
-async fn oneself_may_be_watched() {
+async fn a_user_may_watch_themselves() {
     let [alice] = server().people(["alice"]);
     let mut socket = alice.connect("watch=none&device=web").await;
     let snapshot = socket.watch(json!([alice.id])).await;
@@ -138,7 +138,7 @@ async fn nothing_comes_after_the_ok_of_an_unwatch() {
 }
 
 #[tokio::test]
-async fn every_frame_with_an_id_gets_exactly_one_answer_with_it() {
+async fn every_frame_with_an_id_gets_exactly_one_response_with_that_id() {
     let (alice, _, mut socket) = pair().await;
     let frames = [
         (json!({"type": "ping", "id": 11}), "pong"),
@@ -168,7 +168,7 @@ async fn every_frame_with_an_id_gets_exactly_one_answer_with_it() {
 }
 
 #[tokio::test]
-async fn a_refused_frame_changes_nothing() {
+async fn a_rejected_frame_changes_nothing() {
     let (alice, bob, mut socket) = pair().await;
     for (frame, code) in [
         (json!({"type": "status", "status": "dnd", "text": "t".repeat(513)}), "invalid_request"),
@@ -238,7 +238,7 @@ async fn a_fresh_token_replaces_the_old_one_of_the_same_user_only() {
 }
 
 #[tokio::test]
-async fn nine_bad_frames_are_answered_and_the_tenth_in_a_row_closes() {
+async fn nine_bad_frames_get_errors_and_the_tenth_in_a_row_closes_the_connection() {
     let [alice] = server().people(["alice"]);
     let bad = [
         Message::text("{"),
@@ -286,7 +286,7 @@ async fn a_frame_over_128_kib_closes_with_1009() {
 }
 
 #[tokio::test]
-async fn a_request_without_upgrade_or_with_a_bad_query_is_refused() {
+async fn a_request_without_upgrade_or_with_a_bad_query_is_rejected() {
     let [alice] = server().people(["alice"]);
     let head = format!("GET /v1/connect HTTP/1.1\nAuthorization: Bearer {}", alice.token);
     exchange(&server().address(), &head, b"").await.problem(400, "invalid_request");

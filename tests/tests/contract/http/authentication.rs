@@ -15,7 +15,7 @@ async fn accepts(stage: &Stage, token: String) -> bool {
 }
 
 #[tokio::test]
-async fn forged_tokens_are_refused() {
+async fn forged_tokens_are_rejected() {
     let secret = server().secret();
     assert!(accepts(server(), Claims::of("alice").sign(secret)).await);
     assert!(accepts(server(), Claims::of("alice").kid(None).sign(secret)).await, "the only key is the default");
@@ -45,7 +45,7 @@ async fn forged_tokens_are_refused() {
 }
 
 #[tokio::test]
-async fn times_are_honoured_with_ten_seconds_of_leeway() {
+async fn time_claims_are_checked_with_ten_seconds_of_leeway() {
     let secret = server().secret();
     let now = now_s();
     let is_accepted = accepts(server(), Claims::of("alice").with("exp", now - 5).sign(secret)).await;
@@ -87,7 +87,7 @@ async fn the_claim_app_is_reserved() {
 }
 
 #[tokio::test]
-async fn scopes_are_words_of_which_unknown_ones_are_ignored() {
+async fn scopes_are_space_separated_and_unknown_ones_are_ignored() {
     let secret = server().secret();
     let reads = async |scope: Option<&str>, path: &str| {
         let claims = Claims::of("alice");

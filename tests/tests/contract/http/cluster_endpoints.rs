@@ -11,7 +11,7 @@ fn fields(value: &Value) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn every_node_answers_for_the_whole_cluster() {
+async fn every_node_reports_on_the_whole_cluster() {
     let admin = server().admin();
     for _ in 0..super::NODES {
         let status = admin.get("/v1/cluster/status").await.must(200);
@@ -41,7 +41,7 @@ async fn the_status_has_exactly_the_listed_fields() {
 }
 
 #[tokio::test]
-async fn every_node_shows_the_last_minutes_of_all_in_points_five_seconds_apart() {
+async fn every_node_shows_recent_metrics_of_all_nodes_at_five_second_intervals() {
     let admin = server().admin();
     let point = "at changes commit_p50_ms commit_p99_ms connections cpu_percent deliveries errors online \
         request_p99_ms requests rss_bytes sessions";
@@ -83,7 +83,7 @@ async fn every_node_lists_the_events_newest_first() {
 }
 
 #[tokio::test]
-async fn every_node_locates_a_user_alike() {
+async fn every_node_reports_the_same_location_for_a_user() {
     let (admin, [alice]) = (server().admin(), server().people(["alice"]));
     let path = format!("/v1/cluster/locate/{}", alice.id);
     let first = admin.get(&path).await.must(200);
@@ -143,7 +143,7 @@ async fn a_user_is_located_by_a_valid_id_whether_or_not_it_was_ever_seen() {
 }
 
 #[tokio::test]
-async fn the_status_counts_what_the_cluster_is() {
+async fn the_status_counts_match_the_state_of_the_cluster() {
     let [alice] = server().people(["alice"]);
     let _socket = alice.connect("watch=none").await;
     let admin = server().admin();
@@ -170,7 +170,7 @@ async fn the_status_counts_what_the_cluster_is() {
 }
 
 #[tokio::test]
-async fn readiness_and_health_have_no_other_method_and_take_no_token_amiss() {
+async fn readiness_and_health_reject_other_methods_and_ignore_an_invalid_token() {
     for path in ["/healthz", "/readyz"] {
         let reply = exchange(&server().address(), &format!("POST {path} HTTP/1.1\nContent-Length: 0"), b"").await;
         assert_eq!(reply.status, 405, "{path}");

@@ -23,7 +23,7 @@ pub(crate) async fn raw(user: Option<&Client>, line: &str, headers: &[&str], bod
 pub(crate) const JSON: &str = "Content-Type: application/json";
 
 #[tokio::test]
-async fn an_unknown_route_is_not_found_before_any_token_is_looked_at() {
+async fn an_unknown_route_is_404_before_the_token_is_checked() {
     let [alice] = server().people(["alice"]);
     for path in [
         "/v1",
@@ -42,7 +42,7 @@ async fn an_unknown_route_is_not_found_before_any_token_is_looked_at() {
 }
 
 #[tokio::test]
-async fn a_wrong_method_is_told_the_right_ones_before_any_token_is_looked_at() {
+async fn a_wrong_method_gets_the_allowed_methods_before_the_token_is_checked() {
     for (line, allowed) in [
         ("POST /v1/users/alice/presence", vec!["GET"]),
         ("PATCH /v1/users/alice/status", vec!["GET", "PUT", "DELETE"]),
@@ -80,7 +80,7 @@ async fn the_token_is_checked_before_scope_body_and_fields() {
 }
 
 #[tokio::test]
-async fn a_good_token_in_a_query_is_none() {
+async fn a_valid_token_in_the_query_does_not_authenticate() {
     let [alice] = server().people(["alice"]);
     for path in ["/v1/users/me/presence", "/v1/events"] {
         for name in ["token", "access_token"] {
@@ -120,7 +120,7 @@ async fn type_and_size_are_checked_before_syntax() {
 }
 
 #[tokio::test]
-async fn the_query_is_looked_at_after_token_scope_type_and_size() {
+async fn the_query_is_checked_after_token_scope_type_and_size() {
     let [alice] = server().people(["alice"]);
     let (own, others) = ("PUT /v1/users/me/status?surprise=1", "PUT /v1/users/bob/status?surprise=1");
     let large = "x".repeat(256 * 1_024 + 1);
@@ -132,7 +132,7 @@ async fn the_query_is_looked_at_after_token_scope_type_and_size() {
 }
 
 #[tokio::test]
-async fn a_body_that_is_announced_too_large_is_too_large_whether_it_comes_or_not() {
+async fn an_oversized_content_length_is_rejected_whether_or_not_the_body_is_sent() {
     let [alice] = server().people(["alice"]);
     for length in [256 * 1_024 + 1, 300_000, 100_000_000] {
         let head = format!(
@@ -144,7 +144,7 @@ async fn a_body_that_is_announced_too_large_is_too_large_whether_it_comes_or_not
 }
 
 #[tokio::test]
-async fn a_chunked_body_has_the_same_bound() {
+async fn a_chunked_body_has_the_same_size_limit() {
     let [alice] = server().people(["alice"]);
     let mut body = String::new();
     for _ in 0..300 {
@@ -252,7 +252,7 @@ async fn unknown_and_repeated_query_parameters_are_invalid() {
 }
 
 #[tokio::test]
-async fn every_answer_is_marked_and_never_stored() {
+async fn every_response_has_a_request_id_and_cache_control_no_store() {
     let [alice] = server().people(["alice"]);
     let replies = [
         alice.get("/v1/users/me/presence").await,
@@ -291,7 +291,7 @@ async fn get_implies_head() {
 }
 
 #[tokio::test]
-async fn preflights_are_answered_for_allowed_origins_only() {
+async fn preflights_succeed_for_allowed_origins_only() {
     let ask = async |origin: &str| {
         let origin = format!("Origin: {origin}");
         let method = "Access-Control-Request-Method: PUT";
@@ -321,7 +321,7 @@ async fn preflights_are_answered_for_allowed_origins_only() {
 }
 
 #[tokio::test]
-async fn the_state_is_looked_at_last() {
+async fn stored_state_is_checked_after_request_validation() {
     let [alice] = server().people(["alice"]);
     let path = "/v1/users/me/sessions/never-was";
     let detail = alice.put(path, json!({"activity": "?"})).await.problem(400, "invalid_request");
@@ -333,7 +333,7 @@ async fn the_state_is_looked_at_last() {
 }
 
 #[tokio::test]
-async fn an_error_names_no_more_than_the_request_did() {
+async fn an_error_names_the_invalid_field_and_does_not_echo_the_token() {
     let [alice] = server().people(["alice"]);
     let detail =
         alice.put("/v1/users/me/status", json!({"status": "dnd", "text": 7})).await.problem(400, "invalid_request");

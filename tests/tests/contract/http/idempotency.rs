@@ -47,7 +47,7 @@ async fn a_repeated_write_has_no_effect_after_another_one() {
 }
 
 #[tokio::test]
-async fn another_request_under_the_key_is_a_conflict() {
+async fn a_different_request_with_the_same_key_is_a_conflict() {
     let [alice] = server().people(["alice"]);
     let set = json!({"status": "dnd"});
     let _ = keyed(&alice, "k", "PUT", STATUS, Some(set.clone())).await.must(200);
@@ -102,7 +102,7 @@ async fn repeated_contacts_keep_the_first_total() {
 }
 
 #[tokio::test]
-async fn a_key_belongs_to_the_user_whoever_sends_it() {
+async fn a_key_is_scoped_to_the_user_regardless_of_the_caller() {
     let [alice, bob] = server().people(["alice", "bob"]);
     let service = server().service();
     let body = Some(json!({"device": "web"}));
@@ -133,7 +133,7 @@ async fn the_latest_sixteen_keys_are_remembered() {
 }
 
 #[tokio::test]
-async fn a_bad_key_is_refused() {
+async fn an_invalid_key_is_rejected() {
     let [alice] = server().people(["alice"]);
     let long = "k".repeat(65);
     for key in ["", long.as_str(), "with space", "tab\there"] {

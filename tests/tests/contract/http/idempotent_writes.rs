@@ -30,7 +30,7 @@ async fn puts_and_deletes_repeated_without_a_key_change_nothing_more() {
 }
 
 #[tokio::test]
-async fn deleting_what_is_not_there_is_204() {
+async fn deleting_a_missing_resource_returns_204() {
     let [alice] = server().people(["alice"]);
     for path in ["sessions/never-was", "contacts/nobody", "blocks/nobody", "profile"] {
         let reply = alice.delete(&format!("/v1/users/me/{path}")).await;
@@ -40,7 +40,7 @@ async fn deleting_what_is_not_there_is_204() {
 }
 
 #[tokio::test]
-async fn a_removal_under_a_key_is_not_done_again() {
+async fn a_removal_retried_with_its_key_is_not_applied_again() {
     for list in ["contacts", "blocks"] {
         let [alice] = server().people(["alice"]);
         let path = format!("/v1/users/me/{list}/bob");
@@ -55,7 +55,7 @@ async fn a_removal_under_a_key_is_not_done_again() {
 }
 
 #[tokio::test]
-async fn clearing_a_status_under_a_key_is_not_done_again() {
+async fn clearing_a_status_retried_with_its_key_is_not_applied_again() {
     let [alice] = server().people(["alice"]);
     let path = "/v1/users/me/status";
     alice.set_status(json!({"status": "dnd"})).await;
@@ -69,7 +69,7 @@ async fn clearing_a_status_under_a_key_is_not_done_again() {
 }
 
 #[tokio::test]
-async fn a_profile_and_a_privacy_setting_under_a_key_keep_their_first_answer() {
+async fn profile_and_privacy_writes_retried_with_a_key_return_their_first_response() {
     let [alice] = server().people(["alice"]);
     for (path, first, later) in [
         ("/v1/users/me/profile", json!({"name": "One"}), json!({"name": "Two"})),
@@ -86,7 +86,7 @@ async fn a_profile_and_a_privacy_setting_under_a_key_keep_their_first_answer() {
 }
 
 #[tokio::test]
-async fn a_heartbeat_under_a_key_keeps_its_activity_to_itself() {
+async fn a_heartbeat_retried_with_its_key_does_not_set_its_activity_again() {
     let [alice] = server().people(["alice"]);
     let path = format!("/v1/users/me/sessions/{}", alice.open("web", "active").await);
     let key = [("idempotency-key", "beat-1")];
@@ -98,7 +98,7 @@ async fn a_heartbeat_under_a_key_keeps_its_activity_to_itself() {
 }
 
 #[tokio::test]
-async fn a_heartbeat_of_an_ended_session_keeps_its_404_under_a_key() {
+async fn a_heartbeat_of_an_ended_session_retried_with_its_key_stays_404() {
     let [alice] = server().people(["alice"]);
     let session = alice.open("web", "active").await;
     let path = format!("/v1/users/me/sessions/{session}");
@@ -127,7 +127,7 @@ async fn the_deletion_of_a_user_takes_a_key_too() {
 }
 
 #[tokio::test]
-async fn a_key_on_a_read_or_a_query_is_of_no_consequence() {
+async fn a_key_on_a_read_or_a_query_is_ignored() {
     let [alice] = server().people(["alice"]);
     let key = [("idempotency-key", "read-1")];
     let _ = alice.send("GET", "/v1/users/me/presence", &key, None).await.must(200);

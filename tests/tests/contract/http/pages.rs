@@ -35,7 +35,7 @@ async fn a_limit_is_a_whole_number_from_1_to_1000_on_every_list() {
 }
 
 #[tokio::test]
-async fn a_cursor_that_nobody_gave_out_is_malformed_on_every_list() {
+async fn a_cursor_that_was_never_issued_is_malformed_on_every_list() {
     let [alice] = server().people(["alice"]);
     for list in LISTS {
         for bad in ["%00", "no-cursor-of-ours", "a%20b", "%FF", "~", "AAAAAAAAAAAAAAAAAAAAAAAAAAAA!"] {
@@ -65,7 +65,7 @@ async fn a_cursor_of_another_list_is_malformed() {
 }
 
 #[tokio::test]
-async fn a_limit_and_a_cursor_are_given_once() {
+async fn a_repeated_limit_or_cursor_parameter_is_rejected() {
     let [alice] = server().people(["alice"]);
     for list in LISTS {
         for repeated in ["limit=1&limit=1", "cursor=a&cursor=a"] {
@@ -75,7 +75,7 @@ async fn a_limit_and_a_cursor_are_given_once() {
 }
 
 #[tokio::test]
-async fn pages_of_ids_have_each_once_while_others_come_and_go() {
+async fn pages_list_each_id_once_despite_concurrent_additions_and_removals() {
     for list in ["contacts", "blocks"] {
         let [alice] = server().people(["alice"]);
         let _ = alice.post(&path(list), json!({"add": ["b", "d", "f", "h", "j", "l"]})).await.must(200);
@@ -150,7 +150,7 @@ async fn a_window_of_history_comes_in_pages_too() {
 }
 
 #[tokio::test]
-async fn duplicates_in_a_list_count_once_even_against_its_bound() {
+async fn duplicates_in_a_list_count_once_even_against_its_limit() {
     let [alice] = server().people(["alice"]);
     let twice: Vec<String> = (0..1_000).chain(0..1_000).map(|n| format!("dup-{n}")).collect();
     let total = alice.post(&path("contacts"), json!({"add": twice})).await.must(200);

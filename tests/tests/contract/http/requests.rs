@@ -32,7 +32,7 @@ const ROUTES: [(&str, &[&str]); 20] = [
 ];
 
 #[tokio::test]
-async fn every_route_refuses_every_other_method_and_names_exactly_its_own() {
+async fn every_route_rejects_other_methods_and_lists_exactly_its_own() {
     for (path, methods) in ROUTES {
         for method in ["GET", "PUT", "POST", "DELETE", "PATCH"] {
             if methods.contains(&method) {
@@ -53,7 +53,7 @@ async fn every_route_refuses_every_other_method_and_names_exactly_its_own() {
 }
 
 #[tokio::test]
-async fn an_unknown_query_parameter_is_refused_on_every_route() {
+async fn an_unknown_query_parameter_is_rejected_on_every_route() {
     let admin = server().admin();
     for (path, methods) in ROUTES {
         for method in methods {
@@ -98,7 +98,7 @@ async fn a_get_of_every_route_implies_a_head() {
 }
 
 #[tokio::test]
-async fn unknown_and_repeated_fields_are_refused_in_every_body() {
+async fn unknown_and_repeated_fields_are_rejected_in_every_body() {
     let [alice] = server().people(["alice"]);
     let session = format!("/v1/users/me/sessions/{}", alice.open("web", "active").await);
     for (method, path, field, value) in [
@@ -178,7 +178,7 @@ async fn an_absent_or_null_field_takes_its_default() {
 }
 
 #[tokio::test]
-async fn reserved_paths_answer_404_to_every_method_with_and_without_a_token() {
+async fn reserved_paths_return_404_for_every_method_with_and_without_a_token() {
     let admin = server().admin();
     for path in ["/v1/apps", "/v1/apps/main"] {
         for method in ["GET", "PUT", "POST", "DELETE", "PATCH"] {
@@ -189,7 +189,7 @@ async fn reserved_paths_answer_404_to_every_method_with_and_without_a_token() {
 }
 
 #[tokio::test]
-async fn a_user_of_every_allowed_character_lives_a_whole_life() {
+async fn a_user_id_with_every_allowed_character_works_end_to_end() {
     let [bob] = server().people(["bob"]);
     let id = format!("Z.y_x~w:v@u+t|s=-{}", bob.id);
     let odd = server().client(&id, "user");
@@ -210,7 +210,7 @@ async fn a_user_of_every_allowed_character_lives_a_whole_life() {
 }
 
 #[tokio::test]
-async fn a_plus_in_a_query_is_a_space_and_in_a_path_itself() {
+async fn a_plus_is_a_space_in_a_query_and_literal_in_a_path() {
     let [bob] = server().people(["bob"]);
     let detail = bob.get("/v1/events?users=a+b").await.problem(400, "invalid_request");
     assert!(detail.starts_with("users: ") && detail.contains("%2B"), "{detail}");
@@ -222,7 +222,7 @@ async fn a_plus_in_a_query_is_a_space_and_in_a_path_itself() {
 }
 
 #[tokio::test]
-async fn ids_are_told_apart_byte_by_byte() {
+async fn ids_are_compared_byte_by_byte() {
     let [alice, bob] = server().people(["alice", "bob"]);
     let upper = server().client(&alice.id.to_uppercase(), "user");
     upper.adds(&bob).await;
@@ -252,7 +252,7 @@ async fn me_stands_for_the_tokens_user_in_a_path_and_nowhere_else() {
 }
 
 #[tokio::test]
-async fn a_new_session_is_where_its_location_says() {
+async fn the_location_header_points_to_the_new_session() {
     let [alice] = server().people(["alice"]);
     let odd = server().client("auth0|5f7c=", "user");
     let paths = [
@@ -272,7 +272,7 @@ async fn a_new_session_is_where_its_location_says() {
 }
 
 #[tokio::test]
-async fn a_body_is_json_by_its_type_and_nothing_else() {
+async fn a_body_must_have_the_json_content_type_and_no_content_encoding() {
     let [alice] = server().people(["alice"]);
     let body = r#"{"status":"dnd"}"#;
     let line = "PUT /v1/users/me/status";
@@ -298,7 +298,7 @@ async fn a_body_is_json_by_its_type_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn a_page_of_an_allowed_origin_may_read_refusals_too() {
+async fn an_allowed_origin_may_read_error_responses_too() {
     let [alice] = server().people(["alice"]);
     let origin = "Origin: https://app.example";
     for (user, line, status) in [
@@ -332,7 +332,7 @@ async fn a_preflight_needs_no_token_on_any_route() {
 }
 
 #[tokio::test]
-async fn a_request_id_of_the_client_is_in_every_problem() {
+async fn the_clients_request_id_is_in_every_problem_response() {
     let [alice] = server().people(["alice"]);
     for (user, line, status) in [
         (None, "GET /v1/users/alice/presence", 401),

@@ -12,7 +12,7 @@ fn meta_of(bytes: usize) -> Value {
 }
 
 #[tokio::test]
-async fn a_status_frame_has_the_bounds_of_a_put() {
+async fn a_status_frame_has_the_same_limits_as_a_put() {
     let [alice] = server().people(["alice"]);
     let mut socket = alice.connect("watch=none").await;
     for (field, fits, too_much) in [
@@ -71,7 +71,7 @@ async fn the_name_of_a_profile_is_counted_in_bytes() {
 }
 
 #[tokio::test]
-async fn an_empty_text_is_none_over_a_socket_too() {
+async fn an_empty_text_means_no_text_over_a_socket_too() {
     let [alice] = server().people(["alice"]);
     let mut socket = alice.connect("watch=none").await;
     for none in [json!(""), Value::Null] {
@@ -83,7 +83,7 @@ async fn an_empty_text_is_none_over_a_socket_too() {
 }
 
 #[tokio::test]
-async fn a_text_has_no_control_character_and_may_have_any_other() {
+async fn a_text_may_contain_any_character_except_control_characters() {
     let [alice] = server().people(["alice"]);
     for control in ['\u{0}', '\u{1}', '\t', '\n', '\r', '\u{1f}', '\u{7f}', '\u{85}', '\u{9f}'] {
         let body = json!({"status": "dnd", "text": format!("a{control}b")});

@@ -31,7 +31,7 @@ fn users(range: std::ops::Range<usize>) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn adding_and_removing_one_is_idempotent() {
+async fn adding_and_removing_a_contact_is_idempotent() {
     for list in LISTS {
         let [alice] = server().people(["alice"]);
         let one = format!("{}/bob", path(list));
@@ -65,7 +65,7 @@ async fn lists_come_in_byte_order_and_in_pages() {
 }
 
 #[tokio::test]
-async fn a_page_has_a_hundred_unless_asked_and_a_thousand_at_most() {
+async fn the_page_size_defaults_to_100_and_is_at_most_1000() {
     let [alice] = server().people(["alice"]);
     let _ = alice.post(&path("contacts"), json!({"add": users(0..1_000)})).await.must(200);
     let _ = alice.post(&path("contacts"), json!({"add": users(1_000..1_050)})).await.must(200);
@@ -124,7 +124,7 @@ async fn a_bad_bulk_change_changes_nothing() {
 }
 
 #[tokio::test]
-async fn the_capacity_refuses_a_whole_bulk_change() {
+async fn a_bulk_change_over_the_capacity_is_rejected_as_a_whole() {
     for list in LISTS {
         let [alice] = server().people(["alice"]);
         for thousand in 0..4 {
@@ -144,7 +144,7 @@ async fn the_capacity_refuses_a_whole_bulk_change() {
 }
 
 #[tokio::test]
-async fn a_new_contact_is_watched_and_may_see() {
+async fn a_new_contact_is_watched_and_may_see_the_user() {
     let [alice, bob] = server().people(["alice", "bob"]);
     alice.open("web", "active").await;
     bob.open("web", "idle").await;
@@ -161,7 +161,7 @@ async fn a_new_contact_is_watched_and_may_see() {
 }
 
 #[tokio::test]
-async fn a_contact_added_while_connected_comes_by_itself() {
+async fn a_contact_added_while_connected_is_sent_automatically() {
     let [alice, bob] = server().people(["alice", "bob"]);
     alice.open("web", "active").await;
     alice.adds(&bob).await;
@@ -197,7 +197,7 @@ async fn a_removed_contact_sees_the_never_seen_user_at_once() {
 }
 
 #[tokio::test]
-async fn a_block_ends_sight_both_ways_and_lifting_it_restores_both() {
+async fn a_block_ends_visibility_both_ways_and_lifting_it_restores_both() {
     let [alice, bob] = server().people(["alice", "bob"]);
     befriend(&alice, &bob).await;
     alice.open("web", "active").await;

@@ -202,7 +202,7 @@ async fn no_change_reaches_watchers_after_the_watched_user_has_left() {
 }
 
 #[tokio::test]
-async fn a_viewer_who_leaves_loses_sight() {
+async fn a_viewer_who_leaves_the_group_loses_visibility() {
     let (alice, bob, group) = colleagues().await;
     let mut watchers = Watchers::new(&bob, &alice).await;
     for _ in 0..5 {

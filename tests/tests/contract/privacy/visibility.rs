@@ -32,7 +32,7 @@ async fn unseen(bob: &Client) -> Vec<Client> {
 }
 
 #[tokio::test]
-async fn unknown_blocked_and_not_a_contact_are_the_same_bytes() {
+async fn unknown_blocked_and_non_contact_users_return_identical_bytes() {
     let [bob] = server().people(["bob"]);
     let unseen = unseen(&bob).await;
     for read in ["presence", "profile"] {
@@ -58,7 +58,7 @@ async fn unknown_blocked_and_not_a_contact_are_the_same_bytes() {
 }
 
 #[tokio::test]
-async fn a_query_and_a_watch_tell_no_more() {
+async fn a_query_and_a_watch_reveal_nothing_about_hidden_users() {
     let [bob] = server().people(["bob"]);
     let unseen = unseen(&bob).await;
     let ids: Vec<&str> = unseen.iter().map(|u| u.id.as_str()).collect();
@@ -112,7 +112,7 @@ async fn the_user_a_friend_and_a_service_get_the_same_bytes() {
 }
 
 #[tokio::test]
-async fn adding_somebody_lets_them_see_and_not_the_other_way_round() {
+async fn adding_a_contact_grants_visibility_to_that_contact_and_not_the_reverse() {
     let [alice, bob] = server().people(["alice", "bob"]);
     alice.open("web", "active").await;
     bob.open("web", "active").await;
@@ -124,7 +124,7 @@ async fn adding_somebody_lets_them_see_and_not_the_other_way_round() {
 }
 
 #[tokio::test]
-async fn a_service_sees_every_user_blocks_or_not() {
+async fn a_service_sees_every_user_regardless_of_blocks() {
     let [alice] = server().people(["alice"]);
     let service = server().service();
     alice.open("web", "active").await;

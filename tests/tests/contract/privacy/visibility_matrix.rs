@@ -105,21 +105,21 @@ async fn walk(stage: &Stage, everyone: bool, live: bool) {
 }
 
 #[tokio::test]
-async fn who_sees_a_live_user_with_visibility_contacts_and_watchers_are_corrected_at_once() {
+async fn visibility_contacts_applies_to_a_live_user_and_updates_watchers_at_once() {
     walk(usual(), false, true).await;
 }
 
 #[tokio::test]
-async fn who_sees_an_offline_user_with_visibility_contacts_and_watchers_are_corrected_at_once() {
+async fn visibility_contacts_applies_to_an_offline_user_and_updates_watchers_at_once() {
     walk(usual(), false, false).await;
 }
 
 #[tokio::test]
-async fn who_sees_a_live_user_with_visibility_everyone_and_watchers_are_corrected_at_once() {
+async fn visibility_everyone_applies_to_a_live_user_and_updates_watchers_at_once() {
     walk(open(), true, true).await;
 }
 
 #[tokio::test]
-async fn who_sees_an_offline_user_with_visibility_everyone_and_watchers_are_corrected_at_once() {
+async fn visibility_everyone_applies_to_an_offline_user_and_updates_watchers_at_once() {
     walk(open(), true, false).await;
 }

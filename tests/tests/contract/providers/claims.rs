@@ -74,7 +74,7 @@ async fn headers_that_carry_or_name_a_key_are_ignored() {
 }
 
 #[tokio::test]
-async fn claims_have_the_configured_names_and_the_prefixed_id_counts_everywhere() {
+async fn configured_claim_names_are_used_and_the_prefixed_id_applies_everywhere() {
     let erin = holder(key().sign(mapped("erin")));
     assert_eq!(user_of(&erin).await, "mapped-erin");
     assert_eq!(erin.connect("watch=none").await.welcome["user"], "mapped-erin");
@@ -91,7 +91,7 @@ async fn claims_have_the_configured_names_and_the_prefixed_id_counts_everywhere(
 }
 
 #[tokio::test]
-async fn scopes_above_the_providers_are_dropped_and_the_rest_is_a_users() {
+async fn scopes_that_the_provider_may_not_grant_are_dropped_and_the_default_is_user() {
     let roles = |roles: Value| mapped("frank").with("access", json!({"roles": roles}));
     for (claims, is_service) in [
         (claims("main", "frank").with("scope", "openid service admin"), false),

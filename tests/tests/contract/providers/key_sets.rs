@@ -18,7 +18,7 @@ fn node_for(tenant: &str, log_format: &str) -> Server {
 }
 
 #[tokio::test]
-async fn a_new_key_works_at_once_and_one_that_left_ends_its_connections() {
+async fn a_new_key_works_at_once_and_a_removed_key_closes_its_connections() {
     let (old, new) = (key(), Signer::ed(3));
     let client = |signer: &Signer, user| holder(signer.sign(claims("rotating", user)));
     let (alice, bob) = (client(&old, "alice"), client(&old, "bob"));
@@ -58,7 +58,7 @@ async fn a_provider_that_never_responds_gets_503_while_others_are_served() {
 }
 
 #[tokio::test]
-async fn keys_from_a_doubtful_response_are_not_used_and_a_warning_says_why() {
+async fn keys_from_an_invalid_response_are_not_used_and_a_warning_gives_the_reason() {
     for (tenant, why) in [
         ("oversized", "is larger than"),
         ("redirecting", "redirects are not followed"),
@@ -107,7 +107,7 @@ async fn a_new_key_in_standard_base64_works_under_the_same_kid() {
 }
 
 #[tokio::test]
-async fn one_empty_set_is_neither_used_nor_stored() {
+async fn a_single_empty_key_set_is_neither_used_nor_stored() {
     mock::publish("emptied", &[&key()]);
     let mut node = node_for("emptied", "text");
     let client =

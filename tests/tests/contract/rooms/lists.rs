@@ -115,7 +115,7 @@ async fn invisible_members_are_read_only_on_request() {
 }
 
 #[tokio::test]
-async fn rooms_are_listed_by_size_and_asked_for_by_name() {
+async fn rooms_are_listed_by_size_and_queried_by_name() {
     let (large, _many) = room_with(4).await;
     let (small, _one) = room_with(1).await;
     let service = server().service();
@@ -134,7 +134,7 @@ async fn rooms_are_listed_by_size_and_asked_for_by_name() {
 }
 
 #[tokio::test]
-async fn rooms_are_read_by_services_alone_and_by_their_names() {
+async fn reading_rooms_requires_the_service_scope_and_valid_parameters() {
     let [alice] = server().people(["alice"]);
     for path in ["/v1/rooms", "/v1/rooms/lobby"] {
         alice.get(path).await.problem(403, "forbidden");

@@ -24,7 +24,7 @@ pub(super) async fn joined(person: &Client, room: &str, entry: Value) -> Socket 
 }
 
 #[tokio::test]
-async fn whoever_joins_sees_who_is_there_and_is_seen_by_them() {
+async fn a_joining_member_and_the_existing_members_see_each_other() {
     let [alice, bob] = members(server(), ["alice", "bob"]);
     let room = room_of(&alice);
     let mut first = alice.connect("watch=none&device=web").await;
@@ -68,7 +68,7 @@ async fn a_token_names_the_rooms_that_its_user_may_join() {
 }
 
 #[tokio::test]
-async fn a_new_token_that_lacks_a_room_ends_the_stay_at_once() {
+async fn a_new_token_that_lacks_a_room_removes_the_member_at_once() {
     let [alice, bob] = members(server(), ["alice", "bob"]);
     let (room, kept) = (room_of(&alice), room_of(&bob));
     let mut socket = joined(&alice, &room, json!({})).await;
@@ -84,7 +84,7 @@ async fn a_new_token_that_lacks_a_room_ends_the_stay_at_once() {
 }
 
 #[tokio::test]
-async fn a_state_is_replaced_as_a_whole_and_is_the_members_own() {
+async fn member_state_is_replaced_as_a_whole_and_belongs_to_the_member() {
     let [alice, bob] = members(server(), ["alice", "bob"]);
     let room = room_of(&alice);
     let mut first = joined(&alice, &room, json!({"state": {"a": 1}})).await;
@@ -103,7 +103,7 @@ async fn a_state_is_replaced_as_a_whole_and_is_the_members_own() {
 }
 
 #[tokio::test]
-async fn nothing_of_a_room_follows_a_leave_and_whoever_returns_is_a_new_member() {
+async fn no_room_frame_follows_a_leave_and_joining_again_creates_a_new_member() {
     let [alice, bob] = members(server(), ["alice", "bob"]);
     let room = room_of(&alice);
     let mut first = joined(&alice, &room, json!({})).await;
@@ -118,7 +118,7 @@ async fn nothing_of_a_room_follows_a_leave_and_whoever_returns_is_a_new_member()
 }
 
 #[tokio::test]
-async fn whoever_is_only_counted_is_in_the_total_alone() {
+async fn a_counted_member_appears_only_in_the_total() {
     let [alice, bob, carol] = members(server(), ["alice", "bob", "carol"]);
     let room = room_of(&alice);
     let mut first = joined(&alice, &room, json!({})).await;
@@ -153,7 +153,7 @@ async fn an_observer_watches_a_room_and_is_not_in_it() {
 }
 
 #[tokio::test]
-async fn a_member_that_is_resumed_in_time_has_never_been_away() {
+async fn a_member_that_resumes_in_time_never_leaves_the_room() {
     let [alice, bob] = members(server(), ["alice", "bob"]);
     let room = room_of(&alice);
     let first = joined(&alice, &room, json!({"state": {"a": 1}})).await;
@@ -170,7 +170,7 @@ async fn a_member_that_is_resumed_in_time_has_never_been_away() {
 }
 
 #[tokio::test]
-async fn a_lost_member_leaves_with_the_grace_and_one_that_closes_leaves_now() {
+async fn a_lost_member_leaves_after_the_grace_period_and_a_closing_one_immediately() {
     let [alice, bob, carol] = members(brief(), ["alice", "bob", "carol"]);
     let room = room_of(&alice);
     let mut stays = joined(&alice, &room, json!({})).await;
@@ -184,7 +184,7 @@ async fn a_lost_member_leaves_with_the_grace_and_one_that_closes_leaves_now() {
 }
 
 #[tokio::test]
-async fn whoever_has_left_is_in_no_total_that_is_read_afterwards() {
+async fn a_member_that_has_left_is_excluded_from_later_totals() {
     let [alice] = members(server(), ["alice"]);
     let room = room_of(&alice);
     for entry in [json!({}), json!({"listed": false})] {
@@ -195,7 +195,7 @@ async fn whoever_has_left_is_in_no_total_that_is_read_afterwards() {
 }
 
 #[tokio::test]
-async fn a_session_that_comes_back_with_a_token_that_lacks_the_room_is_out_at_once() {
+async fn a_session_resumed_with_a_token_that_lacks_the_room_is_removed_at_once() {
     let [alice, bob] = members(server(), ["alice", "bob"]);
     let room = room_of(&alice);
     let first = joined(&alice, &room, json!({})).await;
@@ -223,7 +223,7 @@ async fn a_session_that_ends_elsewhere_leaves_its_rooms() {
 }
 
 #[tokio::test]
-async fn the_invisible_are_in_no_list_and_no_total() {
+async fn invisible_users_are_neither_listed_nor_counted() {
     let [alice, bob] = members(server(), ["alice", "bob"]);
     let room = room_of(&alice);
     let mut other = joined(&bob, &room, json!({})).await;
@@ -278,7 +278,7 @@ async fn blocks_do_not_matter_in_a_room() {
 }
 
 #[tokio::test]
-async fn a_full_room_and_a_room_too_many_are_refused() {
+async fn a_join_beyond_the_member_limit_or_the_room_limit_is_rejected() {
     let [alice, bob, carol] = members(open(), ["alice", "bob", "carol"]);
     let room = room_of(&alice);
     let _others = [joined(&alice, &room, json!({})).await, joined(&bob, &room, json!({})).await];
@@ -295,7 +295,7 @@ async fn a_full_room_and_a_room_too_many_are_refused() {
 }
 
 #[tokio::test]
-async fn frames_about_rooms_are_read_strictly() {
+async fn room_frames_are_validated_strictly() {
     let [alice] = members(server(), ["alice"]);
     let mut socket = alice.connect("watch=none").await;
     for bad in [
@@ -314,7 +314,7 @@ async fn frames_about_rooms_are_read_strictly() {
 }
 
 #[tokio::test]
-async fn a_user_whom_a_service_removes_is_out_at_once_and_may_come_back() {
+async fn a_user_removed_by_a_service_leaves_at_once_and_may_join_again() {
     let [alice, bob] = members(server(), ["alice", "bob"]);
     let room = room_of(&alice);
     let mut devices = [joined(&alice, &room, json!({})).await, joined(&alice, &room, json!({"listed": false})).await];

@@ -50,7 +50,7 @@ async fn a_listed_member_rejoins_until_it_is_removed() {
 }
 
 #[tokio::test]
-async fn no_one_else_rejoins() {
+async fn rejoin_is_rejected_unless_the_session_was_listed_and_is_still_permitted() {
     let [alice] = members(server(), ["alice"]);
     let room = room_of(&alice);
     let listed = joined(&alice, &room, json!({})).await;

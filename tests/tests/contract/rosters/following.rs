@@ -63,7 +63,7 @@ async fn a_roster_has_the_visible_members_who_are_not_offline_and_the_viewer() {
 }
 
 #[tokio::test]
-async fn only_a_member_or_a_service_may_follow_and_an_outsider_cannot_tell_whether_the_group_exists() {
+async fn only_members_and_services_may_follow_and_outsiders_cannot_learn_if_a_group_exists() {
     // Even where everyone may see everyone.
     for stage in [server(), open()] {
         let ([alice, eve], service) = (stage.people(["alice", "eve"]), stage.service());
@@ -242,7 +242,7 @@ async fn a_resumed_session_follows_nothing_until_it_sends_follow_again() {
 }
 
 #[tokio::test]
-async fn a_slow_reader_gets_the_sum_of_what_it_missed() {
+async fn a_slow_reader_gets_the_missed_changes_coalesced() {
     /// Changes of 2 KB each. Less than half of them fit into the buffers between the server and the reader.
     const CHANGES: usize = 200;
     /// Half of the time after which the server closes a connection that is not read. A slow machine makes fewer changes.

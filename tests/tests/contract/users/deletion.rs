@@ -9,7 +9,7 @@ async fn delete(user: &Client) {
 }
 
 #[tokio::test]
-async fn nothing_that_a_user_had_set_is_left() {
+async fn deletion_removes_everything_that_the_user_had_set() {
     let [alice, bob] = server().people(["alice", "bob"]);
     alice.open("web", "active").await;
     alice.set_status(json!({"status": "dnd", "text": "x", "expires_in_s": 600})).await;
@@ -42,7 +42,7 @@ async fn nothing_that_a_user_had_set_is_left() {
 }
 
 #[tokio::test]
-async fn sessions_of_a_deleted_user_are_over_and_not_resumed() {
+async fn sessions_of_a_deleted_user_end_and_cannot_be_resumed() {
     let [alice] = server().people(["alice"]);
     let http = alice.open("web", "active").await;
     let mut first = alice.connect("watch=none&device=mobile").await;
@@ -62,7 +62,7 @@ async fn sessions_of_a_deleted_user_are_over_and_not_resumed() {
 }
 
 #[tokio::test]
-async fn every_kind_of_watcher_sees_the_never_seen_user() {
+async fn every_kind_of_watcher_sees_a_deleted_user_as_never_seen() {
     let [alice, bob] = server().people(["alice", "bob"]);
     befriend(&alice, &bob).await;
     alice.open("web", "active").await;
@@ -101,7 +101,7 @@ async fn others_keep_a_deleted_user_in_their_contacts_and_blocks() {
 }
 
 #[tokio::test]
-async fn versions_rise_over_every_deletion() {
+async fn versions_increase_across_every_deletion() {
     let [alice] = server().people(["alice"]);
     let mut last = 0;
     for round in 0..4 {
@@ -118,7 +118,7 @@ async fn versions_rise_over_every_deletion() {
 }
 
 #[tokio::test]
-async fn deleting_somebody_who_never_was_makes_nobody() {
+async fn deleting_an_unknown_user_creates_no_user() {
     let [alice, bob] = server().people(["alice", "bob"]);
     for _ in 0..3 {
         delete(&alice).await;

@@ -59,7 +59,7 @@ async fn a_snooze_replaces_the_previous_one_and_keeps_the_manual_status() {
 }
 
 #[tokio::test]
-async fn it_ranks_as_the_status_of_a_session_and_is_always_in_the_activity() {
+async fn dnd_ranks_as_a_session_status_and_is_always_reported_in_the_activity() {
     let [alice] = usual().people(["alice"]);
     let never_seen = alice.sees("me").await;
     snooze(&alice, 3_600).await;
@@ -138,7 +138,7 @@ async fn a_period_is_in_its_zone_and_belongs_to_the_day_on_which_it_starts() {
 }
 
 #[tokio::test]
-async fn ending_it_keeps_the_schedule_and_outlasts_a_reconnect() {
+async fn ending_dnd_keeps_the_schedule_and_survives_a_reconnect() {
     let ([alice], (quiet, end)) = (usual().people(["alice"]), running());
     for path in [DND, SCHEDULE] {
         assert_eq!(alice.delete(path).await.must(200), unset());
@@ -241,7 +241,7 @@ async fn invalid_input_names_its_field_and_changes_nothing() {
 }
 
 #[tokio::test]
-async fn a_retry_with_its_key_gets_the_first_response_and_has_no_effect() {
+async fn a_retry_with_its_idempotency_key_gets_the_first_response_and_has_no_effect() {
     let [alice] = usual().people(["alice"]);
     let put = async |seconds: u64| {
         alice.send("PUT", SNOOZE, &[("idempotency-key", "once")], Some(&json!({"expires_in_s": seconds}))).await
@@ -254,7 +254,7 @@ async fn a_retry_with_its_key_gets_the_first_response_and_has_no_effect() {
 }
 
 #[tokio::test]
-async fn it_is_exported_and_deleted_with_the_user() {
+async fn dnd_is_exported_and_deleted_with_the_user() {
     let ([alice], service) = (usual().people(["alice"]), usual().service());
     let export = async || service.get(&format!("/v1/users/{}/export", alice.id)).await.must(200);
     snooze(&alice, 600).await;

@@ -21,7 +21,7 @@ async fn activity(user: &Client, session: &str, state: &str) {
 const NONE: Value = Value::Null;
 
 #[tokio::test]
-async fn the_first_session_is_connected_active_or_idle() {
+async fn the_first_session_is_recorded_as_connected_whether_active_or_idle() {
     for (state, status) in [("active", "online"), ("idle", "away")] {
         let [alice] = server().people(["alice"]);
         alice.open("web", state).await;
@@ -30,7 +30,7 @@ async fn the_first_session_is_connected_active_or_idle() {
 }
 
 #[tokio::test]
-async fn the_last_session_that_is_ended_is_disconnected() {
+async fn ending_the_last_session_is_recorded_as_disconnected() {
     let [alice] = server().people(["alice"]);
     let (one, two) = (alice.open("web", "active").await, alice.open("web", "active").await);
     alice.close(&one).await;
@@ -40,7 +40,7 @@ async fn the_last_session_that_is_ended_is_disconnected() {
 }
 
 #[tokio::test]
-async fn a_session_that_falls_silent_is_expired() {
+async fn a_session_that_times_out_is_recorded_as_expired() {
     let [alice] = brief().people(["alice"]);
     alice.open("web", "active").await;
     eventually("it expires", async || (told(&alice).await.len() == 2).then_some(())).await;
@@ -48,7 +48,7 @@ async fn a_session_that_falls_silent_is_expired() {
 }
 
 #[tokio::test]
-async fn all_sessions_idle_is_idle_and_one_active_is_active() {
+async fn idle_is_recorded_when_all_sessions_are_idle_and_active_when_one_is_active() {
     let [alice] = server().people(["alice"]);
     let (one, two) = (alice.open("web", "active").await, alice.open("web", "active").await);
     activity(&alice, &one, "idle").await;
@@ -62,7 +62,7 @@ async fn all_sessions_idle_is_idle_and_one_active_is_active() {
 }
 
 #[tokio::test]
-async fn devices_that_come_and_go_are_device_changed() {
+async fn adding_or_removing_a_device_is_recorded_as_device_changed() {
     let [alice] = server().people(["alice"]);
     alice.open("web", "active").await;
     let mobile = alice.open("mobile", "active").await;
@@ -74,7 +74,7 @@ async fn devices_that_come_and_go_are_device_changed() {
 }
 
 #[tokio::test]
-async fn settings_that_are_set_cleared_and_expire_are_told_with_their_texts() {
+async fn setting_clearing_and_expiry_of_a_manual_status_are_recorded_with_its_text() {
     let [alice] = server().people(["alice"]);
     alice.open("web", "active").await;
     alice.set_status(json!({"status": "dnd", "text": "one"})).await;
@@ -94,7 +94,7 @@ async fn settings_that_are_set_cleared_and_expire_are_told_with_their_texts() {
 }
 
 #[tokio::test]
-async fn what_is_done_in_hiding_is_told_with_its_true_status() {
+async fn changes_while_invisible_are_recorded_with_the_true_status() {
     let [alice] = server().people(["alice"]);
     let web = alice.open("web", "active").await;
     let shown = alice.set_status(json!({"status": "invisible", "text": "hush"})).await["presence"]["version"].clone();
@@ -129,7 +129,7 @@ async fn versions_in_history_end_with_the_public_one() {
 }
 
 #[tokio::test]
-async fn what_is_no_change_of_setting_or_sessions_has_no_entry() {
+async fn only_changes_of_manual_status_or_sessions_create_an_entry() {
     let [alice, bob] = server().people(["alice", "bob"]);
     let web = alice.open("web", "active").await;
     alice.adds(&bob).await;

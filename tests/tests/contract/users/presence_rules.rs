@@ -45,7 +45,7 @@ async fn one_active_session_makes_a_user_online_and_only_idle_ones_away() {
 }
 
 #[tokio::test]
-async fn the_manual_status_wins_over_activity_but_not_over_absence() {
+async fn the_manual_status_overrides_activity_but_not_being_offline() {
     let [alice] = server().people(["alice"]);
     alice.set_status(json!({"status": "dnd", "text": "hush"})).await;
     let presence = alice.sees("me").await;
@@ -111,7 +111,7 @@ async fn the_version_rises_with_every_change_and_with_nothing_else() {
 }
 
 #[tokio::test]
-async fn since_moves_with_the_status_and_with_nothing_else() {
+async fn since_changes_only_when_the_status_changes() {
     let [alice] = server().people(["alice"]);
     let begun = now_ms();
     alice.open("web", "active").await;
@@ -128,7 +128,7 @@ async fn since_moves_with_the_status_and_with_nothing_else() {
 }
 
 #[tokio::test]
-async fn last_seen_is_the_last_evidence_of_life_and_never_moves_back() {
+async fn last_seen_is_the_last_liveness_signal_and_never_decreases() {
     let [alice] = server().people(["alice"]);
     let mut last = 0;
     for _ in 0..3 {
@@ -145,7 +145,7 @@ async fn last_seen_is_the_last_evidence_of_life_and_never_moves_back() {
 }
 
 #[tokio::test]
-async fn privacy_hides_the_same_from_everyone() {
+async fn privacy_settings_hide_the_same_fields_from_every_viewer() {
     let [alice, bob] = server().people(["alice", "bob"]);
     befriend(&alice, &bob).await;
     let session = alice.open("web", "active").await;

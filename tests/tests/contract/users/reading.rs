@@ -11,7 +11,7 @@ async fn history(user: &Client, query: &str) -> (Vec<Value>, Option<String>) {
 }
 
 #[tokio::test]
-async fn a_query_answers_in_the_order_asked_with_duplicates_kept() {
+async fn a_query_responds_in_request_order_and_keeps_duplicates() {
     let [alice, bob] = server().people(["alice", "bob"]);
     befriend(&alice, &bob).await;
     alice.open("web", "active").await;
@@ -27,7 +27,7 @@ async fn a_query_answers_in_the_order_asked_with_duplicates_kept() {
 }
 
 #[tokio::test]
-async fn a_query_has_bounds() {
+async fn a_query_with_too_many_or_invalid_ids_is_rejected() {
     let [alice] = server().people(["alice"]);
     let many = |n: usize| (0..n).map(|i| format!("q{i}")).collect::<Vec<_>>();
     let full = alice.post("/v1/presence/query", json!({"users": many(500)})).await.must(200);
@@ -114,7 +114,7 @@ async fn history_is_read_by_the_user_and_services_only() {
 }
 
 #[tokio::test]
-async fn a_profile_is_kept_and_seen_by_whoever_sees_the_presence() {
+async fn a_profile_is_stored_and_has_the_same_visibility_as_the_presence() {
     let [alice, bob] = server().people(["alice", "bob"]);
     alice.adds(&bob).await;
     let path = "/v1/users/me/profile";
@@ -144,7 +144,7 @@ async fn a_profile_is_kept_and_seen_by_whoever_sees_the_presence() {
 }
 
 #[tokio::test]
-async fn bad_privacy_settings_are_refused() {
+async fn invalid_privacy_settings_are_rejected() {
     let [alice] = server().people(["alice"]);
     for (bad, field) in [
         (json!({"last_seen": "everyone"}), "last_seen:"),
@@ -157,7 +157,7 @@ async fn bad_privacy_settings_are_refused() {
 }
 
 #[tokio::test]
-async fn a_deleted_user_is_never_seen_until_it_returns_at_higher_versions() {
+async fn a_deleted_user_reads_as_never_seen_until_it_returns_with_higher_versions() {
     let [alice, bob] = server().people(["alice", "bob"]);
     befriend(&alice, &bob).await;
     let mut socket = alice.connect("watch=none").await;

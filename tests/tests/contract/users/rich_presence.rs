@@ -16,7 +16,7 @@ async fn meta(user: &Client) -> Value {
 }
 
 #[tokio::test]
-async fn the_manual_status_wins_a_key_and_then_the_session_that_changed_last() {
+async fn a_meta_key_comes_from_the_manual_status_or_else_the_last_changed_session() {
     let [alice] = usual().people(["alice"]);
     let first = open_with(&alice, json!({"game": "chess", "party": 2})).await;
     let mut second = alice.connect("watch=none").await;

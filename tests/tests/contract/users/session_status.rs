@@ -53,7 +53,7 @@ async fn a_session_in_a_call_is_shown_as_dnd_while_it_lives() {
 }
 
 #[tokio::test]
-async fn a_session_in_a_call_that_falls_silent_is_shown_no_longer() {
+async fn the_status_of_a_session_that_times_out_is_no_longer_shown() {
     let [alice, bob] = brief().people(["alice", "bob"]);
     befriend(&alice, &bob).await;
     let _web = alice.connect(&format!("watch=none&{RARE_PINGS}")).await;
@@ -85,7 +85,7 @@ async fn a_heartbeat_with_a_status_replaces_status_and_text_and_one_without_leav
 }
 
 #[tokio::test]
-async fn of_several_sessions_in_calls_the_one_opened_last_gives_the_text() {
+async fn the_most_recently_opened_session_in_a_call_provides_the_text() {
     let [alice] = server().people(["alice"]);
     let first = call(&alice, "first").await;
     let second = call(&alice, "second").await;
@@ -98,7 +98,7 @@ async fn of_several_sessions_in_calls_the_one_opened_last_gives_the_text() {
 }
 
 #[tokio::test]
-async fn the_users_own_setting_stands_above_what_a_session_carries() {
+async fn the_manual_status_overrides_the_session_status() {
     let [alice] = server().people(["alice"]);
     call(&alice, "in a call").await;
     for (setting, status, text) in [
@@ -116,7 +116,7 @@ async fn the_users_own_setting_stands_above_what_a_session_carries() {
 }
 
 #[tokio::test]
-async fn what_a_session_carries_while_the_user_is_invisible_does_not_show() {
+async fn a_session_status_is_hidden_while_the_user_is_invisible() {
     let [alice] = server().people(["alice"]);
     alice.open("web", "active").await;
     let hidden = alice.set_status(json!({"status": "invisible"})).await;
@@ -129,7 +129,7 @@ async fn what_a_session_carries_while_the_user_is_invisible_does_not_show() {
 }
 
 #[tokio::test]
-async fn an_activity_frame_takes_the_status_of_its_session() {
+async fn an_activity_frame_sets_the_session_status() {
     let [alice] = server().people(["alice"]);
     let mut socket = alice.connect("watch=none").await;
     socket.must(json!({"type": "activity", "state": "idle", "status": "dnd", "text": "in a call"})).await;
@@ -165,7 +165,7 @@ async fn a_session_status_is_online_or_dnd_with_a_short_text() {
 }
 
 #[tokio::test]
-async fn what_sessions_carry_is_told_in_history_hidden_or_not() {
+async fn session_statuses_are_recorded_in_history_even_while_invisible() {
     let [alice] = server().people(["alice"]);
     alice.open("web", "active").await;
     let session = call(&alice, "in a call").await;

@@ -17,7 +17,7 @@ async fn live(user: &Client) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn opening_a_session_tells_how_to_keep_it() {
+async fn opening_a_session_returns_its_heartbeat_parameters() {
     let [alice] = server().people(["alice"]);
     let reply = alice.post("/v1/users/me/sessions", json!({"device": "web", "activity": "active"})).await;
     let opened = reply.must(201);
@@ -130,7 +130,7 @@ async fn a_silent_session_is_shown_offline_exactly_once() {
 }
 
 #[tokio::test]
-async fn a_heartbeat_makes_no_event_and_no_history() {
+async fn a_heartbeat_creates_no_event_and_no_history_entry() {
     let [alice, bob] = patient().people(["alice", "bob"]);
     befriend(&alice, &bob).await;
     let session = alice.open("web", "active").await;
@@ -147,7 +147,7 @@ async fn a_heartbeat_makes_no_event_and_no_history() {
 }
 
 #[tokio::test]
-async fn who_is_idle_stays_so_until_a_client_says_otherwise() {
+async fn an_idle_session_stays_idle_until_the_client_reports_activity() {
     let [alice] = patient().people(["alice"]);
     let session = alice.open("web", "idle").await;
     let _ = alice.put_bare(&path(&session)).await.must(204);
@@ -176,7 +176,7 @@ async fn ending_a_session_is_idempotent() {
 }
 
 #[tokio::test]
-async fn sessions_of_another_user_are_out_of_reach() {
+async fn sessions_of_another_user_are_not_accessible() {
     let [alice, bob] = patient().people(["alice", "bob"]);
     let session = alice.open("web", "active").await;
     bob.put_bare(&path(&session)).await.problem(404, "unknown_session");
@@ -185,7 +185,7 @@ async fn sessions_of_another_user_are_out_of_reach() {
 }
 
 #[tokio::test]
-async fn history_tells_what_the_sessions_did_together() {
+async fn history_records_the_combined_state_of_all_sessions() {
     let [alice] = patient().people(["alice"]);
     let web = alice.open("web", "active").await;
     let _ = alice.put(&path(&web), json!({"activity": "idle"})).await.must(204);
@@ -202,7 +202,7 @@ async fn history_tells_what_the_sessions_did_together() {
 }
 
 #[tokio::test]
-async fn the_thirty_third_session_is_refused_and_changes_nothing() {
+async fn the_thirty_third_session_is_rejected_and_changes_nothing() {
     let [alice] = patient().people(["alice"]);
     let first = alice.open("web", "active").await;
     for _ in 1..32 {
@@ -233,7 +233,7 @@ async fn a_heartbeat_does_not_prolong_the_session_of_a_websocket() {
 }
 
 #[tokio::test]
-async fn bad_sessions_are_refused_by_name() {
+async fn an_invalid_session_is_rejected_with_the_field_name() {
     let [alice] = patient().people(["alice"]);
     for (body, field) in [
         (json!({"device": "Web"}), "device"),

@@ -58,7 +58,7 @@ async fn a_service_sets_the_text_of_a_user_who_has_never_connected() {
 }
 
 #[tokio::test]
-async fn the_text_of_a_session_never_stays() {
+async fn the_text_of_a_session_status_is_never_shown_offline() {
     let [alice] = usual().people(["alice"]);
     alice.set_status(json!({"status": "online", "show_offline": true})).await;
     let call = alice.post("/v1/users/me/sessions", json!({"status": "dnd", "text": "in a call"})).await.must(201);
@@ -68,7 +68,7 @@ async fn the_text_of_a_session_never_stays() {
 }
 
 #[tokio::test]
-async fn turning_invisible_leaves_what_a_sign_off_would_whatever_the_new_status_says() {
+async fn turning_invisible_shows_the_same_text_as_going_offline_whatever_the_new_status() {
     let edit = json!({"status": "invisible", "text": "edited", "show_offline": true});
     for (before, invisible, expected) in [
         (on_leave(), json!({"status": "invisible"}), offline_on_leave()),

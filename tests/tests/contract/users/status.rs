@@ -21,7 +21,7 @@ async fn activity(user: &Client, session: &str, activity: &str) {
 }
 
 #[tokio::test]
-async fn a_put_replaces_the_whole_setting() {
+async fn a_put_replaces_the_whole_manual_status() {
     let [alice] = server().people(["alice"]);
     alice.open("web", "active").await;
     let begun = now_ms();
@@ -43,7 +43,7 @@ async fn a_put_replaces_the_whole_setting() {
 }
 
 #[tokio::test]
-async fn deleting_returns_to_automatic_as_often_as_it_is_asked() {
+async fn deleting_the_manual_status_returns_to_automatic_and_is_idempotent() {
     let [alice] = server().people(["alice"]);
     alice.open("web", "active").await;
     alice.set_status(json!({"status": "dnd", "text": "x", "meta": {"a": 1}})).await;
@@ -64,7 +64,7 @@ async fn presence_after(watcher: &mut Socket, user: &Client, set: &Value) -> Val
 }
 
 #[tokio::test]
-async fn a_setting_ends_at_its_time_and_watchers_are_told() {
+async fn a_manual_status_expires_on_time_and_watchers_are_notified() {
     let [alice, bob] = server().people(["alice", "bob"]);
     befriend(&alice, &bob).await;
     alice.open("web", "active").await;
@@ -83,7 +83,7 @@ async fn a_setting_ends_at_its_time_and_watchers_are_told() {
 }
 
 #[tokio::test]
-async fn a_replaced_setting_does_not_take_its_expiry_along() {
+async fn replacing_a_manual_status_cancels_its_expiry() {
     let [alice, bob, clock] = server().people(["alice", "bob", "clock"]);
     befriend(&alice, &bob).await;
     befriend(&clock, &bob).await;
@@ -100,7 +100,7 @@ async fn a_replaced_setting_does_not_take_its_expiry_along() {
 }
 
 #[tokio::test]
-async fn turning_invisible_cannot_be_told_from_signing_off() {
+async fn turning_invisible_is_indistinguishable_from_going_offline() {
     let [hidden, gone, bob] = server().people(["hidden", "gone", "bob"]);
     for user in [&hidden, &gone] {
         befriend(user, &bob).await;
@@ -131,7 +131,7 @@ async fn turning_invisible_cannot_be_told_from_signing_off() {
 }
 
 #[tokio::test]
-async fn nothing_done_while_invisible_shows() {
+async fn changes_while_invisible_are_not_shown() {
     let [alice, bob] = server().people(["alice", "bob"]);
     befriend(&alice, &bob).await;
     let web = alice.open("web", "active").await;
@@ -160,7 +160,7 @@ async fn nothing_done_while_invisible_shows() {
 }
 
 #[tokio::test]
-async fn coming_out_of_hiding_shows_again_with_a_higher_version() {
+async fn turning_visible_shows_the_user_again_with_a_higher_version() {
     let [alice, bob] = server().people(["alice", "bob"]);
     befriend(&alice, &bob).await;
     alice.open("web", "active").await;
@@ -192,7 +192,7 @@ async fn turning_invisible_while_offline_changes_nothing() {
 }
 
 #[tokio::test]
-async fn bounds_are_counted_in_bytes_and_named() {
+async fn limits_are_counted_in_bytes_and_named_in_the_error() {
     let [alice] = server().people(["alice"]);
     let meta_of = |bytes: usize| json!({"k": "m".repeat(bytes - r#"{"k":""}"#.len())});
     for good in [

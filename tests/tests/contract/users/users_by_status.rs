@@ -23,7 +23,7 @@ async fn listed(query: &str, people: &[Client], mut between: impl AsyncFnMut(usi
 }
 
 #[tokio::test]
-async fn every_user_who_is_shown_so_is_listed_on_any_node() {
+async fn every_user_with_the_requested_status_is_listed_on_any_node() {
     let people = server().people(["online", "away", "dnd", "hidden", "gone"]);
     let [online, away, dnd, hidden, _] = &people;
     online.open("web", "active").await;
@@ -54,7 +54,7 @@ async fn every_user_who_is_shown_so_is_listed_on_any_node() {
 }
 
 #[tokio::test]
-async fn a_list_of_users_by_status_is_for_services_and_names_its_statuses() {
+async fn listing_users_by_status_requires_the_service_scope_and_valid_parameters() {
     let [alice] = server().people(["alice"]);
     alice.get("/v1/users?status=nonsense").await.problem(403, "forbidden");
     let service = server().service();

@@ -146,7 +146,7 @@ async fn are_there_up_to_one_moment(
 }
 
 #[tokio::test]
-async fn what_was_backed_up_while_people_wrote_is_all_there_in_a_cluster_of_another_size() {
+async fn a_backup_taken_during_writes_is_fully_restored_into_a_cluster_of_another_size() {
     let mut old = Server::launch().set("limits.history_entries", KEPT).start();
     let people = populate(&old).await;
     let [alive, brief] = old.people(["alive", "brief"]);
@@ -226,7 +226,7 @@ fn ends(bytes: &[u8]) -> Vec<usize> {
 }
 
 #[tokio::test]
-async fn a_backup_that_is_not_whole_is_refused_and_nothing_is_restored() {
+async fn an_incomplete_backup_is_rejected_and_nothing_is_restored() {
     let old = Server::launch().start();
     let [alice, bob] = old.people(["alice", "bob"]);
     alice.adds(&bob).await;
@@ -277,7 +277,7 @@ async fn a_backup_that_is_not_whole_is_refused_and_nothing_is_restored() {
 }
 
 #[tokio::test]
-async fn who_is_there_is_left_alone_unless_overwritten_and_watchers_are_told() {
+async fn existing_users_are_skipped_unless_overwritten_and_watchers_are_notified() {
     let server = Server::launch().start();
     let [alice, bob, gone] = server.people(["alice", "bob", "gone"]);
     for user in [&alice, &gone] {
@@ -335,7 +335,7 @@ async fn fill_lists(user: &Client, but: &str) {
 }
 
 #[tokio::test]
-async fn who_is_blocked_sees_nothing_while_the_parts_of_a_user_come() {
+async fn a_blocked_viewer_sees_nothing_while_a_user_is_restored_in_parts() {
     let server = Server::launch().start();
     let [alice, mallory] = server.people(["alice", "mallory"]);
     fill_lists(&alice, &mallory.id).await;
@@ -398,7 +398,7 @@ async fn backup_and_restore_need_the_scope_admin_and_leave_no_file_behind() {
 }
 
 #[tokio::test]
-async fn a_backup_replaces_a_file_only_when_asked() {
+async fn a_backup_overwrites_a_file_only_on_request() {
     let server = Server::launch().start();
     let name = server.directory.join("b");
     fs::write(&name, b"something dear").expect("a file");

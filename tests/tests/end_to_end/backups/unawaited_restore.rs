@@ -23,7 +23,7 @@ async fn the_warning_lasts_across_restarts_until_the_restore_is_completed() {
 }
 
 #[tokio::test]
-async fn there_is_no_warning_if_the_founder_has_the_setting_or_it_is_added_later() {
+async fn there_is_no_warning_if_the_first_node_has_await_restore_or_it_is_added_later() {
     for from_start in [true, false] {
         let mut cluster =
             ProcessCluster::plan(2).set("cluster.partitions", 1).set("cluster.await_restore", from_start).start().await;

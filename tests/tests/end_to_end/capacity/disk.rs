@@ -158,7 +158,7 @@ async fn a_lone_full_node_stops_leading_then_replicating_and_catches_up_later() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_space_is_for_resumes_and_privacy() {
+async fn the_last_free_space_is_reserved_for_resumes_and_privacy_changes() {
     let Some(disk) = SmallDisk::mount() else { return not_run("needs root to mount a tmpfs") };
     let node = Server::launch().start_on(&disk.data()).unwrap();
     let mut connected = Connected::to(&node).await;
@@ -189,7 +189,7 @@ fn without_any_space_a_command_says_how_much_to_free() {
 }
 
 #[test]
-fn a_failed_start_without_room_for_a_copy_keeps_the_tables() {
+fn a_failed_start_without_space_for_compaction_keeps_the_tables() {
     let Some(disk) = SmallDisk::mount() else { return not_run("needs root to mount a tmpfs") };
     Server::launch().start_on(&disk.data()).unwrap().terminate();
     for name in ["keyspaces/0/current", "keyspaces/1/current", "version", "0.jnl"] {

@@ -43,7 +43,7 @@ fn claims(token: &str) -> Value {
 }
 
 #[tokio::test]
-async fn two_terminals_see_each_other_come_change_and_go() {
+async fn two_terminals_see_each_other_connect_change_status_and_disconnect() {
     let [alice, bob] = names(["alice", "bob"]);
     let mut of_alice = run(&["connect", &alice, &bob]);
     let mut of_bob = run(&["connect", &bob, &alice]);
@@ -79,7 +79,7 @@ async fn two_terminals_see_each_other_come_change_and_go() {
 }
 
 #[tokio::test]
-async fn an_unknown_word_on_the_terminal_is_explained_and_nothing_ends() {
+async fn an_unknown_terminal_command_is_explained_and_the_client_keeps_running() {
     let [alice, bob] = names(["alice", "bob"]);
     let mut terminal = run(&["connect", &alice, &bob]);
     let mut socket = server().client(&bob, "user").connect("session=false").await;
@@ -96,7 +96,7 @@ async fn an_unknown_word_on_the_terminal_is_explained_and_nothing_ends() {
 }
 
 #[tokio::test]
-async fn watch_prints_one_presence_a_line() {
+async fn watch_prints_one_presence_per_line() {
     let [alice, bob] = names(["alice", "bob"]);
     let client = server().client(&alice, "user");
     client.open("web", "active").await;
@@ -115,7 +115,7 @@ async fn watch_prints_one_presence_a_line() {
 }
 
 #[tokio::test]
-async fn two_terminals_meet_in_a_room_and_a_third_looks_in() {
+async fn two_terminals_join_a_room_and_a_third_observes_it() {
     let [alice, bob, room] = names(["alice", "bob", "room"]);
     let watch = run(&["watch", "--room", &room, "--json"]);
     watch.output.line("an empty room", |l| l.contains(&room) && l.contains(r#""total":0"#));
@@ -179,7 +179,7 @@ async fn watch_follows_a_group_until_the_tokens_user_leaves_it() {
 }
 
 #[tokio::test]
-async fn watch_all_tells_of_every_user_who_is_not_offline_and_of_changes() {
+async fn watch_all_prints_every_user_who_is_not_offline_and_then_changes() {
     let [alice, bob] = names(["alice", "bob"]);
     server().client(&alice, "user").open("web", "active").await;
     let watch = run(&["watch", "--all"]);
@@ -189,7 +189,7 @@ async fn watch_all_tells_of_every_user_who_is_not_offline_and_of_changes() {
 }
 
 #[tokio::test]
-async fn token_prints_a_jwt_that_the_node_takes() {
+async fn token_prints_a_jwt_that_the_node_accepts() {
     let [alice] = names(["alice"]);
     let key = server().data.join("auth.key").display().to_string();
     let mint = |more: &[&str]| {
@@ -214,7 +214,7 @@ async fn token_prints_a_jwt_that_the_node_takes() {
 }
 
 #[test]
-fn commands_sign_in_as_the_settings_of_the_node_say() {
+fn commands_authenticate_with_the_auth_settings_of_the_node() {
     let folder = tempfile::tempdir().expect("a directory");
     fs::write(folder.path().join("ops.key"), "the secret of the operators, long enough\n").expect("a key");
     let settings = "[auth]\naudience = \"here\"\nissuer = \"us\"\n\
@@ -290,7 +290,7 @@ fn bad_usage_exits_2_and_help_0() {
 }
 
 #[test]
-fn a_client_without_server_or_key_says_what_is_missing() {
+fn a_client_without_server_or_key_reports_what_is_missing() {
     let folder = tempfile::tempdir().expect("a directory");
     // Bound but not listening: no other process can answer at this address.
     let closed = tokio::net::TcpSocket::new_v4().expect("a socket");
@@ -316,7 +316,7 @@ fn first_start(folder: &Path) -> Piped {
 }
 
 #[tokio::test]
-async fn the_first_start_says_where_it_listens_and_what_to_try() {
+async fn the_first_start_prints_its_address_and_next_steps() {
     let folder = tempfile::tempdir().expect("a directory");
     let node = first_start(folder.path());
     let connect = format!("{} connect ", program().display());
@@ -352,7 +352,7 @@ async fn the_first_start_says_where_it_listens_and_what_to_try() {
 }
 
 #[tokio::test]
-async fn a_term_signal_is_a_clean_stop_and_a_second_start_keeps_the_keys() {
+async fn sigterm_stops_the_node_cleanly_and_a_second_start_keeps_the_keys() {
     let folder = tempfile::tempdir().expect("a directory");
     let mut node = first_start(folder.path());
     node.output.line("an address", |l| l.contains("http://"));
@@ -367,7 +367,7 @@ async fn a_term_signal_is_a_clean_stop_and_a_second_start_keeps_the_keys() {
 }
 
 #[tokio::test]
-async fn the_address_for_operators_may_be_that_for_clients() {
+async fn the_ops_address_may_equal_the_client_address() {
     let (folder, address) = (tempfile::tempdir().expect("a directory"), free_address());
     let args = ["serve", "--http", &address, "--peer", "127.0.0.1:0"];
     let node = Piped::start(folder.path(), &args, &[("ROLLCALL_HTTP__OPS_LISTEN", &address)]);
@@ -379,7 +379,7 @@ async fn the_address_for_operators_may_be_that_for_clients() {
 }
 
 #[tokio::test]
-async fn a_key_file_given_is_taken_instead() {
+async fn a_given_key_file_is_used_instead_of_a_generated_key() {
     let folder = tempfile::tempdir().expect("a directory");
     let secret = "a secret of the operator's own choice, long enough";
     fs::write(folder.path().join("own.key"), format!("{secret}\n")).expect("a key");

@@ -28,7 +28,7 @@ fn figure(printed: &str, line: &str, word: &str) -> u64 {
 }
 
 #[tokio::test]
-async fn a_bench_measures_and_leaves_nobody_behind() {
+async fn a_bench_measures_and_leaves_no_users_behind() {
     let args = ["--users", "30", "--friends", "4", "--changes-per-s", "100", "--duration", "2s", "--prefix", "crowd-"];
     let mut run = bench(&args);
     assert_eq!(run.finish().code(), Some(0), "{}", run.output);
@@ -68,7 +68,7 @@ fn every_change_on_a_gateway_reaches_each_friend_or_is_superseded() {
 }
 
 #[tokio::test]
-async fn a_bench_goes_on_when_a_node_is_lost() {
+async fn a_bench_continues_when_a_node_is_lost() {
     let mut cluster = ProcessCluster::of(3).await;
     let urls: Vec<String> = cluster.addresses().iter().map(|address| format!("http://{address}")).collect();
     let (nodes, key) = (urls.join(","), cluster.keys.join("auth.key").display().to_string());
@@ -93,7 +93,7 @@ fn measured(args: &[&str]) -> Value {
 }
 
 #[tokio::test]
-async fn friends_come_from_a_file_or_all_watch_one() {
+async fn the_friend_graph_comes_from_a_file_or_is_a_star() {
     let file = server().directory.join("friends.txt");
     std::fs::write(&file, "# three of them\nana ben\nben cem\n").expect("a file");
     let found = measured(&["--graph", file.to_str().expect("a path"), "--changes-per-s", "20"]);
@@ -106,7 +106,7 @@ async fn friends_come_from_a_file_or_all_watch_one() {
 }
 
 #[tokio::test]
-async fn requests_are_answered_and_leave_nobody_behind() {
+async fn a_request_bench_gets_responses_and_leaves_no_users_behind() {
     for load in ["writes", "reads"] {
         let found = measured(&["--load", load, "--connections", "3", "--prefix", "caller-"]);
         assert!(found["answered"]["count"].as_u64() > Some(0) && found["refused"] == 0, "{load}: {found}");
@@ -165,7 +165,7 @@ fn explicit_watches_need_no_contacts() {
 }
 
 #[test]
-fn a_bench_that_cannot_be_is_refused_before_anything_is_made() {
+fn impossible_bench_options_are_rejected_before_anything_is_created() {
     for args in [["--users", "30", "--friends", "3"], ["--users", "4", "--friends", "4"]] {
         let mut run = bench(&args);
         assert_eq!(run.finish().code(), Some(2), "{}", run.output);

@@ -21,7 +21,7 @@ impl Drop for Terminal {
 }
 
 #[tokio::test]
-async fn a_local_cluster_starts_says_what_to_try_survives_a_kill_and_stops_as_one() {
+async fn a_local_cluster_starts_prints_next_steps_survives_a_kill_and_stops_all_nodes() {
     let directory = tempfile::tempdir().expect("a directory");
     let mut terminal = Terminal(Piped::start(directory.path(), &["dev", "--nodes", "3", "--port", "0"], &[]));
     let dev = &mut terminal.0;

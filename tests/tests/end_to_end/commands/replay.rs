@@ -32,7 +32,7 @@ fn reports(printed: &str, word: &str, figure: &str) -> bool {
 }
 
 #[test]
-fn a_small_trace_is_played_without_a_difference() {
+fn a_small_trace_is_replayed_without_mismatches() {
     let file = server().directory.join("trace.tsv");
     fs::write(&file, TRACE).expect("a trace");
     let file = file.display().to_string();
@@ -55,7 +55,7 @@ fn a_small_trace_is_played_without_a_difference() {
 }
 
 #[test]
-fn a_trace_that_cannot_be_read_is_refused_with_its_line() {
+fn a_malformed_trace_is_rejected_with_the_line_number() {
     let file = server().directory.join("broken.tsv");
     fs::write(&file, "1\t2\t0\n1\t2\tnoon\n").expect("a trace");
     let mut replay = play(&[&file.display().to_string()]);
@@ -68,7 +68,7 @@ fn a_trace_that_cannot_be_read_is_refused_with_its_line() {
 }
 
 #[test]
-fn a_synthetic_trace_is_written_and_played_without_a_difference() {
+fn a_synthetic_trace_is_written_and_replayed_without_mismatches() {
     let file = server().directory.join("synthetic.tsv").display().to_string();
     let mut writing = play(&["--synthetic", "60", "--seed", "7", "--write", &file]);
     assert_eq!(writing.finish().code(), Some(0), "{}", writing.output);

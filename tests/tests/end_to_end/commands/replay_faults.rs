@@ -56,7 +56,7 @@ async fn a_node_killed_in_the_middle_of_a_replay_loses_nothing_that_was_acknowle
 }
 
 #[tokio::test]
-async fn without_the_option_a_killed_node_is_a_difference() {
+async fn without_through_faults_a_killed_node_fails_the_replay() {
     let mut server = Server::launch().start();
     let mut replay = replay(&server, &["--synthetic", "40", "--speed", "20000"]);
     let admin = server.admin();
@@ -70,7 +70,7 @@ async fn without_the_option_a_killed_node_is_a_difference() {
 }
 
 #[test]
-fn a_play_that_waits_for_each_sight_takes_no_faults() {
+fn a_lockstep_replay_rejects_through_faults() {
     let server = Server::launch().start();
     fs::write(server.directory.join("trace.tsv"), "1\t2\t0\n").expect("a trace");
     for pace in [&["--lockstep"][..], &[]] {

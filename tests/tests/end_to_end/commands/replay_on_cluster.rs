@@ -17,7 +17,7 @@ fn sessions(status: &rollcall_tests::StatusAnswer) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn people_on_three_nodes_are_told_of_everything_once_and_in_order() {
+async fn users_on_three_nodes_receive_every_change_once_and_in_order() {
     let cluster = ProcessCluster::of(3).await;
     for pace in ["--lockstep", "--fast"] {
         let mut replay = replay(&cluster, &["--synthetic", "60", pace]);
@@ -27,7 +27,7 @@ async fn people_on_three_nodes_are_told_of_everything_once_and_in_order() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replay_through_the_kills_of_two_of_three_nodes_ends_without_a_difference() {
+async fn a_replay_has_no_mismatches_when_two_of_three_nodes_are_killed() {
     let mut cluster = ProcessCluster::plan(3).set("presence.grace_ms", 5_000).start().await;
     let mut replay = replay(&cluster, &["--synthetic", "150", "--fast", "--through-faults"]);
     for (victim, enough) in [(2, 30), (1, 80)] {

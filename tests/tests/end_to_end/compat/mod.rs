@@ -118,7 +118,7 @@ async fn is_all_there(server: &Server, build: &str) {
 }
 
 #[tokio::test]
-async fn the_data_directory_of_an_earlier_build_opens_whole() {
+async fn the_data_directory_of_an_earlier_build_opens_with_all_data() {
     for build in BUILDS {
         open_data_directory(build).await;
     }
@@ -171,7 +171,7 @@ async fn the_data_of_an_earlier_build_is_converted_despite_a_crash() {
 }
 
 #[tokio::test]
-async fn the_backup_of_an_earlier_build_is_restored_whole() {
+async fn the_backup_of_an_earlier_build_is_fully_restored() {
     for build in BUILDS {
         restore_backup(build).await;
     }
@@ -300,7 +300,7 @@ fn demands(document: &Value) -> BTreeSet<String> {
 }
 
 #[tokio::test]
-async fn nothing_that_an_earlier_build_offered_was_taken_away() {
+async fn the_openapi_document_is_backward_compatible_with_earlier_builds() {
     for build in BUILDS {
         compare_openapi(build).await;
     }

@@ -224,7 +224,7 @@ async fn assert_kept_out(cluster: &mut ProcessCluster, running: Binary) {
 
 #[tokio::test]
 #[ignore = "needs the binaries of 0.3.0 in OLD_PROGRAM, and of 0.4.0 in PREVIOUS_PROGRAM"]
-async fn the_previous_release_mixes_only_once_it_is_finalized() {
+async fn the_previous_release_can_share_a_cluster_only_once_it_is_finalized() {
     let mut cluster = cluster_of(Binary::Old).await;
     (0..3).for_each(|at| cluster.relaunch(at, |launch| Binary::PreviousHeld.launch(launch)));
     cluster.restart_all();
@@ -253,7 +253,7 @@ async fn until_printed(cluster: &ProcessCluster, at: usize, text: &str) {
 
 #[tokio::test]
 #[ignore = "needs the binary of 0.3.0 in OLD_PROGRAM"]
-async fn an_old_release_does_not_mix_and_both_sides_say_what_to_do() {
+async fn an_old_release_cannot_share_a_cluster_and_both_sides_log_what_to_do() {
     let mut cluster = cluster_of(Binary::Old).await;
     cluster.client(0, "alice", "user").set_status(json!({"status": "dnd", "text": "kept"})).await;
     assert_kept_out(&mut cluster, Binary::Old).await;

@@ -12,7 +12,7 @@ async fn stored_by(build: &str) -> ProcessCluster {
 }
 
 #[tokio::test]
-async fn it_reaches_the_newest_protocol_version_in_one_start() {
+async fn a_stopped_cluster_reaches_the_newest_protocol_version_in_one_start() {
     for build in BUILDS {
         let mut cluster = stored_by(build).await;
         cluster.restart_all();
@@ -22,7 +22,7 @@ async fn it_reaches_the_newest_protocol_version_in_one_start() {
 }
 
 #[tokio::test]
-async fn one_node_holds_it_at_version_8_until_it_is_finalized() {
+async fn one_node_holds_the_cluster_at_version_8_until_the_upgrade_is_finalized() {
     let mut cluster = stored_by(BUILDS[0]).await;
     cluster.relaunch(1, |launch| launch.set("cluster.auto_finalize", false));
     (0..2).for_each(|at| cluster.awake(at));

@@ -24,7 +24,7 @@ fn crowded() -> &'static Server {
 }
 
 #[tokio::test]
-async fn beyond_the_openings_in_flight_clients_are_told_when_their_turn_is() {
+async fn clients_beyond_the_limit_of_concurrent_opens_get_a_retry_delay() {
     let clients: Vec<_> = (0..40).map(|_| narrow().people(["herd"])).collect();
     let opened = join_all(clients.iter().map(async |[client]| {
         let protocols = format!("rollcall.v1, bearer.{}", client.token);
@@ -41,7 +41,7 @@ async fn beyond_the_openings_in_flight_clients_are_told_when_their_turn_is() {
 }
 
 #[tokio::test]
-async fn silent_connections_give_way_to_new_ones_and_served_ones_stay() {
+async fn stalled_connections_are_evicted_for_new_ones_and_established_ones_stay() {
     let [alice] = crowded().people(["alice"]);
     let mut socket = alice.connect("session=false&watch=none").await;
     let mut silent = Vec::new();

@@ -108,7 +108,7 @@ async fn a_burst_ends_with_the_latest_state() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_that_reads_nothing_for_long_is_closed_as_slow() {
+async fn a_client_that_stops_reading_is_closed_as_slow() {
     let server = Server::launch().start();
     let (service, admin) = (server.service(), server.admin());
     let users = online(&server, "stuck", USERS).await;

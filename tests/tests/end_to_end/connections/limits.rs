@@ -29,7 +29,7 @@ fn server() -> &'static Server {
 }
 
 #[tokio::test]
-async fn configured_capacities_of_lists_and_sessions_are_kept() {
+async fn configured_limits_on_lists_and_sessions_are_enforced() {
     let [alice] = server().people(["alice"]);
     for (list, ids) in [("contacts", json!(["a", "b", "c"])), ("blocks", json!(["a", "b"]))] {
         let path = format!("/v1/users/me/{list}");
@@ -45,7 +45,7 @@ async fn configured_capacities_of_lists_and_sessions_are_kept() {
 }
 
 #[tokio::test]
-async fn a_user_has_so_many_connections_and_no_more() {
+async fn connections_per_user_are_limited() {
     let [alice] = server().people(["alice"]);
     let first = alice.connect("session=false&watch=none").await;
     let _second = alice.connect("session=false&watch=none").await;
@@ -61,7 +61,7 @@ async fn a_user_has_so_many_connections_and_no_more() {
 }
 
 #[tokio::test]
-async fn a_full_node_tells_whoever_connects_and_answers_requests_all_the_same() {
+async fn a_full_node_rejects_new_connections_but_still_serves_requests() {
     let server = Server::launch().set("limits.connections", 2).start();
     let [alice, bob, carol] = server.people(["alice", "bob", "carol"]);
     let first = alice.events("users=x", None).await; // counts as any connection does
@@ -105,7 +105,7 @@ async fn a_closed_websocket_makes_room_on_a_full_node() {
 }
 
 #[tokio::test]
-async fn beyond_the_writes_in_flight_a_write_is_refused_and_changes_nothing() {
+async fn a_write_beyond_the_in_flight_limit_is_rejected_and_changes_nothing() {
     let server = Server::launch().set("limits.writes_in_flight", 1).set("cluster.partitions", 1).start();
     let users: Vec<_> = (0..100).map(|n| server.client(&format!("writer-{n}"), "user")).collect();
     let body = json!({"status": "dnd"});
@@ -126,7 +126,7 @@ async fn beyond_the_writes_in_flight_a_write_is_refused_and_changes_nothing() {
 }
 
 #[tokio::test]
-async fn five_hundred_users_fit_an_event_stream_and_no_more() {
+async fn an_event_stream_is_limited_to_five_hundred_users() {
     let server = Server::launch().start(); // the shared server allows only four watches
     let [alice] = server.people(["alice"]);
     let path = |count: usize| {
@@ -143,7 +143,7 @@ async fn five_hundred_users_fit_an_event_stream_and_no_more() {
 }
 
 #[tokio::test]
-async fn a_connection_has_so_many_explicit_watches_and_contacts_besides() {
+async fn explicit_watches_per_connection_are_limited_and_contacts_do_not_count() {
     let [alice] = server().people(["alice"]);
     let _ = alice.post("/v1/users/me/contacts", json!({"add": ["c1", "c2"]})).await.must(200);
     let mut socket = alice.connect("session=false").await;
@@ -154,7 +154,7 @@ async fn a_connection_has_so_many_explicit_watches_and_contacts_besides() {
 }
 
 #[tokio::test]
-async fn known_contacts_come_in_several_frames_and_no_more_than_a_user_may_have() {
+async fn known_contacts_may_span_several_frames_up_to_the_contact_limit() {
     // The limit was lowered to three contacts, but some users may still have more.
     let [alice, bob] = server().people(["alice", "bob"]);
     befriend(&alice, &bob).await;
@@ -177,7 +177,7 @@ async fn known_contacts_come_in_several_frames_and_no_more_than_a_user_may_have(
 }
 
 #[tokio::test]
-async fn all_connections_of_a_user_watch_so_many_together() {
+async fn watches_are_limited_across_all_connections_of_a_user() {
     // The limit is lower than what two connections may watch. That much is always allowed.
     let server =
         Server::launch().set("limits.watches", 4).set("limits.contacts", 1).set("limits.watches_per_user", 1).start();
@@ -214,7 +214,7 @@ async fn all_connections_of_a_user_watch_so_many_together() {
 }
 
 #[tokio::test]
-async fn clients_that_rest_leave_open_files_for_newcomers_and_the_node() {
+async fn idle_connections_leave_file_descriptors_for_new_clients_and_the_node() {
     // The first limit is the soft one, which the node may raise up to the second.
     let few_files = "ulimit -S -n 40 && ulimit -H -n 200 && exec \"$@\"";
     let within = ["sh", "-c", few_files, "sh"].map(String::from).into();
@@ -258,7 +258,7 @@ async fn given_up(part: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_request_that_never_ends_is_given_up() {
+async fn a_request_that_never_ends_times_out() {
     let [alice] = server().people(["alice"]);
     given_up("").await;
     given_up("GET /v1/users/me/pres").await;
@@ -275,7 +275,7 @@ async fn a_request_that_never_ends_is_given_up() {
 }
 
 #[tokio::test]
-async fn endless_headers_are_refused_and_the_node_goes_on() {
+async fn endless_headers_are_rejected_and_the_node_keeps_serving() {
     let mut request = "GET /healthz HTTP/1.1\r\nHost: x\r\n".to_owned();
     for number in 0..20_000 {
         request.push_str(&format!("X-Header-{number}: {}\r\n", "v".repeat(100)));

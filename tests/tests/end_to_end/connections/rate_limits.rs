@@ -28,7 +28,7 @@ fn server() -> &'static Server {
 }
 
 #[tokio::test]
-async fn a_user_who_asks_too_often_is_refused_and_told_when_to_come_back() {
+async fn a_user_over_the_rate_limit_is_rejected_with_a_retry_delay() {
     let [alice, bob] = server().people(["alice", "bob"]);
     let mut limited = None;
     for _ in 0..=REQUESTS * 2 {
@@ -50,7 +50,7 @@ async fn a_user_who_asks_too_often_is_refused_and_told_when_to_come_back() {
 }
 
 #[tokio::test]
-async fn a_query_is_charged_by_its_ids_and_syntax_comes_first() {
+async fn a_query_is_charged_per_user_id() {
     let [alice] = server().people(["alice"]);
     let ids: Vec<String> = (0..IDS).map(|n| format!("u{n}")).collect();
     let _ = alice.post("/v1/presence/query", json!({"users": ids})).await.must(200);
@@ -59,7 +59,7 @@ async fn a_query_is_charged_by_its_ids_and_syntax_comes_first() {
 }
 
 #[tokio::test]
-async fn what_disks_have_to_sync_has_a_bucket_of_its_own_and_the_rest_goes_on() {
+async fn durable_writes_have_their_own_rate_limit_and_other_requests_continue() {
     let server = Server::launch().set("limits.user_writes_per_s", 1).set("limits.user_writes_burst", 5).start();
     let [alice, bob] = server.people(["alice", "bob"]);
     let mut socket = alice.connect("watch=none").await;
@@ -76,7 +76,7 @@ async fn what_disks_have_to_sync_has_a_bucket_of_its_own_and_the_rest_goes_on() 
 }
 
 #[tokio::test]
-async fn following_many_contacts_again_and_again_is_charged_for_each() {
+async fn repeatedly_watching_many_contacts_is_charged_per_contact() {
     let server = Server::launch().set("limits.user_ids_per_s", 1).set("limits.user_ids_burst", 500).start();
     let [alice] = server.people(["alice"]);
     let contacts: Vec<String> = (0..200).map(|n| format!("c{n}")).collect();
@@ -107,7 +107,7 @@ async fn a_socket_that_watches_too_much_gets_an_error_frame_and_nothing_changes(
 }
 
 #[tokio::test]
-async fn after_a_part_that_came_too_fast_the_known_contacts_are_named_again() {
+async fn known_contacts_must_be_resent_after_a_part_is_rate_limited() {
     let server = Server::launch().set("limits.user_requests_per_s", 10).set("limits.user_requests_burst", 5).start();
     let [alice] = server.people(["alice"]);
     let mut socket = alice.connect("session=false&watch=none").await;
@@ -154,7 +154,7 @@ async fn a_socket_that_floods_with_pings_is_read_more_slowly_and_still_served() 
 }
 
 #[tokio::test]
-async fn an_address_that_is_refused_too_often_is_told_so_whoever_it_says_it_is() {
+async fn an_address_with_too_many_auth_failures_gets_429_despite_a_forged_forwarded_for() {
     let from = |client: &str| format!("GET /v1/users/me/status HTTP/1.1\nX-Forwarded-For: 203.0.113.250, {client}");
     let mut codes = Vec::new();
     for _ in 0..REFUSALS + 3 {
@@ -169,7 +169,7 @@ async fn an_address_that_is_refused_too_often_is_told_so_whoever_it_says_it_is()
 }
 
 #[tokio::test]
-async fn an_expired_token_gets_its_401_however_many_were_refused_before() {
+async fn an_expired_token_gets_401_regardless_of_earlier_auth_failures() {
     let address = "198.51.100.42";
     let from = |token: &str| {
         format!("GET /v1/users/me/status HTTP/1.1\nX-Forwarded-For: {address}\nAuthorization: Bearer {token}")
@@ -193,7 +193,7 @@ async fn an_expired_token_gets_its_401_however_many_were_refused_before() {
 }
 
 #[tokio::test]
-async fn a_browsers_refused_tokens_count_too() {
+async fn rejected_browser_tokens_also_count_as_auth_failures() {
     let headers = [("sec-websocket-protocol", "rollcall.v1, bearer.nonsense"), ("x-forwarded-for", "198.51.100.99")];
     let mut codes = Vec::new();
     for _ in 0..REFUSALS + 3 {
@@ -208,7 +208,7 @@ async fn a_browsers_refused_tokens_count_too() {
 }
 
 #[tokio::test]
-async fn an_address_that_asks_too_often_is_told_so_when_that_is_limited_and_its_health_is_not() {
+async fn the_optional_address_rate_limit_returns_429_but_exempts_health_checks() {
     let server = Server::launch()
         .set("limits.address_requests_per_s", 1)
         .set("limits.address_requests_burst", 3)

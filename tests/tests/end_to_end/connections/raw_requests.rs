@@ -64,7 +64,7 @@ fn head(line: &str, lengths: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_connection_rests_between_requests_for_longer_than_a_head_may_take() {
+async fn a_connection_may_idle_between_requests_longer_than_the_header_timeout() {
     let server = Server::launch().set("http.header_timeout_ms", 400).start();
     let mut resting = connected(&server).await;
     assert!(asked(&mut resting).await.starts_with("HTTP/1.1 200"));
@@ -77,7 +77,7 @@ async fn a_connection_rests_between_requests_for_longer_than_a_head_may_take() {
 }
 
 #[tokio::test]
-async fn a_header_in_many_pieces_and_requests_in_one_are_both_taken() {
+async fn fragmented_headers_and_pipelined_requests_are_both_accepted() {
     let one = |id: u8| format!("GET /healthz HTTP/1.1\r\nHost: x\r\nX-Request-Id: r{id}\r\n\r\n");
     let body = json!({"users": ["bob"]}).to_string();
     let post = format!("{}{body}", head("POST /v1/presence/query", &format!("Content-Length: {}", body.len())));
@@ -96,7 +96,7 @@ async fn a_header_in_many_pieces_and_requests_in_one_are_both_taken() {
 }
 
 #[tokio::test]
-async fn a_header_that_is_too_large_or_broken_is_refused() {
+async fn an_oversized_or_malformed_header_is_rejected() {
     let long =
         format!("GET /v1/users/me/presence HTTP/1.1\r\nHost: x\r\nX-Long: {}\r\n\r\n", "x".repeat(1_024 * 1_024));
     let many = format!("GET / HTTP/1.1\r\nHost: x\r\n{}\r\n", "X-A: b\r\n".repeat(200));
@@ -111,7 +111,7 @@ async fn a_header_that_is_too_large_or_broken_is_refused() {
 }
 
 #[tokio::test]
-async fn a_character_that_must_be_encoded_is_said_to_be_one() {
+async fn the_error_for_an_unencoded_character_says_that_it_must_be_encoded() {
     for users in [&b"a b"[..], b"\"alice\"", b"\xfc"] {
         let answer = said_to(&[&b"GET /v1/events?users="[..], users, b" HTTP/1.1\r\nHost: x\r\n\r\n"].concat()).await;
         assert!(refused(&answer, 400) && answer.contains("percent-encoded"), "{answer}");
@@ -119,7 +119,7 @@ async fn a_character_that_must_be_encoded_is_said_to_be_one() {
 }
 
 #[tokio::test]
-async fn two_lengths_of_one_body_smuggle_nothing() {
+async fn conflicting_body_lengths_cannot_smuggle_a_request() {
     let put = async |lengths: &str, body: &str| {
         said_to(format!("{}{body}", head("PUT /v1/users/me/status", lengths)).as_bytes()).await
     };
@@ -142,7 +142,7 @@ async fn two_lengths_of_one_body_smuggle_nothing() {
 }
 
 #[tokio::test]
-async fn where_places_run_short_no_connection_is_kept() {
+async fn keep_alive_is_disabled_when_connection_slots_run_low() {
     let server = Server::launch().set("limits.connections", 1).start();
     let mut resting = Vec::new();
     loop {

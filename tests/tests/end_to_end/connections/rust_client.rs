@@ -36,7 +36,7 @@ async fn told(follower: &mut Follower, status: Status) -> Presence<'static> {
 }
 
 #[tokio::test]
-async fn a_friend_comes_sets_a_status_and_goes() {
+async fn a_friend_connects_sets_a_status_and_disconnects() {
     let [alice, bob] = node().people(["alice", "bob"]);
     let of_alice = Client::new(server(), alice.token.clone()).expect("a client");
     let of_bob = of_alice.with_tokens(bob.token.clone());
@@ -68,7 +68,7 @@ async fn a_friend_comes_sets_a_status_and_goes() {
 }
 
 #[tokio::test]
-async fn a_session_that_is_ended_for_good_is_not_taken_up_again() {
+async fn a_permanently_ended_session_is_not_resumed() {
     let [carol] = node().people(["carol"]);
     let online = Following::contacts(server(), carol.token.clone()).online_on("desktop");
     let mut follower = Follower::start(online).await.expect("a connection");
@@ -78,7 +78,7 @@ async fn a_session_that_is_ended_for_good_is_not_taken_up_again() {
 }
 
 #[tokio::test]
-async fn a_token_of_another_server_is_told_from_other_refusals() {
+async fn an_invalid_token_is_distinguished_from_other_errors() {
     let client = Client::new(server(), "not.a.token".to_owned()).expect("a client");
     let refused = client.presences(&["alice"]).await.expect_err("no answer");
     assert!(matches!(refused, ClientError::Unauthenticated { .. }), "{refused}");
@@ -206,7 +206,7 @@ async fn a_backend_fills_pages_through_and_deletes_a_group() {
 }
 
 #[tokio::test]
-async fn a_backend_goes_on_from_its_cursor() {
+async fn a_backend_resumes_from_its_cursor() {
     let [gus] = node().people(["gus"]);
     let backend = Client::new(server(), node().client("backend", "service").token).expect("a client");
     async fn told(everybody: &mut Everybody, user: &str, status: Status) {

@@ -69,12 +69,12 @@ fn is_late(answer: &str) -> bool {
 }
 
 #[tokio::test]
-async fn who_says_nothing_is_let_go() {
+async fn a_connection_that_sends_nothing_is_closed() {
     assert_eq!(answer_up_to_the_end(connected().await).await, "");
 }
 
 #[tokio::test]
-async fn who_rests_between_requests_for_long_is_let_go() {
+async fn a_connection_that_idles_too_long_between_requests_is_closed() {
     let mut stream = connected().await;
     stream.write_all(b"GET /healthz HTTP/1.1\r\nHost: h\r\n\r\n").await.expect("a request");
     let answer = answer_up_to_the_end(stream).await;
@@ -82,7 +82,7 @@ async fn who_rests_between_requests_for_long_is_let_go() {
 }
 
 #[tokio::test]
-async fn who_rests_for_longer_than_a_head_may_take_is_served_again() {
+async fn a_connection_that_idles_longer_than_the_header_timeout_is_served_again() {
     let server = Server::launch().set("http.header_timeout_ms", IMPATIENCE_MS).start();
     let mut stream = TcpStream::connect(&server.address).await.expect("a connection");
     let mut answer = [0; 4_096];
@@ -97,7 +97,7 @@ async fn who_rests_for_longer_than_a_head_may_take_is_served_again() {
 }
 
 #[tokio::test]
-async fn half_a_head_is_told_that_it_is_late() {
+async fn incomplete_headers_get_a_timeout_response() {
     let mut stream = connected().await;
     stream.write_all(HEAD.as_bytes()).await.expect("half a request");
     let answer = answer_up_to_the_end(stream).await;
@@ -105,7 +105,7 @@ async fn half_a_head_is_told_that_it_is_late() {
 }
 
 #[tokio::test]
-async fn a_head_that_comes_byte_by_byte_is_told_that_it_is_late() {
+async fn headers_sent_byte_by_byte_get_a_timeout_response() {
     let mut stream = connected().await;
     stream.write_all(HEAD.as_bytes()).await.expect("half a request");
     let answer = trickles(stream, b"x: y\r\n").await;
@@ -122,7 +122,7 @@ fn put(length: usize) -> String {
 }
 
 #[tokio::test]
-async fn half_a_body_is_told_that_it_is_late() {
+async fn an_incomplete_body_gets_a_timeout_response() {
     let mut stream = connected().await;
     stream.write_all(put(50).as_bytes()).await.expect("half a request");
     let answer = answer_up_to_the_end(stream).await;
@@ -130,7 +130,7 @@ async fn half_a_body_is_told_that_it_is_late() {
 }
 
 #[tokio::test]
-async fn a_body_that_comes_byte_by_byte_is_told_that_it_is_late() {
+async fn a_body_sent_byte_by_byte_gets_a_timeout_response() {
     let mut stream = connected().await;
     stream.write_all(put(8_000).as_bytes()).await.expect("half a request");
     let answer = trickles(stream, b" ").await;

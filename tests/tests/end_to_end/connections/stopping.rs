@@ -14,7 +14,7 @@ use tokio::{
 const DELAY: (&str, u64) = ("http.shutdown_delay_ms", 600_000);
 
 #[tokio::test]
-async fn a_stopping_node_says_goodbye_and_keeps_what_it_acknowledged() {
+async fn a_stopping_node_sends_goodbye_and_keeps_acknowledged_writes() {
     let mut node = Server::launch().start();
     let [alice] = node.people(["alice"]);
     let mut socket = alice.connect("watch=none&device=web").await;
@@ -47,7 +47,7 @@ async fn a_stopping_node_says_goodbye_and_keeps_what_it_acknowledged() {
 }
 
 #[tokio::test]
-async fn a_stopping_node_says_goodbye_to_event_streams_too() {
+async fn a_stopping_node_sends_goodbye_to_event_streams_too() {
     let mut server = Server::launch().start();
     let [alice] = server.people(["alice"]);
     let mut events = alice.events("", None).await;
@@ -60,7 +60,7 @@ async fn a_stopping_node_says_goodbye_to_event_streams_too() {
 }
 
 #[tokio::test]
-async fn a_clean_stop_keeps_when_sessions_were_last_heard() {
+async fn a_clean_stop_persists_the_last_heartbeat_times_of_sessions() {
     let mut server = Server::launch().start();
     let [alice, bob] = server.people(["alice", "bob"]);
     let session = format!("/v1/users/me/sessions/{}", alice.open("web", "active").await);
@@ -82,7 +82,7 @@ async fn a_clean_stop_keeps_when_sessions_were_last_heard() {
 }
 
 #[tokio::test]
-async fn balancers_are_told_before_the_port_closes() {
+async fn readiness_fails_before_the_port_closes() {
     let mut server = Server::launch().set(DELAY.0, DELAY.1).start();
     let [alice, bob] = server.people(["alice", "bob"]);
     let mut socket = alice.connect("watch=none").await;
@@ -106,7 +106,7 @@ async fn balancers_are_told_before_the_port_closes() {
 }
 
 #[test]
-fn where_nobody_asks_whether_it_is_ready_a_node_stops_at_once() {
+fn a_node_without_readiness_probes_stops_at_once() {
     let directory = tempfile::tempdir().expect("a directory");
     let delay = [("ROLLCALL_HTTP__SHUTDOWN_DELAY_MS", "600000")];
     let node = ["serve", "--http", "127.0.0.1:0", "--peer", "127.0.0.1:0"];
@@ -117,7 +117,7 @@ fn where_nobody_asks_whether_it_is_ready_a_node_stops_at_once() {
 }
 
 #[tokio::test]
-async fn a_request_in_flight_is_answered_by_a_stopping_node() {
+async fn a_stopping_node_completes_a_request_in_flight() {
     let mut server = Server::launch().set(DELAY.0, 0).start();
     let [alice] = server.people(["alice"]);
     let (body, address) = (r#"{"status":"dnd"}"#, server.address.clone());

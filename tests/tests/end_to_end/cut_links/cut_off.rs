@@ -33,7 +33,7 @@ async fn until_stale(socket: &mut Socket, before: &Value, stale: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_cut_off_acknowledges_nothing_marks_what_it_says_and_sends_its_clients_away() {
+async fn an_isolated_node_acknowledges_nothing_marks_reads_stale_and_disconnects_clients() {
     let cluster = HttpCluster::plan(3).start().await;
     // The home of one user is the cut-off node, and that of the other is on the larger side. Both are watched from both sides.
     let inside = person(&cluster, 0, 2, "inside").await;
@@ -114,7 +114,7 @@ async fn reconnected(cluster: &HttpCluster, at: usize) -> Socket {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_goes_from_a_cut_off_node_to_another_was_never_gone() {
+async fn a_user_who_moves_from_an_isolated_node_to_another_is_never_shown_offline() {
     let cluster = HttpCluster::plan(3).start().await;
     let (alice, bob) = (cluster.client(2, "alice", "user"), cluster.client(0, "bob", "user"));
     befriend(&alice, &bob).await;
@@ -136,7 +136,7 @@ async fn who_goes_from_a_cut_off_node_to_another_was_never_gone() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_lost_a_permission_while_cut_off_is_shown_nothing_that_came_after() {
+async fn a_viewer_who_lost_a_permission_while_isolated_sees_no_later_change() {
     let cluster = HttpCluster::plan(3).start().await;
     let alice = person(&cluster, 0, 0, "alice").await;
     let bob = cluster.client(0, "bob", "user");

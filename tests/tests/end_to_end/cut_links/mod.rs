@@ -17,7 +17,7 @@ mod wrong_clock;
 use rollcall_tests::HttpCluster;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_in_one_process_serves_and_stops_and_serves_another_time() {
+async fn an_in_process_cluster_can_be_started_and_stopped_twice() {
     for _ in 0..2 {
         let cluster = HttpCluster::plan(1).with(|s| s.presence.grace_ms = 1_000).start().await;
         let alice = cluster.client(0, "alice", "user");

@@ -27,7 +27,7 @@ async fn latest(user: &Client) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_clock_put_ahead_comes_back_once_it_is_right() {
+async fn timestamps_from_a_clock_that_was_ahead_recover_once_it_is_corrected() {
     let cluster = HttpCluster::plan(1).start().await;
     let [alice, brief, quiet] = ["alice", "brief", "quiet"].map(|id| cluster.client(0, id, "user"));
     cluster.set_clock(0, HOUR);
@@ -62,7 +62,7 @@ async fn what_a_clock_put_ahead_comes_back_once_it_is_right() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_home_whose_clock_is_ahead_ends_nothing_before_its_time() {
+async fn a_home_whose_clock_is_ahead_expires_nothing_early() {
     let cluster = HttpCluster::plan(3).start().await;
     let users: Vec<Client> = (0..24).map(|n| cluster.client(0, &format!("busy-{n}"), "user")).collect();
     for user in &users {
@@ -92,7 +92,7 @@ async fn until_skewed(cluster: &HttpCluster, nodes: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn both_of_two_nodes_are_named_while_their_clocks_differ() {
+async fn both_nodes_of_a_pair_are_reported_while_their_clocks_differ() {
     let cluster = HttpCluster::plan(2).with(|settings| settings.cluster.partitions = 1).start().await;
     cluster.set_clock(1, HOUR);
     until_skewed(&cluster, &["n1", "n2"]).await;

@@ -235,7 +235,7 @@ async fn the_client_leaves_a_frozen_node() {
 }
 
 #[tokio::test]
-async fn a_session_whose_stream_is_rejected_for_good_ends_with_synced() {
+async fn a_session_whose_stream_is_permanently_rejected_ends_on_the_synced_frame() {
     let server = Server::launch().set("presence.grace_ms", "1m").start();
     let ([alice], service) = (server.people(["alice"]), server.service());
     let (mut old, open) =

@@ -162,7 +162,7 @@ async fn exactly_one_of_concurrent_resumes_wins() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_partition_that_missed_a_resume_accepts_neither_a_write_nor_the_close_of_the_old_connection() {
+async fn a_partition_that_missed_a_resume_rejects_a_write_or_close_from_the_old_connection() {
     let _turn = FIVE_NODES.lock().await;
     let cluster = HttpCluster::plan(5).with(|s| s.presence.grace_ms = 60_000).start().await;
     let Loss { nodes, survivor, lost: [stream, ..], .. } = Loss::plan(&cluster.admin(0)).await;

@@ -18,7 +18,7 @@ async fn set_text(user: &Client, text: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nobody_is_gone_after_a_failover_and_revocation_works_from_both_sides() {
+async fn no_member_is_lost_in_a_failover_and_revocation_works_from_both_sides() {
     let mut cluster = ProcessCluster::of(3).await;
     let (service, members) = (cluster.service(0), "/v1/groups/acme/members");
     let mut users = Vec::new();

@@ -239,7 +239,7 @@ async fn is_caught(fault: &str, guarantee: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "injected bugs affect the whole process: run with --test-threads=1"]
-async fn the_same_run_without_a_fault_holds() {
+async fn the_same_run_without_an_injected_bug_passes() {
     for seed in 1..=TRIES_MAX {
         let summary = run(seed, None).await;
         println!("without a fault, seed {seed}:\n{summary}");
@@ -252,24 +252,24 @@ async fn the_same_run_without_a_fault_holds() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "injected bugs affect the whole process: run with --test-threads=1"]
-async fn sessions_whose_time_is_not_counted_anew_at_a_takeover_are_caught() {
+async fn not_restarting_session_ttls_at_a_takeover_is_detected() {
     is_caught("ttl-not-restarted-at-takeover", ALIVE).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "injected bugs affect the whole process: run with --test-threads=1"]
-async fn watches_that_a_new_home_is_not_told_of_are_caught() {
+async fn not_resending_watches_to_a_new_home_is_detected() {
     is_caught("re-announce-dropped", EQUAL).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "injected bugs affect the whole process: run with --test-threads=1"]
-async fn a_late_decision_that_is_taken_is_caught() {
+async fn a_late_frame_after_a_revocation_is_detected() {
     is_caught("late-frame-after-revoke", REVOKED).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "injected bugs affect the whole process: run with --test-threads=1"]
-async fn an_end_in_the_name_of_an_older_attachment_that_is_taken_is_caught() {
+async fn accepting_a_session_end_from_an_older_attachment_is_detected() {
     is_caught("attachment-number-ignored", ALIVE).await;
 }

@@ -88,7 +88,7 @@ async fn is_caught(fault: &str, guarantee: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "injected bugs affect the whole process: run with --test-threads=1"]
-async fn the_same_run_of_rooms_without_a_fault_holds() {
+async fn the_same_room_run_without_an_injected_bug_passes() {
     let summary = run(None).await;
     println!("without a fault:\n{summary}");
     for guarantee in [FRAMES, ALIVE, DEAD] {
@@ -99,18 +99,18 @@ async fn the_same_run_of_rooms_without_a_fault_holds() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "injected bugs affect the whole process: run with --test-threads=1"]
-async fn members_of_whose_leaving_clients_are_not_told_are_caught() {
+async fn not_notifying_clients_that_a_member_left_is_detected() {
     is_caught("leaving-untold", FRAMES).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "injected bugs affect the whole process: run with --test-threads=1"]
-async fn members_whom_a_new_home_is_not_told_of_are_caught() {
+async fn not_resending_members_to_a_new_home_is_detected() {
     is_caught("rooms-not-announced", ALIVE).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "injected bugs affect the whole process: run with --test-threads=1"]
-async fn members_of_a_dead_node_who_stay_are_caught() {
+async fn keeping_the_members_of_a_dead_node_is_detected() {
     is_caught("dead-stay-in-rooms", DEAD).await;
 }

@@ -6,7 +6,7 @@ use serde_json::json;
 use std::process::Command;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_drained_node_sends_its_clients_away_and_leads_nothing() {
+async fn a_drained_node_disconnects_its_clients_and_leads_nothing() {
     let cluster = ProcessCluster::of(3).await;
     let [alice, bob] = ["alice", "bob"].map(|stem| cluster.person(2, stem));
     befriend(&alice, &bob).await;
@@ -34,7 +34,7 @@ async fn a_drained_node_sends_its_clients_away_and_leads_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_leaves_for_good_under_load_and_is_forgotten() {
+async fn a_node_is_permanently_removed_under_load() {
     let mut cluster = ProcessCluster::of(4).await;
     let load = Load::begin(Roll::of(&cluster), LoadPlan::default()).await;
     load.more(100).await;
@@ -81,7 +81,7 @@ async fn a_node_that_was_removed_joins_again_under_its_name_and_serves() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_operator_takes_a_node_out_with_two_commands() {
+async fn an_operator_removes_a_node_with_two_commands() {
     let cluster = ProcessCluster::of(4).await;
     let url = format!("http://{}", cluster.node(0).address);
     let key = cluster.keys.join("auth.key").display().to_string();
@@ -119,7 +119,7 @@ async fn an_operator_takes_a_node_out_with_two_commands() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_replicas_are_not_given_up() {
+async fn the_node_with_the_last_replicas_cannot_be_removed() {
     let mut cluster = ProcessCluster::of(1).await;
     cluster.remove(0, 0).await.problem(409, "conflict");
     let second = cluster.join_another();

@@ -32,7 +32,7 @@ async fn three_nodes_form_with_three_replicas_each_and_even_leaders() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_node_becomes_two_and_three_and_what_was_written_before_is_everywhere() {
+async fn one_node_grows_to_two_and_three_and_earlier_writes_are_on_every_node() {
     let mut cluster = ProcessCluster::of(1).await;
     let user = cluster.person(0, "early");
     user.open("web", "active").await;
@@ -65,7 +65,7 @@ async fn a_fourth_node_joins_under_load_and_takes_its_share() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_whole_cluster_that_is_killed_comes_back_with_all_that_it_acknowledged() {
+async fn a_killed_cluster_restarts_with_all_acknowledged_writes() {
     let mut cluster = ProcessCluster::of(3).await;
     let user = cluster.person(1, "durable");
     let session = user.open("web", "active").await;

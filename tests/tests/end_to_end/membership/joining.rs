@@ -29,7 +29,7 @@ async fn a_node_joins_whose_cluster_key_was_saved_by_an_editor() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_does_not_belong_is_refused_and_the_cluster_stays_as_it_was() {
+async fn a_foreign_node_is_rejected_and_the_cluster_is_unchanged() {
     let mut cluster = ProcessCluster::of(3).await;
     let before = cluster.status(0).await.expect("a status").0["ring"]["epoch"].clone();
 
@@ -56,7 +56,7 @@ async fn a_node_that_does_not_belong_is_refused_and_the_cluster_stays_as_it_was(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_wiped_node_is_not_taken_for_the_one_it_was() {
+async fn a_wiped_node_is_not_mistaken_for_its_former_identity() {
     let mut cluster = ProcessCluster::of(3).await;
     cluster.wipe(2);
     names(cluster.try_restart(2), &["n3"]);
@@ -68,7 +68,7 @@ async fn a_wiped_node_is_not_taken_for_the_one_it_was() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_joins_waits_for_somebody_to_join_and_never_founds() {
+async fn a_joining_node_waits_for_a_peer_and_never_bootstraps_a_cluster() {
     let mut cluster = ProcessCluster::plan(2).prepare().await;
     cluster.awake(1);
     let admin = cluster.admin(1);
@@ -87,7 +87,7 @@ async fn a_node_that_joins_waits_for_somebody_to_join_and_never_founds() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_is_not_let_in_says_why_and_goes_on_asking() {
+async fn a_node_whose_join_is_rejected_logs_the_reason_and_keeps_retrying() {
     let other = Server::launch().start();
     // A label of 64 characters is invalid in a host name, so no name server is asked.
     let nobody = format!("{}:7701", "x".repeat(64));
@@ -110,7 +110,7 @@ async fn a_node_that_is_not_let_in_says_why_and_goes_on_asking() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_the_others_cannot_reach_says_so() {
+async fn a_node_that_the_others_cannot_reach_reports_it() {
     let mut cluster = ProcessCluster::of(1).await;
     // This socket holds a port but does not listen.
     let socket = TcpSocket::new_v4().expect("a socket");
@@ -123,7 +123,7 @@ async fn a_node_that_the_others_cannot_reach_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restarted_node_keeps_its_name_and_needs_nobody_to_vouch_for_it() {
+async fn a_restarted_node_rejoins_as_the_same_member() {
     let mut cluster = ProcessCluster::of(3).await;
     assert_eq!(cluster.terminate(1).code(), Some(0));
     cluster.until_status(0, "the stop is seen", |s| s.state("n2") != "up").await;

@@ -7,7 +7,7 @@ use std::time::Duration;
 const FAILING_MAX: Duration = Duration::from_secs(10);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rolling_restart_under_load_is_seen_by_nobody() {
+async fn a_rolling_restart_under_load_is_invisible_to_watchers() {
     let mut cluster = ProcessCluster::of(3).await;
     let load = Load::begin(Roll::of(&cluster), LoadPlan::default()).await;
     for at in 0..3 {

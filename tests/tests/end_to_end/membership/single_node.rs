@@ -3,7 +3,7 @@
 use rollcall_tests::{FORMING_MAX, Load, LoadPlan, ProcessCluster, Roll};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_by_itself_that_is_killed_under_load_loses_only_time() {
+async fn a_single_node_killed_under_load_loses_no_write_or_session() {
     let mut cluster = ProcessCluster::of(1).await;
     let load = Load::begin(Roll::of(&cluster), LoadPlan { users: 12, ..LoadPlan::default() }).await;
     for _ in 0..2 {

@@ -54,7 +54,7 @@ fn led(status: &StatusAnswer, row: &Value) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_node_is_unreachable_and_a_lone_survivor_says_what_it_cannot_confirm() {
+async fn a_killed_node_is_unreachable_and_a_lone_survivor_reports_what_it_cannot_confirm() {
     let mut cluster = ProcessCluster::of(3).await;
     cluster.kill9(2);
     for at in 0..2 {

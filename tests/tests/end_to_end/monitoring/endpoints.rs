@@ -18,7 +18,7 @@ fn fields(value: &Value) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn the_status_has_true_figures_for_one_node() {
+async fn the_status_has_correct_statistics_for_one_node() {
     let [alice, bob] = server().people(["alice", "bob"]);
     alice.open("web", "active").await;
     let _socket = bob.connect("watch=none").await;
@@ -80,7 +80,7 @@ async fn the_status_has_true_figures_for_one_node() {
 }
 
 #[tokio::test]
-async fn a_user_is_located_where_its_changes_are_committed() {
+async fn locate_returns_the_partition_that_commits_the_users_changes() {
     let admin = server().admin();
     let [alice] = server().people(["alice"]);
     let located = admin.get(&format!("/v1/cluster/locate/{}", alice.id)).await.must(200);

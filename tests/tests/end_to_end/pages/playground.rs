@@ -51,7 +51,7 @@ async fn assert_has_valid_link(output: String) {
 }
 
 #[tokio::test]
-async fn a_terminal_shows_a_link_of_two_ordinary_users() {
+async fn a_terminal_shows_a_playground_link_for_two_ordinary_users() {
     for arguments in [SERVE, DEV] {
         run(tempfile::tempdir().expect("a directory").path(), arguments, true, assert_has_valid_link).await;
     }

@@ -22,7 +22,7 @@ async fn page(path: &str) -> String {
 }
 
 #[tokio::test]
-async fn the_page_about_metrics_names_exactly_what_is_answered() {
+async fn the_metrics_reference_lists_exactly_the_exported_metrics() {
     let answered = page("/metrics").await;
     let told: BTreeSet<(&str, &str)> =
         answered.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' ')).collect();
@@ -65,7 +65,7 @@ async fn the_document_is_openapi_3_1_and_needs_no_token() {
 }
 
 #[tokio::test]
-async fn pages_name_only_files_of_this_server_and_hold_no_script_of_their_own() {
+async fn pages_load_only_same_origin_files_and_have_no_inline_script() {
     for path in ["/", "/docs"] {
         let reply = get(&server().address, path).await;
         let policy = reply.header("content-security-policy").expect("a policy");

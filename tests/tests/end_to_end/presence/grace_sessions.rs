@@ -65,7 +65,7 @@ async fn signing_out_after_a_reload_does_not_bring_back_the_old_meta_or_status()
 }
 
 #[tokio::test]
-async fn a_session_that_synced_ends_was_last_seen_before_the_first_resume_that_it_missed() {
+async fn a_session_ended_by_synced_was_last_seen_before_the_first_resume_that_it_missed() {
     let server = Server::launch().set("presence.grace_ms", "1m").start();
     let (users, service) = (server.people(["alice", "bob"]), server.service());
     let (mut gateway, mut expected) = (service.gateway("").await, Vec::new());

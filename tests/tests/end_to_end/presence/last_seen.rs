@@ -10,7 +10,7 @@ use std::{fs, time::Duration};
 const NOTED_MAX: Duration = Duration::from_secs(90);
 
 #[tokio::test]
-async fn a_kill_takes_less_than_a_minute_from_those_who_were_online() {
+async fn a_kill_loses_less_than_a_minute_of_last_seen_for_online_users() {
     let settings = [("presence.session_ttl_ms", 6_000), ("presence.heartbeat_ms", 2_000), ("presence.grace_ms", 500)];
     let launch = settings.into_iter().fold(Server::launch(), |launch, (name, value)| launch.set(name, value));
     let mut server = launch.start();

@@ -7,7 +7,7 @@ use serde_json::json;
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_session_whose_socket_died_with_the_node_ends_though_its_user_goes_on() {
+async fn a_session_whose_socket_died_with_the_node_ends_although_its_user_keeps_writing() {
     const GRACE_MS: u64 = 4_000;
     let mut server = Server::launch().set("presence.grace_ms", GRACE_MS).start();
     let alice = server.client("alice", "user");
@@ -26,7 +26,7 @@ async fn a_session_whose_socket_died_with_the_node_ends_though_its_user_goes_on(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_connection_that_is_refused_leaves_no_actor_behind() {
+async fn a_rejected_connection_leaves_no_actor_behind() {
     let mut server = Server::launch()
         .set("limits.sessions", 1)
         .set("presence.session_ttl_ms", 3_000)

@@ -51,7 +51,7 @@ async fn sessions(user: &Client) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn watchers_that_come_during_a_storm_hold_the_truth_after_it() {
+async fn watchers_that_subscribe_during_a_write_storm_converge_on_the_final_state() {
     let mut storms = Vec::new();
     let mut ids = Vec::new();
     for number in 0..5 {
@@ -117,7 +117,7 @@ async fn a_late_frame_never_revives_a_revoked_view() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn contacts_that_come_and_go_in_a_storm_are_watched_as_listed() {
+async fn watches_match_the_contact_list_after_a_storm_of_additions_and_removals() {
     let [bob] = server().people(["bob"]);
     let mut others = Vec::new();
     for number in 0..4 {
@@ -162,7 +162,7 @@ async fn contacts_that_come_and_go_in_a_storm_are_watched_as_listed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_key_sent_many_times_at_once_has_one_effect() {
+async fn concurrent_requests_with_one_idempotency_key_take_effect_once() {
     let [alice] = server().people(["alice"]);
     let mut all = JoinSet::new();
     for _ in 0..12 {
@@ -180,7 +180,7 @@ async fn one_key_sent_many_times_at_once_has_one_effect() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn exactly_as_many_sessions_open_at_once_as_there_is_room() {
+async fn concurrent_opens_succeed_exactly_up_to_the_session_limit() {
     let [alice] = server().people(["alice"]);
     let mut all = JoinSet::new();
     for number in 0..44 {
@@ -202,7 +202,7 @@ async fn exactly_as_many_sessions_open_at_once_as_there_is_room() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sessions_that_come_and_go_at_once_leave_no_ghost() {
+async fn concurrent_opens_and_closes_leave_no_ghost_session() {
     let [alice, bob] = server().people(["alice", "bob"]);
     befriend(&alice, &bob).await;
     let mut friend = bob.connect("session=false").await;
@@ -234,7 +234,7 @@ async fn sessions_that_come_and_go_at_once_leave_no_ghost() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn of_connections_that_race_for_a_session_one_holds_it() {
+async fn exactly_one_of_the_connections_racing_for_a_session_holds_it() {
     let [alice, bob] = server().people(["alice", "bob"]);
     befriend(&alice, &bob).await;
     let mut friend = bob.connect("session=false").await;
@@ -268,7 +268,7 @@ async fn of_connections_that_race_for_a_session_one_holds_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_connection_that_resumes_a_session_while_it_is_ended_is_told_so() {
+async fn a_connection_that_resumes_a_session_while_it_is_being_ended_is_notified() {
     let [alice] = server().people(["alice"]);
     for round in 0..60 {
         let first = alice.connect("watch=none&device=web").await;

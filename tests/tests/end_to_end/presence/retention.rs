@@ -66,7 +66,7 @@ impl Node {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_deletion_leaves_is_removed_in_time_and_never_returns() {
+async fn data_left_after_a_deletion_is_removed_on_time_and_never_returns() {
     let mut node = Node::start(Vec::new()).await;
     let users = ["id-plain", "id-suspended", "id-revoked", "id-banned", "id-listed"];
     node.write("PUT", "/v1/users/friend/contacts/id-listed", None, None).await;
@@ -106,7 +106,7 @@ async fn what_a_deletion_leaves_is_removed_in_time_and_never_returns() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_keys_and_the_history_of_a_quiet_user_are_dropped() {
+async fn idempotency_keys_and_excess_history_of_an_inactive_user_are_dropped() {
     let mut node = Node::start(Vec::new()).await;
     for text in ["first-text", "second-text", "third-text"] {
         node.write("PUT", "/v1/users/alice/status", None, Some(json!({"status": "invisible", "text": text}))).await;
@@ -122,7 +122,7 @@ async fn the_keys_and_the_history_of_a_quiet_user_are_dropped() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_place_in_a_room_is_removed_once_the_exit_is_accepted() {
+async fn a_room_membership_record_is_removed_once_the_webhook_accepts_the_exit() {
     let (receiver, folder) = (Receiver::start(|_, _| true).await, tempfile::tempdir().expect("a folder"));
     let (url, secret_file) = (receiver.url.clone(), folder.path().join("secret"));
     fs::write(&secret_file, &receiver.secret).expect("a file");

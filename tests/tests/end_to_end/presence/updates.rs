@@ -14,7 +14,7 @@ fn server() -> &'static Server {
 }
 
 #[tokio::test]
-async fn all_that_can_be_read_of_a_status_update_agrees() {
+async fn all_views_of_a_status_update_agree() {
     let [alice, bob] = server().people(["alice", "bob"]);
     befriend(&alice, &bob).await;
     let at_desk = alice.connect("watch=none&device=web").await;
@@ -65,7 +65,7 @@ async fn committed_of(user: &Client) -> u64 {
 }
 
 #[tokio::test]
-async fn an_update_over_the_websocket_is_told_and_kept_as_one_over_http() {
+async fn a_websocket_update_is_published_and_stored_like_an_http_update() {
     let [alice, bob] = server().people(["alice", "bob"]);
     befriend(&alice, &bob).await;
     let mut desk = alice.connect("watch=none").await;
@@ -101,7 +101,7 @@ async fn every_device_of_every_friend_gets_the_same_frame() {
 }
 
 #[tokio::test]
-async fn what_is_acknowledged_is_read_at_once() {
+async fn an_acknowledged_write_is_readable_at_once() {
     let [alice, bob] = server().people(["alice", "bob"]);
     befriend(&alice, &bob).await;
     alice.open("web", "active").await;
@@ -117,7 +117,7 @@ async fn what_is_acknowledged_is_read_at_once() {
 }
 
 #[tokio::test]
-async fn friends_on_many_partitions_are_all_told() {
+async fn friends_on_many_partitions_are_all_notified() {
     let service = server().service();
     let [star] = server().people(["star"]);
     let fans: Vec<Client> = (0..24).map(|n| server().client(&format!("{}-fan-{n}", star.id), "user")).collect();

@@ -33,7 +33,7 @@ fn named(frame: &Value, list: &str) -> usize {
 }
 
 #[tokio::test]
-async fn a_node_that_dies_takes_its_own_members_with_it_once_and_nobody_else() {
+async fn only_the_members_of_a_dead_node_leave_and_each_leaves_once() {
     let mut cluster = ProcessCluster::plan(3).set("presence.grace_ms", GRACE_MS).start().await;
     let people = [(0, "here"), (1, "there"), (2, "lost"), (2, "returns")].map(|(at, id)| member(&cluster, at, id));
     let mut watcher = in_all_rooms(&people[0], "").await;

@@ -103,7 +103,7 @@ async fn a_401_names_the_claim_that_is_wrong_and_never_its_value() {
 }
 
 #[tokio::test]
-async fn an_audience_that_is_not_configured_is_warned_of_once_or_refused() {
+async fn an_unconfigured_audience_is_warned_about_once_or_rejected() {
     let mut open = Server::launch().start();
     let foreign = |server: &Server| Claims::of("alice").with("aud", "billing").sign(server.secret());
     for number in 0..3 {
@@ -121,7 +121,7 @@ async fn an_audience_that_is_not_configured_is_warned_of_once_or_refused() {
 }
 
 #[tokio::test]
-async fn a_refused_token_and_a_refused_page_leave_a_line_in_the_log() {
+async fn a_rejected_token_and_a_rejected_origin_are_logged() {
     let mut server = Server::launch().start();
     let token = Claims::of("alice").with("exp", now_s() * 1_000).sign(server.secret());
     assert!(!accepts(&server, token).await);
@@ -141,7 +141,7 @@ async fn a_refused_token_and_a_refused_page_leave_a_line_in_the_log() {
 }
 
 #[tokio::test]
-async fn each_key_has_one_algorithm_and_the_default_one_takes_tokens_without_kid() {
+async fn each_key_has_one_algorithm_and_the_default_key_verifies_tokens_without_kid() {
     let ed = ed_key();
     assert!(accepts(configured(), issued().kid(Some("ed")).sign_by(Algorithm::EdDSA, &ed)).await);
     assert!(accepts(configured(), issued().kid(None).sign(OLD_SECRET)).await, "the default key");
@@ -169,7 +169,7 @@ async fn a_key_grants_only_its_own_scopes() {
 }
 
 #[tokio::test]
-async fn a_token_that_reaches_nowhere_opens_no_connection_either() {
+async fn a_token_without_a_granted_scope_is_rejected_for_requests_and_connections() {
     // The key may only grant the scope `user`, and the token asks for another.
     let token = issued().with("scope", "service").kid(Some("old")).sign(OLD_SECRET);
     let alice = Client::new(&configured().address, "alice", token.clone());
@@ -271,7 +271,7 @@ async fn a_key_verifies_its_own_algorithm_and_no_other() {
 }
 
 #[tokio::test]
-async fn a_token_without_a_signature_is_refused_however_it_calls_that() {
+async fn an_unsigned_token_is_rejected_whatever_its_alg_header_says() {
     for alg in [json!("none"), json!("None"), json!("NONE"), json!("nOnE"), json!(null), json!(0), json!(["none"])] {
         for kid in ["HS256", "ES256", "EdDSA", "RS256"] {
             let message = unsigned(&json!({"alg": alg, "kid": kid}));
@@ -288,7 +288,7 @@ async fn a_token_without_a_signature_is_refused_however_it_calls_that() {
 }
 
 #[tokio::test]
-async fn a_public_key_is_no_secret() {
+async fn a_public_key_is_not_accepted_as_an_hmac_secret() {
     let bare = |pem: &str| pem.lines().filter(|l| !l.starts_with('-')).collect::<String>();
     for (kid, public) in [("RS256", RSA_PUBLIC), ("ES256", EC_PUBLIC), ("EdDSA", ED_PUBLIC)] {
         let der = base64::engine::general_purpose::STANDARD.decode(bare(public)).expect("base64");
@@ -304,7 +304,7 @@ async fn a_public_key_is_no_secret() {
 }
 
 #[tokio::test]
-async fn keys_that_a_token_brings_or_points_at_are_neither_used_nor_fetched() {
+async fn keys_embedded_in_or_referenced_by_a_token_are_neither_used_nor_fetched() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a listener");
     listener.set_nonblocking(true).expect("a listener that can be looked at");
     let url = format!("http://{}/keys.json", listener.local_addr().expect("an address"));
@@ -342,7 +342,7 @@ async fn keys_that_a_token_brings_or_points_at_are_neither_used_nor_fetched() {
 }
 
 #[tokio::test]
-async fn a_kid_is_a_name_and_nothing_else() {
+async fn a_kid_is_matched_literally_and_never_interpreted() {
     // The content of files that an attacker could know.
     let known = [b"".as_slice(), b"\n", b"0", ED_PUBLIC.as_bytes()];
     let long = "k".repeat(10 * 1_024);
@@ -378,7 +378,7 @@ async fn a_kid_is_a_name_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn a_header_of_a_megabyte_is_refused_as_any_other() {
+async fn a_one_megabyte_jwt_header_is_rejected_like_any_invalid_token() {
     let [(kid, algorithm, key), ..] = &every_key();
     for padding in [70_000, 1 << 20] {
         let header = json!({"alg": kid, "kid": kid, "pad": "p".repeat(padding)});

@@ -151,7 +151,7 @@ async fn lock_out_connected(node: &Server, user: &str, status: u16) {
 }
 
 #[tokio::test]
-async fn no_route_or_frame_serves_them_also_after_a_failover() {
+async fn no_route_or_frame_serves_locked_out_users_even_after_a_failover() {
     let plan = ProcessCluster::plan(3).set("cluster.partitions", 1);
     let mut cluster = plan.start().await;
     let home = cluster.home_of(0, "banned").await;
@@ -174,7 +174,7 @@ async fn no_route_or_frame_serves_them_also_after_a_failover() {
 }
 
 #[tokio::test]
-async fn no_route_serves_them_after_a_deletion_or_a_restore() {
+async fn no_route_serves_locked_out_users_after_a_deletion_or_a_restore() {
     let old = Server::launch().start();
     for (user, status) in USERS {
         old_client(&old, user).open("web", "active").await;

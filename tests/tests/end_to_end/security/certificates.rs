@@ -198,7 +198,7 @@ async fn dates_that_pass_while_the_node_runs_take_effect() {
 }
 
 #[tokio::test]
-async fn a_peer_certificate_from_an_unknown_ca_only_warns_at_startup_but_is_rejected_otherwise() {
+async fn a_peer_certificate_from_an_unknown_ca_warns_at_startup_and_is_otherwise_rejected() {
     let folder = tempfile::tempdir().expect("a directory");
     // The names are equal, so only the signatures tell the CAs apart.
     let (ours, other) = (Ca::valid("ours"), Ca::valid("ours"));

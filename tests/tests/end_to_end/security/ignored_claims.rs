@@ -47,7 +47,7 @@ async fn a_key_without_scopes_raises_a_warning_and_dropped_scopes_are_logged() {
 }
 
 #[tokio::test]
-async fn a_void_rooms_claim_names_the_broken_rule_in_the_error_and_the_log() {
+async fn an_invalid_rooms_claim_names_the_broken_rule_in_the_error_and_the_log() {
     let server = Server::launch().set("limits.rooms", 60).start();
     let join = async |rooms| {
         let token = Claims::of("alice").with("rooms", rooms).sign(server.secret());

@@ -36,7 +36,7 @@ fn open_up(data: &Path) {
 }
 
 #[tokio::test]
-async fn a_data_directory_is_its_owners_alone_and_an_open_one_is_closed_at_the_next_start() {
+async fn the_data_directory_is_owner_only_and_loose_permissions_are_tightened_at_startup() {
     let mut server = Server::launch().start();
     let [alice] = server.people(["alice"]);
     alice.set_status(json!({"status": "away"})).await;
@@ -51,7 +51,7 @@ async fn a_data_directory_is_its_owners_alone_and_an_open_one_is_closed_at_the_n
 }
 
 #[test]
-fn a_directory_with_other_things_in_it_stays_open_with_a_warning_that_names_it() {
+fn a_directory_with_unrelated_files_keeps_its_permissions_and_is_named_in_a_warning() {
     let mut server = Server::launch().start();
     server.kill9();
     open_up(&server.data);
@@ -67,7 +67,7 @@ fn a_directory_with_other_things_in_it_stays_open_with_a_warning_that_names_it()
 }
 
 #[test]
-fn a_key_that_others_can_read_is_named_in_a_warning_and_one_that_they_cannot_is_not() {
+fn only_a_key_file_that_others_can_read_is_named_in_a_warning() {
     let directory = tempfile::tempdir().expect("a directory");
     let key = |name: &str, mode| {
         let file = directory.path().join(name);

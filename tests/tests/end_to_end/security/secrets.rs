@@ -91,12 +91,12 @@ async fn logs_no_secret(format: &str) {
 }
 
 #[tokio::test]
-async fn no_token_and_no_key_is_in_a_log_for_people() {
+async fn the_text_log_contains_no_token_or_key() {
     logs_no_secret("text").await;
 }
 
 #[tokio::test]
-async fn no_token_and_no_key_is_in_a_log_for_machines() {
+async fn the_json_log_contains_no_token_or_key() {
     logs_no_secret("json").await;
 }
 

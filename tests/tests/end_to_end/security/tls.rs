@@ -52,7 +52,7 @@ async fn answers(client: &reqwest::Client, url: &str) -> bool {
 }
 
 #[tokio::test]
-async fn a_replaced_certificate_is_shown_without_a_restart() {
+async fn a_replaced_certificate_is_served_without_a_restart() {
     let folder = tempfile::tempdir().expect("a directory");
     let first = certify(folder.path());
     let before = believing(&first);
@@ -70,7 +70,7 @@ async fn a_replaced_certificate_is_shown_without_a_restart() {
 }
 
 #[tokio::test]
-async fn a_client_that_does_not_shake_hands_in_time_is_cut() {
+async fn a_client_that_does_not_complete_the_handshake_in_time_is_disconnected() {
     let folder = tempfile::tempdir().expect("a directory");
     certify(folder.path());
     let (_node, url) = sealed_with(folder.path(), ("ROLLCALL_HTTP__HEADER_TIMEOUT_MS", "400"));
@@ -81,7 +81,7 @@ async fn a_client_that_does_not_shake_hands_in_time_is_cut() {
 }
 
 #[tokio::test]
-async fn client_commands_speak_tls_to_a_server_whose_authority_they_are_given() {
+async fn client_commands_connect_over_tls_when_given_the_servers_ca_certificate() {
     let folder = tempfile::tempdir().expect("a directory");
     certify(folder.path());
     let (_node, url) = sealed(folder.path());

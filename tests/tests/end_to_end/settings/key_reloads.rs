@@ -154,7 +154,7 @@ async fn says(server: &Server, what: &str) {
 }
 
 #[tokio::test]
-async fn what_cannot_be_used_changes_nothing_and_is_logged() {
+async fn an_invalid_reload_changes_nothing_and_is_logged() {
     let folder = tempfile::tempdir().expect("a directory");
     let file = folder.path().join("rollcall.toml");
     let write = |text: &str| fs::write(&file, text).expect("a file");
@@ -182,7 +182,7 @@ async fn what_cannot_be_used_changes_nothing_and_is_logged() {
 }
 
 #[tokio::test]
-async fn a_generated_key_that_is_replaced_is_taken_while_the_node_serves() {
+async fn a_replaced_generated_key_is_reloaded_while_the_node_serves() {
     let server = Server::launch().start();
     let [alice] = server.people(["alice"]);
     let _ = alice.get("/v1/users/me/presence").await.must(200);
@@ -197,7 +197,7 @@ async fn a_generated_key_that_is_replaced_is_taken_while_the_node_serves() {
 }
 
 #[tokio::test]
-async fn another_key_under_the_same_kid_ends_what_the_first_one_signed() {
+async fn replacing_a_key_under_the_same_kid_invalidates_the_old_keys_tokens() {
     let folder = tempfile::tempdir().expect("a directory");
     let file = folder.path().join("rollcall.toml");
     write_keys(folder.path());

@@ -115,7 +115,7 @@ async fn check_damaged(what: &str, damage: impl Fn(&Path, u64)) {
 }
 
 #[tokio::test]
-async fn a_truncated_store_is_refused_or_complete() {
+async fn a_truncated_store_is_rejected_or_complete() {
     let truncate = |path: &Path, place| {
         let file = fs::OpenOptions::new().write(true).open(path).expect("a file of the store");
         let length = file.metadata().expect("its length").len();
@@ -125,7 +125,7 @@ async fn a_truncated_store_is_refused_or_complete() {
 }
 
 #[tokio::test]
-async fn a_flipped_bit_in_the_store_is_refused_or_harmless() {
+async fn a_flipped_bit_in_the_store_is_rejected_or_harmless() {
     check_damaged("with a flipped bit", flip).await;
 }
 
@@ -139,7 +139,7 @@ fn flip(path: &Path, place: u64) {
 }
 
 #[tokio::test]
-async fn a_directory_that_another_process_holds_is_refused() {
+async fn a_directory_locked_by_another_process_is_rejected() {
     let holder = small().start();
     let refusal = small().start_on(&holder.data).expect_err("it is held");
     assert_eq!(refusal.status.code(), Some(1), "{}", refusal.printed);
@@ -150,7 +150,7 @@ async fn a_directory_that_another_process_holds_is_refused() {
 }
 
 #[tokio::test]
-async fn an_address_in_use_is_refused_by_name() {
+async fn an_address_in_use_fails_startup_and_is_named() {
     let holder = small().start();
     let folder = tempfile::tempdir().expect("a directory");
     let args = ["serve", "--http", &holder.address, "--peer", "127.0.0.1:0"];
@@ -160,7 +160,7 @@ async fn an_address_in_use_is_refused_by_name() {
 }
 
 #[tokio::test]
-async fn another_number_of_partitions_is_refused_on_an_existing_directory() {
+async fn a_different_partition_count_is_rejected_on_an_existing_directory() {
     let mut node = small().start();
     node.kill9();
     let refusal = Server::launch().set("cluster.partitions", 4).start_on(&node.data).expect_err("it is fixed");
@@ -231,7 +231,7 @@ fn a_wrong_setting_exits_2_and_is_named() {
 }
 
 #[test]
-fn an_empty_cluster_key_refuses_to_start() {
+fn an_empty_cluster_key_fails_startup() {
     let folder = tempfile::tempdir().expect("a directory");
     fs::write(folder.path().join("empty.key"), "\n").expect("a key");
     for args in [
@@ -246,7 +246,7 @@ fn an_empty_cluster_key_refuses_to_start() {
 }
 
 #[test]
-fn a_certificate_for_links_that_cannot_be_used_is_named() {
+fn an_unusable_peer_certificate_is_named_in_the_error() {
     let folder = tempfile::tempdir().expect("a directory");
     let made = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).expect("a certificate");
     let write = |name: &str, text: &[u8]| fs::write(folder.path().join(name), text).expect("a file");
@@ -274,7 +274,7 @@ fn a_certificate_for_links_that_cannot_be_used_is_named() {
 }
 
 #[test]
-fn a_short_hmac_key_refuses_to_start() {
+fn a_short_hmac_key_fails_startup() {
     let config = "[[auth.keys]]\nkid = \"short\"\nalgorithm = \"HS256\"\nfile = \"rollcall.toml\"\ndefault = true\n";
     let folder = tempfile::tempdir().expect("a directory");
     fs::write(folder.path().join("short.key"), "thirty-one bytes are too few...\n").expect("a key");

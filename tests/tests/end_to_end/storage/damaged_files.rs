@@ -79,7 +79,7 @@ async fn violation(files: &Files, damaged: &Path) -> Option<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_start_has_all_data_or_changes_nothing() {
+async fn a_start_with_a_damaged_file_recovers_all_data_or_changes_nothing() {
     let intact = files_after_a_crash().await;
     assert!(intact.keys().any(|name| name.parent() == Some(Path::new("store/state/keyspaces/1/tables"))));
     let mut violations = Vec::new();

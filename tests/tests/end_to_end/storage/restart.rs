@@ -240,7 +240,7 @@ async fn reconnect(server: &Server, known: &BTreeMap<String, u64>) {
 }
 
 #[tokio::test]
-async fn what_was_ok_over_a_websocket_is_there_after_kill_9() {
+async fn writes_acknowledged_over_a_websocket_survive_kill_9() {
     let mut server = Server::launch().start();
     let [alice] = server.people(["alice"]);
     let mut version = 0;
@@ -307,7 +307,7 @@ async fn http_sessions_have_one_full_ttl_after_a_restart() {
 }
 
 #[tokio::test]
-async fn settings_expire_on_time_across_a_restart() {
+async fn manual_statuses_expire_on_time_across_a_restart() {
     let mut server = Server::launch().start();
     let [alice] = server.people(["alice"]);
     alice.open("web", "active").await;
@@ -379,7 +379,7 @@ async fn a_node_killed_while_it_starts_loses_nothing() {
 }
 
 #[tokio::test]
-async fn an_answer_is_remembered_with_its_key_over_a_restart() {
+async fn the_response_for_an_idempotency_key_survives_a_restart() {
     let mut server = Server::launch().start();
     let [alice] = server.people(["alice"]);
     let body = json!({"device": "web"});

@@ -60,7 +60,7 @@ pub(crate) fn only_webhook(receiver: &Receiver, folder: &Path) -> String {
 }
 
 #[tokio::test]
-async fn a_receiver_that_fails_now_and_then_ends_with_what_the_homes_hold() {
+async fn a_receiver_that_fails_intermittently_converges_on_the_state_of_the_homes() {
     let receiver = Receiver::start(|number, _| number % 4 != 0).await;
     let folder = tempfile::tempdir().expect("a folder");
     let secret = folder.path().join("secret");
@@ -116,7 +116,7 @@ async fn a_receiver_that_fails_now_and_then_ends_with_what_the_homes_hold() {
 }
 
 #[tokio::test]
-async fn what_was_not_taken_is_sent_again_under_the_same_id() {
+async fn a_failed_delivery_is_retried_under_the_same_id() {
     // Chosen by its text, because an earlier state may be delivered more than once.
     let has_failed = AtomicBool::new(false);
     let receiver =
@@ -153,7 +153,7 @@ pub(crate) async fn behind_s(server: &Server) -> u64 {
 }
 
 #[tokio::test]
-async fn a_receiver_that_refuses_one_user_is_behind_until_it_takes_that_one() {
+async fn a_receiver_that_rejects_one_user_lags_until_it_accepts_that_user() {
     let refuses = Arc::new(AtomicBool::new(true));
     let refusing = refuses.clone();
     let names = |body: &Value, user: &str| body.to_string().contains(&format!("\"{user}\""));
@@ -182,7 +182,7 @@ async fn a_receiver_that_refuses_one_user_is_behind_until_it_takes_that_one() {
 }
 
 #[tokio::test]
-async fn after_a_reset_every_user_who_is_online_is_posted_once_whatever_partition_they_are_in() {
+async fn after_a_reset_every_online_user_of_every_partition_is_posted_once() {
     // The versions of another cluster, of which a user comes later.
     let elsewhere = Server::launch().set("cluster.partitions", 1).start();
     let newcomer = elsewhere.client("newcomer", "user");

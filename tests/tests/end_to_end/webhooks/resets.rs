@@ -59,7 +59,7 @@ async fn a_new_webhook_in_an_existing_cluster_starts_with_the_changes_from_then_
 }
 
 #[tokio::test]
-async fn a_change_of_users_resets_the_receiver_with_the_texts_of_offline_users() {
+async fn changing_the_user_filter_resets_the_receiver_with_the_texts_of_offline_users() {
     let (receiver, folder) = (Receiver::start(|_, _| true).await, tempfile::tempdir().expect("a folder"));
     let all = only_webhook(&receiver, folder.path());
     let mut server = launch().set("webhooks", &all).start();

@@ -57,7 +57,7 @@ fn the_layers_of_api_use_only_those_below_them() {
 }
 
 #[test]
-fn loose_files_and_imports_between_the_halves_are_reported() {
+fn files_outside_a_layer_and_imports_between_edge_and_home_are_reported() {
     let count = |file: &str, used: &str| {
         let graph = [(file.into(), [used.into()].into())].into();
         violations(&graph, &["edge", "routing", "home"], &[("edge", "home")]).len()

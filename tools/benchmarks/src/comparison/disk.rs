@@ -1,12 +1,6 @@
 //! The sync rate of the disk, and the space that a directory takes on it.
 
-use std::{
-    fs,
-    io::Write as _,
-    os::unix::fs::MetadataExt as _,
-    path::Path,
-    time::Duration,
-};
+use std::{fs, io::Write as _, os::unix::fs::MetadataExt as _, path::Path, time::Duration};
 use tokio::time::Instant;
 
 /// How much a change takes in the log, more or less.

@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn every_byte_comes_late_and_in_order_and_the_end_after_them() {
+    async fn bytes_are_delayed_and_arrive_in_order_before_eof() {
         let ((mut peer, from), (to, mut node)) = (duplex(64), duplex(64));
         let delayed = AtomicU64::new(0);
         let talk = async {
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn whoever_sends_to_a_node_that_does_not_read_is_not_read_from_without_end() {
+    async fn a_node_that_does_not_read_applies_backpressure_to_the_sender() {
         let ((mut peer, from), (to, _node)) = (duplex(CHUNK_BYTES), duplex(1));
         let (delayed, mut chunks) = (AtomicU64::new(0), 0);
         let flood = async {

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lost_status_contact_or_history_entry_is_found() {
+    fn a_lost_status_contact_or_history_entry_is_detected() {
         let status = json!({"setting": {"status": "dnd", "text": text(7)}});
         let listed = |from: usize| json!({"contacts": contacts(7)[from..].iter().map(|id| json!({"user": id})).collect::<Value>()});
         let history = json!({"entries": [{"reason": "status_set"}]});

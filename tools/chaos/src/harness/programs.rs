@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_begins_with_the_previous_program_and_every_rolling_restart_takes_the_other() {
+    fn a_cluster_starts_on_the_previous_binary_and_each_rolling_restart_switches_binaries() {
         let previous = PathBuf::from("/previous");
         let mut programs = Programs::new(Some(previous.clone()));
         let mut used = vec![programs.now().cloned()];
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn with_one_program_every_start_is_of_that_and_nothing_is_said() {
+    fn with_one_binary_every_start_uses_it_and_no_switch_is_reported() {
         let mut programs = Programs::new(None);
         programs.turn();
         programs.count();

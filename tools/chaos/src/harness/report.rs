@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_without_any_fault_proves_nothing() {
+    fn a_run_without_any_fault_is_invalid() {
         let mut report = report();
         assert_eq!(report.finding(), Finding::Holds);
         report.injected.clear();
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn recovery_is_of_the_last_user_and_never_if_one_has_none() {
+    fn recovery_time_is_that_of_the_last_user_and_none_if_a_user_never_recovers() {
         let history = holding();
         let last = history.ops.iter().map(|op| op.end).max().expect("ops");
         assert_eq!(all_written_after(&history, last + 1), None);

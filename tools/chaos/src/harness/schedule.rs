@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_comes_once_a_pass_and_lasts_as_long_as_it_must() {
+    fn every_fault_kind_occurs_once_per_pass_and_lasts_its_minimum_duration() {
         let rounds = all(false, 3);
         assert!(rounds.iter().all(|round| round.steps.len() == 1));
         let steps = rounds.iter().flat_map(|round| &round.steps);
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_overlap_when_asked_but_never_those_that_need_the_cluster_for_themselves() {
+    fn faults_overlap_on_request_except_for_exclusive_ones() {
         let mut pairs = 0;
         for round in (0..50).flat_map(|seed| all(true, seed)).filter(|round| round.steps.len() > 1) {
             let [first, second] = round.steps[..] else { panic!("more than two: {round:?}") };

@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_result_that_is_missing_or_beyond_its_target_is_missed() {
+    fn a_result_that_is_absent_or_fails_its_target_is_marked_as_missed() {
         let row = |value, target| {
             Measurement { what: "x".into(), value, range: String::new(), unit: "s", target }.to_string()
         };

@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_a_process_left_that_is_gone_is_left_over() {
+    fn only_resources_of_a_dead_process_count_as_leftovers() {
         assert!(is_left_over("rollcall-4194999-n1", "rollcall-"), "no process has an id that high");
         assert!(!is_left_over(&own_name("rollcall-"), "rollcall-"));
         assert!(!is_left_over("rollcall-other", "rollcall-"));

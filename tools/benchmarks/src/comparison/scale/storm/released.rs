@@ -154,7 +154,7 @@ mod tests {
     use tokio_tungstenite::tungstenite::protocol::Role;
 
     #[tokio::test(start_paused = true)]
-    async fn a_handshake_gets_longer_after_a_timeout_and_the_backoff_doubles() {
+    async fn the_handshake_timeout_grows_after_a_timeout_and_the_backoff_doubles() {
         let mut timers = Timers::default();
         for expected in [(5, 1), (20, 2), (20, 4)] {
             let started = Instant::now();
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_ping_gets_longer_after_a_timeout() {
+    async fn the_ping_timeout_grows_after_a_timeout() {
         let (near, _silent) = tokio::io::duplex(1_024);
         let mut socket = Socket::from_raw_socket(Box::new(near), Role::Client, None).await;
         let mut timers = Timers::default();
