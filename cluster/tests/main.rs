@@ -5,11 +5,11 @@
 #[allow(unreachable_pub, reason = "its items are public for brevity")]
 mod support;
 
-mod catching_up;
-mod failing_over;
+mod catch_up;
+mod failover;
 mod membership;
 mod over_sockets;
-mod proposing;
+mod proposals;
 mod slow_nodes;
 mod snapshots;
 mod storage;

@@ -8,13 +8,13 @@
 #[allow(unreachable_pub, reason = "shared by the modules below")]
 mod single_home;
 
-mod across;
-mod ageing;
-mod alive;
-#[allow(unreachable_pub, reason = "shared by the modules here")]
-mod alone;
 mod guests;
+mod history_retention;
 mod idle_actors;
+mod multi_node;
+mod partition_liveness;
 mod pauses;
+#[allow(unreachable_pub, reason = "shared by the modules here")]
+mod standalone;
 mod unknown_outcomes;
 mod virtual_actors;

@@ -2,7 +2,7 @@
 //! does.
 #![allow(clippy::unwrap_used, reason = "tests may panic")]
 
-use crate::alone::{NoLinks, OnlyNode};
+use crate::standalone::{NoLinks, OnlyNode};
 use rollcall_api::service::{
     Caller, ConnectRequest, Connection, GroupScope, HistoryQuery, NewSession, ServiceError, Welcome, prelude::*,
 };

@@ -6,7 +6,7 @@
 
 use crate::{
     clients::client::Client,
-    servers::{roll::server_at, server::Server},
+    servers::{endpoints::server_at, server::Server},
 };
 use futures::{StreamExt, stream};
 use rollcall_client::{Frame, Presence, Socket, SocketEvent, SocketOptions, command};

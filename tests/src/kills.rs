@@ -5,7 +5,7 @@ use crate::{
     load::{Load, LoadPlan, LoadResult},
     servers::{
         cluster::{FORMING_MAX, ProcessCluster},
-        roll::Roll,
+        endpoints::Endpoints,
     },
 };
 use std::{collections::BTreeSet, time::Duration};
@@ -31,7 +31,7 @@ struct Kill {
 pub async fn killed_nodes(kills: usize) -> (Vec<Vec<Duration>>, LoadResult) {
     let mut cluster =
         ProcessCluster::plan(3).set("cluster.partitions", 32).set("limits.history_entries", HISTORY).start().await;
-    let load = Load::begin(Roll::of(&cluster), LoadPlan { users: USERS, pace: PACE, ..LoadPlan::default() }).await;
+    let load = Load::begin(Endpoints::of(&cluster), LoadPlan { users: USERS, pace: PACE, ..LoadPlan::default() }).await;
     let mut done = Vec::new();
     for number in 0..kills {
         load.more(SETTLING).await;

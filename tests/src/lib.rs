@@ -5,9 +5,9 @@
 //! folder for each feature.
 #![allow(clippy::expect_used, reason = "all of this crate is test code: a failed expectation is a failed test")]
 
-mod audience;
 mod clients;
 mod cpu_time;
+mod fast_readers;
 mod frames;
 pub mod history;
 pub mod invariants;
@@ -20,7 +20,6 @@ mod servers;
 pub mod stored;
 mod wait;
 
-pub use audience::{ChangeRound, ReaderGroup, resident_kib};
 pub use clients::{
     client::{Client, Reply, befriend},
     events::{Events, ServerEvent},
@@ -32,6 +31,7 @@ pub use clients::{
     token::{Claims, now_ms, now_s},
 };
 pub use cpu_time::cpu_time;
+pub use fast_readers::{ChangeRound, ReaderGroup, resident_kib};
 pub use frames::{room_checker::HeldRoom, roster_checker::HeldRoster};
 pub use kills::killed_nodes;
 pub use load::{Load, LoadPlan, LoadResult};
@@ -41,13 +41,13 @@ pub use rollcall_testkit::proxy::{Cut, Links, Shape};
 pub use servers::{
     cluster::{ClusterPlan, FORMING_MAX, PARTITIONS, ProcessCluster},
     cluster_status::StatusAnswer,
+    endpoints::Endpoints,
     in_process::{HttpCluster, TestPlan},
+    node_host::NodeHost,
     output::Output,
-    place::Place,
     ports::free_address,
     program::{Piped, program, program_beside_tool, use_program},
     reaper::Reaper,
-    roll::Roll,
     server::{FailedStart, Launch, Server},
     stage::{Stage, StagePlan},
 };

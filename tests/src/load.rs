@@ -5,14 +5,14 @@
 
 use crate::{
     history::{
-        Guarantees, History, Observed, ObservedPlan, Op, OpKind, Presence, RecordedPerson, Recorder, RequestOutcome,
+        Guarantees, History, Observed, ObservedPlan, Op, OpKind, Presence, RecordedUser, Recorder, RequestOutcome,
     },
     invariants::{
         Verdict, validity,
         watchers::{convergence, monotonic_versions},
         writes::{durability, exactly_once_history, no_phantom_values, no_rollback},
     },
-    servers::roll::Roll,
+    servers::endpoints::Endpoints,
 };
 use std::{collections::BTreeMap, time::Duration};
 
@@ -45,7 +45,7 @@ impl Default for LoadPlan {
 #[derive(Debug)]
 pub struct Load {
     recorder: Recorder,
-    roll: Roll,
+    endpoints: Endpoints,
     observed: Observed,
 }
 
@@ -54,7 +54,7 @@ impl Load {
     ///
     /// # Panics
     /// If the users do not get online.
-    pub async fn begin(roll: Roll, plan: LoadPlan) -> Self {
+    pub async fn begin(endpoints: Endpoints, plan: LoadPlan) -> Self {
         let LoadPlan { stem, users, pace, watchers } = plan;
         let plan = ObservedPlan {
             stem,
@@ -69,8 +69,8 @@ impl Load {
             ..ObservedPlan::default()
         };
         let recorder = Recorder::new(Guarantees { load_min: 1, ..Guarantees::default() }, &[]);
-        let observed = Observed::begin(&recorder, &roll, &plan).await;
-        Self { recorder, roll, observed }
+        let observed = Observed::begin(&recorder, &endpoints, &plan).await;
+        Self { recorder, endpoints, observed }
     }
 
     /// The users of this load.
@@ -81,8 +81,8 @@ impl Load {
 
     /// The nodes that clients go to. A test may change them while the load runs.
     #[must_use]
-    pub fn roll(&self) -> &Roll {
-        &self.roll
+    pub fn endpoints(&self) -> &Endpoints {
+        &self.endpoints
     }
 
     /// The time since the start of the load. The times of the result are relative to the same start.
@@ -108,8 +108,8 @@ impl Load {
             history,
             foreign: self.recorder.foreign(),
             users,
-            reconnects: people.iter().map(RecordedPerson::connections).sum::<usize>().saturating_sub(users),
-            not_resumed: people.iter().map(RecordedPerson::not_resumed).sum(),
+            reconnects: people.iter().map(RecordedUser::connections).sum::<usize>().saturating_sub(users),
+            not_resumed: people.iter().map(RecordedUser::not_resumed).sum(),
         }
     }
 }

@@ -8,4 +8,4 @@ mod migration;
 mod power_cut;
 mod restart;
 mod scrub;
-mod torn_rounds;
+mod torn_batches;

@@ -67,7 +67,7 @@ fn child(directory: &Path) -> Child {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args([
         "--exact",
-        "storage::torn_rounds::the_child_writes_large_rounds_until_the_power_goes",
+        "storage::torn_batches::the_child_writes_large_rounds_until_the_power_goes",
         "--ignored",
         "--nocapture",
     ]);

@@ -2,8 +2,8 @@
 
 use super::{
     client::{Client, Services},
-    real::WholeNodes,
     stage::{DEADLINE, node_name},
+    whole_nodes::WholeNodes,
 };
 use rollcall_api::service::{Caller, GoodbyeReason, GroupScope, prelude::*};
 use rollcall_presence::{ListKind, Reason};

@@ -1,7 +1,7 @@
 //! Three nodes over one store, as if replication took no time. The test decides which node is the home of a partition.
 
 use super::links::StagedLinks;
-use crate::alone::OnlyNode;
+use crate::standalone::OnlyNode;
 use futures::future::BoxFuture;
 use rollcall_cluster::{
     Cluster, NoPresence, NotHosted, NotLeader, Observer, Options, Partition, PartitionReport, Peer, ProposeError, Role,

@@ -2,8 +2,8 @@
 
 use super::{
     client::{Client, Services},
-    real::WholeNodes,
     stage::{PARTITIONS, node_name},
+    whole_nodes::WholeNodes,
 };
 use futures::{FutureExt as _, future::ready};
 use rollcall_api::service::{Caller, prelude::*};

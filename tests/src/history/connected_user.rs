@@ -5,7 +5,7 @@ use super::{
     Recorder, Sign,
     watcher::{AGAIN, PING_EVERY, SILENCE_MAX, WELCOME_MAX},
 };
-use crate::servers::roll::{Roll, server_at};
+use crate::servers::endpoints::{Endpoints, server_at};
 use rollcall_client::{Frame, Socket, SocketEvent, SocketOptions, command};
 use std::{
     sync::{
@@ -18,9 +18,9 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// One user's connections, one after the other.
 #[derive(Debug, Clone)]
-pub struct RecordedPerson {
+pub struct RecordedUser {
     recorder: Recorder,
-    roll: Roll,
+    endpoints: Endpoints,
     user: String,
     at: usize,
     connections: Arc<AtomicUsize>,
@@ -29,13 +29,13 @@ pub struct RecordedPerson {
     told: Arc<AtomicUsize>,
 }
 
-impl RecordedPerson {
+impl RecordedUser {
     /// Creates `user`, who connects first to the node at `place`.
     #[must_use]
-    pub fn new(recorder: &Recorder, roll: &Roll, user: &str, place: usize) -> Self {
-        let (recorder, roll) = (recorder.clone(), roll.clone());
+    pub fn new(recorder: &Recorder, endpoints: &Endpoints, user: &str, place: usize) -> Self {
+        let (recorder, endpoints) = (recorder.clone(), endpoints.clone());
         let [connections, not_resumed, told] = [(); 3].map(|()| Arc::default());
-        Self { recorder, roll, user: user.into(), at: place, connections, not_resumed, told }
+        Self { recorder, endpoints, user: user.into(), at: place, connections, not_resumed, told }
     }
 
     /// How many connections there were so far.
@@ -85,8 +85,8 @@ impl RecordedPerson {
     async fn live(&mut self, ends: Option<(Duration, &AtomicBool)>, over: &AtomicBool) {
         let mut resume = None;
         while !over.load(Ordering::Relaxed) {
-            let address = self.roll.address(self.at);
-            let token = self.roll.token(&self.user, "user");
+            let address = self.endpoints.address(self.at);
+            let token = self.endpoints.token(&self.user, "user");
             let options = SocketOptions {
                 server: &server_at(&address),
                 token: &token,

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     clients::socket::{Delivered, Socket},
-    servers::roll::Roll,
+    servers::endpoints::Endpoints,
 };
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub(super) fn presences_in(array: &Value) -> Presences {
 #[derive(Debug)]
 pub(super) struct GroupFollower {
     pub(super) recorder: Recorder,
-    pub(super) roll: Roll,
+    pub(super) endpoints: Endpoints,
     pub(super) user: String,
     /// The other members.
     pub(super) others: Vec<String>,
@@ -43,12 +43,12 @@ pub(super) struct GroupFollower {
 impl GroupFollower {
     /// Connects to the node at `place`, and resumes at the next one after each connection. Never returns.
     pub(super) async fn run(self, place: usize) {
-        let (token, mut resume) = (self.roll.token(&self.user, "user"), String::new());
+        let (token, mut resume) = (self.endpoints.token(&self.user, "user"), String::new());
         for (connection, place) in (0..).zip(place..) {
-            let (address, query) = (self.roll.address(place), format!("watch=none&device=web{resume}"));
+            let (address, query) = (self.endpoints.address(place), format!("watch=none&device=web{resume}"));
             let mut pause = AGAIN;
             if let Ok(Ok(mut socket)) =
-                timeout(WELCOME_MAX, self.roll.connect(&self.user, &address, &token, &query)).await
+                timeout(WELCOME_MAX, self.endpoints.connect(&self.user, &address, &token, &query)).await
             {
                 resume = socket.welcome["resume"].as_str().map_or_else(String::new, |token| format!("&resume={token}"));
                 pause += self.serve(&mut socket, connection).await.unwrap_or_default();

@@ -7,7 +7,7 @@ use super::{
     settling::{self, SERVICE, SETTLING_MAX},
     writer::ANSWER_MAX,
 };
-use crate::{clients::client::Client, servers::roll::Roll, wait::looked_for};
+use crate::{clients::client::Client, servers::endpoints::Endpoints, wait::looked_for};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
@@ -36,14 +36,14 @@ const MEMBER_SHARE: f64 = 0.6;
 
 /// A client that goes on to the next node after each request that is not acknowledged.
 struct RoamingClient {
-    roll: Roll,
+    endpoints: Endpoints,
     place: usize,
     client: Client,
 }
 
 impl RoamingClient {
-    fn new(roll: &Roll, place: usize, user: &str, scope: &str) -> Self {
-        Self { roll: roll.clone(), place, client: roll.client(place, user, scope) }
+    fn new(endpoints: &Endpoints, place: usize, user: &str, scope: &str) -> Self {
+        Self { endpoints: endpoints.clone(), place, client: endpoints.client(place, user, scope) }
     }
 
     /// Sends a request, and returns its outcome and the body of the response.
@@ -57,7 +57,7 @@ impl RoamingClient {
             _ => RequestOutcome::Unknown,
         };
         self.place += 1;
-        self.client = Client::new(&self.roll.address(self.place), &self.client.id, self.client.token.clone());
+        self.client = Client::new(&self.endpoints.address(self.place), &self.client.id, self.client.token.clone());
         (outcome, Value::Null)
     }
 
@@ -72,7 +72,7 @@ impl RoamingClient {
 #[derive(Debug)]
 pub struct GroupLoad {
     recorder: Recorder,
-    roll: Roll,
+    endpoints: Endpoints,
     held: BTreeMap<String, watch::Receiver<HeldViews>>,
     followers: JoinSet<()>,
     writers: JoinSet<()>,
@@ -81,30 +81,31 @@ pub struct GroupLoad {
 
 impl GroupLoad {
     /// Starts `members` members, at least two, and the service. `seed` determines the service's requests.
-    pub fn begin(recorder: &Recorder, roll: &Roll, members: usize, seed: u64) -> Self {
+    pub fn begin(recorder: &Recorder, endpoints: &Endpoints, members: usize, seed: u64) -> Self {
         let users: Vec<String> = (0..members).map(|n| format!("member-{n:04}")).collect();
         let (mut followers, mut writers, mut held) = (JoinSet::new(), JoinSet::new(), BTreeMap::new());
         let enough = Arc::new(AtomicBool::new(false));
         for (place, user) in users.iter().enumerate() {
             let others: Vec<String> = users.iter().filter(|other| *other != user).cloned().collect();
-            let client = RoamingClient::new(roll, place + 1, user, "user");
+            let client = RoamingClient::new(endpoints, place + 1, user, "user");
             writers.spawn(write_and_read(recorder.clone(), client, others.clone(), enough.clone()));
-            let (recorder, roll, (sender, receiver)) =
-                (recorder.clone(), roll.clone(), watch::channel(HeldViews::default()));
-            let follower = GroupFollower { recorder, roll, user: user.clone(), others, groups: &GROUPS, held: sender };
+            let (recorder, endpoints, (sender, receiver)) =
+                (recorder.clone(), endpoints.clone(), watch::channel(HeldViews::default()));
+            let follower =
+                GroupFollower { recorder, endpoints, user: user.clone(), others, groups: &GROUPS, held: sender };
             followers.spawn(follower.run(place));
             held.insert(user.clone(), receiver);
         }
-        let service = RoamingClient::new(roll, 0, SERVICE, "service");
+        let service = RoamingClient::new(endpoints, 0, SERVICE, "service");
         writers.spawn(change_relations(recorder.clone(), service, users, seed, enough.clone()));
-        Self { recorder: recorder.clone(), roll: roll.clone(), held, followers, writers, enough }
+        Self { recorder: recorder.clone(), endpoints: endpoints.clone(), held, followers, writers, enough }
     }
 
     /// Stops all changes, waits until every member holds what a service reads or the time is up, and records the final state.
     pub async fn settle(mut self) {
         self.enough.store(true, Ordering::Relaxed);
         std::mem::take(&mut self.writers).join_all().await;
-        let (mut service, mut latest) = (RoamingClient::new(&self.roll, 0, SERVICE, "service"), None);
+        let (mut service, mut latest) = (RoamingClient::new(&self.endpoints, 0, SERVICE, "service"), None);
         let has_converged = async || {
             let end = latest.insert(self.read_members(&mut service).await?);
             end.members.keys().all(|viewer| end.difference(viewer).is_none()).then_some(())
@@ -117,7 +118,7 @@ impl GroupLoad {
             None => Record::Failure { what: "the final state of the groups could not be read".into() },
         });
         for (place, user) in self.held.keys().enumerate() {
-            let client = self.roll.client(place, user, "user");
+            let client = self.endpoints.client(place, user, "user");
             let entries = looked_for(SETTLING_MAX, async || settling::history(&self.recorder, &client).await).await;
             let Some(entries) = entries else {
                 return self.recorder.push(Record::Failure { what: format!("the history of {user} was not read") });

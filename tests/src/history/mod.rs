@@ -3,6 +3,7 @@
 //! [`History`] is plain data and needs no running server. It is filled with [`Record`]s; within each kind their times must rise. The
 //! clients of a live run share a [`Recorder`]. The module `invariants` checks the result.
 
+mod connected_user;
 mod fault;
 mod file;
 mod group_follower;
@@ -11,7 +12,6 @@ mod groups;
 mod guarantees;
 mod line;
 mod observed;
-mod person;
 mod record;
 mod recorder;
 mod room_crowd;
@@ -22,6 +22,7 @@ mod settling;
 mod watcher;
 mod writer;
 
+pub use connected_user::RecordedUser;
 pub use fault::{CUT_ALL, CUT_OFF, Fault, KILL, LostPartitions, NO_QUORUM, PAUSE, RESTART};
 pub use group_load::GroupLoad;
 pub use groups::{
@@ -30,7 +31,6 @@ pub use groups::{
 pub use guarantees::Guarantees;
 pub use line::Record;
 pub use observed::{Observed, ObservedPlan};
-pub use person::RecordedPerson;
 pub(crate) use record::LATE_US;
 pub use record::{
     FinalRead, Life, Link, Micros, Op, OpKind, Pages, Phase, Presence, ReadEntry, ReportedLeader, RequestOutcome,

@@ -1,11 +1,11 @@
 //! A recorded load: users with connections, a writer for each, readers and watchers. It runs until the test ends it.
 
 use super::{
-    History, OpKind, RecordedPerson, RecordedWatcher, RecordedWriter, Recorder, RequestOutcome,
+    History, OpKind, RecordedUser, RecordedWatcher, RecordedWriter, Recorder, RequestOutcome,
     settling::{self, SERVICE},
 };
 use crate::{
-    servers::roll::Roll,
+    servers::endpoints::Endpoints,
     wait::{eventually, eventually_within, looked_for},
 };
 use std::{
@@ -72,10 +72,10 @@ impl Default for ObservedPlan {
 #[derive(Debug)]
 pub struct Observed {
     recorder: Recorder,
-    roll: Roll,
+    endpoints: Endpoints,
     users: Vec<String>,
     passers: Vec<String>,
-    people: Vec<RecordedPerson>,
+    people: Vec<RecordedUser>,
     watchers: Vec<RecordedWatcher>,
     writing: Vec<JoinHandle<()>>,
     staying: Vec<JoinHandle<()>>,
@@ -90,18 +90,18 @@ impl Observed {
     ///
     /// # Panics
     /// If the users do not get online.
-    pub async fn begin(recorder: &Recorder, roll: &Roll, plan: &ObservedPlan) -> Self {
+    pub async fn begin(recorder: &Recorder, endpoints: &Endpoints, plan: &ObservedPlan) -> Self {
         let named =
             |kind: &str, count| -> Vec<String> { (0..count).map(|n| format!("{}-{kind}{n:04}", plan.stem)).collect() };
         let (users, passing, friends) = (named("", plan.users), named("p", plan.passing), named("f", plan.friends));
         let [enough, over, silence] = [(); 3].map(|()| Arc::new(AtomicBool::new(false)));
-        let person = |(at, user): (usize, &String)| RecordedPerson::new(recorder, roll, user, at);
-        let people: Vec<RecordedPerson> = users.iter().enumerate().map(person).collect();
+        let person = |(at, user): (usize, &String)| RecordedUser::new(recorder, endpoints, user, at);
+        let people: Vec<RecordedUser> = users.iter().enumerate().map(person).collect();
         let mut staying: Vec<JoinHandle<()>> =
             people.iter().map(|p| tokio::spawn(p.clone().run(over.clone()))).collect();
         eventually("all users are online", async || people.iter().all(|p| p.connections() > 0).then_some(())).await;
         let passer = |(at, user): (usize, &String)| {
-            let writer = RecordedWriter::new(recorder, roll, user, user, at);
+            let writer = RecordedWriter::new(recorder, endpoints, user, user, at);
             tokio::spawn(pass(writer, plan.heartbeat, silence.clone()))
         };
         let passing_on = passing.iter().enumerate().map(passer).collect();
@@ -112,29 +112,31 @@ impl Observed {
         let all: Vec<String> = users.iter().chain(&passing).cloned().collect();
         let services = (0..plan.watchers).map(|at| (format!("{}-w{at}", plan.stem), (SERVICE, "service"), at));
         let eyes = friends.iter().enumerate().map(|(at, friend)| (friend.clone(), (friend.as_str(), "user"), at));
-        let watcher =
-            |(name, viewer, at): (String, _, _)| RecordedWatcher::new(recorder, roll, &name, viewer, at).watching(&all);
+        let watcher = |(name, viewer, at): (String, _, _)| {
+            RecordedWatcher::new(recorder, endpoints, &name, viewer, at).watching(&all)
+        };
         let watchers: Vec<RecordedWatcher> = services.chain(eyes).map(watcher).collect();
         staying.extend(watchers.iter().map(|w| tokio::spawn(w.clone().run(over.clone()))));
         eventually("all users are watched", async || watchers.iter().all(|w| w.count() == all.len()).then_some(()))
             .await;
         let writer = |(at, user): (usize, &String)| {
             let name = format!("{}-{at}", plan.stem);
-            let writer = RecordedWriter::new(recorder, roll, &name, user, at).repeating(plan.attempts_max);
+            let writer = RecordedWriter::new(recorder, endpoints, &name, user, at).repeating(plan.attempts_max);
             let befriend_every = BEFRIEND_EVERY[at % BEFRIEND_EVERY.len()];
             let habits =
                 Habits { pace: plan.pace, read_every: plan.read_every, friends: friends.clone(), befriend_every };
             tokio::spawn(write(writer, user.clone(), habits, enough.clone()))
         };
         let reader = |at: usize| {
-            let reader = RecordedWriter::new(recorder, roll, &format!("{}-r{at}", plan.stem), SERVICE, at).as_service();
+            let reader =
+                RecordedWriter::new(recorder, endpoints, &format!("{}-r{at}", plan.stem), SERVICE, at).as_service();
             tokio::spawn(read(reader, all.clone(), plan.pace / READS_A_PAUSE, enough.clone()))
         };
         let writing = users.iter().enumerate().map(writer).chain((0..plan.readers).map(reader)).collect();
-        let (recorder, roll) = (recorder.clone(), roll.clone());
+        let (recorder, endpoints) = (recorder.clone(), endpoints.clone());
         Self {
             recorder,
-            roll,
+            endpoints,
             users: all,
             passers: passing,
             people,
@@ -166,9 +168,9 @@ impl Observed {
 
     /// Makes every user with a connection abandon it and resume at another node. Waits until all have done so.
     pub async fn all_go_on(&self) {
-        let before: Vec<usize> = self.people.iter().map(RecordedPerson::connections).collect();
-        self.people.iter().for_each(RecordedPerson::goes_on);
-        let has_gone_on = |(person, before): (&RecordedPerson, &usize)| person.connections() > *before;
+        let before: Vec<usize> = self.people.iter().map(RecordedUser::connections).collect();
+        self.people.iter().for_each(RecordedUser::goes_on);
+        let has_gone_on = |(person, before): (&RecordedUser, &usize)| person.connections() > *before;
         let gone_on = async || self.people.iter().zip(&before).all(has_gone_on).then_some(());
         eventually("all users are online at another node", gone_on).await;
     }
@@ -186,7 +188,7 @@ impl Observed {
     }
 
     /// The users who have a connection.
-    pub fn people(&self) -> &[RecordedPerson] {
+    pub fn people(&self) -> &[RecordedUser] {
         &self.people
     }
 
@@ -226,7 +228,7 @@ impl Observed {
         for client in self.writing.into_iter().chain(self.passing) {
             client.await.expect("a client");
         }
-        settling::settle(&self.recorder, &self.roll, &self.users, &self.watchers).await;
+        settling::settle(&self.recorder, &self.endpoints, &self.users, &self.watchers).await;
         let history = self.recorder.history();
         self.over.store(true, Ordering::Relaxed);
         for client in self.staying {

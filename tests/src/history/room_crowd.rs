@@ -4,7 +4,7 @@ use super::{
     Micros, RoomHistory, RoomList,
     room_member::{MADE_AT, MemberRecord, MemberTask, SharedRecord, lock, micros_since},
 };
-use crate::{clients::client::Client, servers::roll::Roll, wait::eventually_within};
+use crate::{clients::client::Client, servers::endpoints::Endpoints, wait::eventually_within};
 use serde_json::{Value, json};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -44,7 +44,7 @@ struct CrowdMember {
 /// Users in rooms. Each is in one room, and is known by the number in which it entered. Dropping the crowd ends all connections.
 #[derive(Debug)]
 pub struct RoomCrowd {
-    roll: Roll,
+    endpoints: Endpoints,
     plan: RoomPlan,
     begun: Instant,
     members: Vec<CrowdMember>,
@@ -53,8 +53,8 @@ pub struct RoomCrowd {
 impl RoomCrowd {
     /// A crowd without members.
     #[must_use]
-    pub fn new(roll: &Roll, plan: RoomPlan) -> Self {
-        Self { roll: roll.clone(), plan, begun: Instant::now(), members: Vec::new() }
+    pub fn new(endpoints: &Endpoints, plan: RoomPlan) -> Self {
+        Self { endpoints: endpoints.clone(), plan, begun: Instant::now(), members: Vec::new() }
     }
 
     /// How many have entered, the dead included.
@@ -75,7 +75,7 @@ impl RoomCrowd {
         let record: SharedRecord = Arc::new(Mutex::new(MemberRecord::new(user, room)));
         let task = MemberTask {
             begun: self.begun,
-            roll: self.roll.clone(),
+            endpoints: self.endpoints.clone(),
             user: user.into(),
             room: room.into(),
             place,

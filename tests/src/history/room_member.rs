@@ -8,7 +8,7 @@ use super::{
 use crate::{
     clients::socket::{Delivered, Socket},
     frames::room_checker::RoomChecker,
-    servers::roll::Roll,
+    servers::endpoints::Endpoints,
 };
 use serde_json::{Value, json};
 use std::{
@@ -157,7 +157,7 @@ impl MemberRecord {
 #[derive(Debug)]
 pub(super) struct MemberTask {
     pub(super) begun: Instant,
-    pub(super) roll: Roll,
+    pub(super) endpoints: Endpoints,
     pub(super) user: String,
     pub(super) room: String,
     /// The node that the user connects to next.
@@ -174,10 +174,10 @@ pub(super) struct MemberTask {
 impl MemberTask {
     /// Stays in the room, over as many connections as needed, until the task is ended.
     pub(super) async fn live(mut self) {
-        let token = self.roll.room_token(&self.user);
+        let token = self.endpoints.room_token(&self.user);
         let mut resume = String::new();
         loop {
-            let address = self.via.clone().unwrap_or_else(|| self.roll.address(self.place));
+            let address = self.via.clone().unwrap_or_else(|| self.endpoints.address(self.place));
             let query = format!("watch=none&device=web{resume}");
             let mut pause = AGAIN;
             if let Ok(Ok(mut socket)) = timeout(WELCOME_MAX, Socket::try_connect(&address, &token, &query)).await {

@@ -1,7 +1,7 @@
 //! The end of a run: waits until all nodes and watchers agree or the time is up, and records the final state.
 
 use super::{FinalRead, Pages, Presence, ReadEntry, Record, RecordedWatcher, Recorder};
-use crate::{clients::client::Client, servers::roll::Roll, wait::looked_for};
+use crate::{clients::client::Client, servers::endpoints::Endpoints, wait::looked_for};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, time::Duration};
 
@@ -18,15 +18,16 @@ pub(crate) const SERVICE: &str = "the-service";
 
 /// Waits until all nodes and watchers agree on every user and nothing is stale. Then records that everything has come to rest, what each
 /// node reports, and each user's history.
-pub(super) async fn settle(recorder: &Recorder, roll: &Roll, users: &[String], watchers: &[RecordedWatcher]) {
+pub(super) async fn settle(recorder: &Recorder, endpoints: &Endpoints, users: &[String], watchers: &[RecordedWatcher]) {
     let mut eyes = vec![(SERVICE, "service")];
     for viewer in watchers.iter().map(RecordedWatcher::viewer) {
         if !eyes.contains(&viewer) {
             eyes.push(viewer);
         }
     }
-    let readers: Vec<Client> =
-        (0..roll.len()).flat_map(|at| eyes.iter().map(move |(viewer, scope)| roll.client(at, viewer, scope))).collect();
+    let readers: Vec<Client> = (0..endpoints.len())
+        .flat_map(|at| eyes.iter().map(move |(viewer, scope)| endpoints.client(at, viewer, scope)))
+        .collect();
     let _ = looked_for(SETTLING_MAX, async || equal(&readers, users, watchers).await.then_some(())).await;
     recorder.quiet();
     for reader in &readers {
@@ -42,7 +43,7 @@ pub(super) async fn settle(recorder: &Recorder, roll: &Roll, users: &[String], w
         }
     }
     for (at, user) in users.iter().enumerate() {
-        let client = roll.client(at, user, "user");
+        let client = endpoints.client(at, user, "user");
         if let Some(entries) = looked_for(ANSWER_MAX, async || history(recorder, &client).await).await {
             // A user's first entry is a connection or a status. A user without any entries either never had one or has lost them all, so
             // this counts as complete, too.

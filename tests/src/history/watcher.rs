@@ -3,7 +3,7 @@
 use super::{Link, Presence, Record, Recorder, Sighting, Source};
 use crate::{
     frames::checker::FrameChecker,
-    servers::roll::{Roll, server_at},
+    servers::endpoints::{Endpoints, server_at},
 };
 use rollcall_client::{Socket, SocketEvent, SocketOptions, command};
 use serde_json::{Value, json};
@@ -33,7 +33,7 @@ type HeldPresence = Arc<Mutex<BTreeMap<String, Presence>>>;
 #[derive(Debug, Clone)]
 pub struct RecordedWatcher {
     recorder: Recorder,
-    roll: Roll,
+    endpoints: Endpoints,
     name: String,
     viewer: String,
     scope: &'static str,
@@ -45,10 +45,16 @@ pub struct RecordedWatcher {
 impl RecordedWatcher {
     /// Creates a watcher with a token of `viewer`, whose scope is `user` or `service`. It connects first to the node at `place`.
     #[must_use]
-    pub fn new(recorder: &Recorder, roll: &Roll, name: &str, viewer: (&str, &'static str), place: usize) -> Self {
+    pub fn new(
+        recorder: &Recorder,
+        endpoints: &Endpoints,
+        name: &str,
+        viewer: (&str, &'static str),
+        place: usize,
+    ) -> Self {
         Self {
             recorder: recorder.clone(),
-            roll: roll.clone(),
+            endpoints: endpoints.clone(),
             name: name.into(),
             viewer: viewer.0.into(),
             scope: viewer.1,
@@ -91,8 +97,8 @@ impl RecordedWatcher {
     pub async fn run(mut self, over: Arc<AtomicBool>) {
         let mut connection = 0;
         while !over.load(Ordering::Relaxed) {
-            let address = self.roll.address(self.at);
-            let token = self.roll.token(&self.viewer, self.scope);
+            let address = self.endpoints.address(self.at);
+            let token = self.endpoints.token(&self.viewer, self.scope);
             let options = SocketOptions {
                 server: &server_at(&address),
                 token: &token,

@@ -6,7 +6,7 @@
 use super::{Micros, Op, OpKind, Presence, Record, Recorder, RequestOutcome, Sign};
 use crate::{
     clients::client::{Client, Reply},
-    servers::roll::Roll,
+    servers::endpoints::Endpoints,
 };
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -21,7 +21,7 @@ const AGAIN: Duration = Duration::from_millis(25);
 #[derive(Debug)]
 pub struct RecordedWriter {
     recorder: Recorder,
-    roll: Roll,
+    endpoints: Endpoints,
     /// Part of every text that it writes.
     name: String,
     user: String,
@@ -47,11 +47,11 @@ struct Request {
 impl RecordedWriter {
     /// Creates a client of `user`, which first asks the node at `place`.
     #[must_use]
-    pub fn new(recorder: &Recorder, roll: &Roll, name: &str, user: &str, place: usize) -> Self {
-        let client = roll.client(place, user, "user");
+    pub fn new(recorder: &Recorder, endpoints: &Endpoints, name: &str, user: &str, place: usize) -> Self {
+        let client = endpoints.client(place, user, "user");
         Self {
             recorder: recorder.clone(),
-            roll: roll.clone(),
+            endpoints: endpoints.clone(),
             name: name.into(),
             user: user.into(),
             scope: "user",
@@ -74,7 +74,7 @@ impl RecordedWriter {
     #[must_use]
     pub fn as_service(mut self) -> Self {
         self.scope = "service";
-        self.client = self.roll.client(self.at, &self.user, self.scope);
+        self.client = self.endpoints.client(self.at, &self.user, self.scope);
         self
     }
 
@@ -249,7 +249,7 @@ impl RecordedWriter {
     /// Goes on to the node at this place. Places beyond the last node start again at the first.
     pub fn go_to(&mut self, place: usize) {
         self.at = place;
-        self.client = self.roll.client(self.at, &self.user, self.scope);
+        self.client = self.endpoints.client(self.at, &self.user, self.scope);
         self.node = self.recorder.name_of(&self.client.address);
     }
 }

@@ -7,7 +7,7 @@
 
 mod availability;
 mod groups;
-mod kept;
+mod history_entries;
 #[cfg(test)]
 pub(crate) mod room_sample;
 mod rooms;

@@ -5,7 +5,7 @@
 
 use super::{
     cluster_status::StatusAnswer,
-    place::{Place, secret},
+    node_host::{NodeHost, secret},
     reaper::Reaper,
     server::{FailedStart, Launch, Server},
 };
@@ -35,7 +35,7 @@ pub const FORMING_MAX: Duration = Duration::from_secs(60);
 pub struct ClusterPlan {
     nodes: usize,
     launch: Launch,
-    places: Vec<Place>,
+    places: Vec<NodeHost>,
     beside_others: bool,
 }
 
@@ -49,7 +49,7 @@ impl ClusterPlan {
 
     /// Assigns these places to the first nodes, in order. Later nodes get ordinary places on the host.
     #[must_use]
-    pub fn on(mut self, places: Vec<Place>) -> Self {
+    pub fn on(mut self, places: Vec<NodeHost>) -> Self {
         self.places = places;
         self
     }
@@ -111,7 +111,7 @@ struct ClusterNode {
 #[derive(Debug)]
 pub struct ProcessCluster {
     launch: Launch,
-    places: Vec<Place>,
+    places: Vec<NodeHost>,
     /// The directory with the keys that all nodes share.
     pub keys: PathBuf,
     secret: String,
@@ -136,7 +136,7 @@ impl ProcessCluster {
     /// Prepares one more node without starting it. Names are numbered in order.
     fn prepare_another(&mut self) {
         let name = format!("n{}", self.nodes.len() + 1);
-        let place = self.places.get(self.nodes.len()).cloned().unwrap_or_else(Place::here);
+        let place = self.places.get(self.nodes.len()).cloned().unwrap_or_else(NodeHost::here);
         let peer = place.peer.clone();
         // These are set through the environment, and the last value wins. So a test can still give a node another name or key.
         let launch = self.launch.clone().on(place).auth_key(&self.keys.join("auth.key"));

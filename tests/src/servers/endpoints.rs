@@ -15,14 +15,14 @@ pub(crate) fn server_at(address: &str) -> Server {
 
 /// The list of nodes. Clones share the same list.
 #[derive(Debug, Clone)]
-pub struct Roll {
+pub struct Endpoints {
     addresses: Arc<Mutex<Vec<String>>>,
     secret: Arc<str>,
     /// Whether every other group follower connects through a gateway.
     pub(crate) has_gateways: bool,
 }
 
-impl Roll {
+impl Endpoints {
     /// Creates a list of `host:port` addresses for clients.
     ///
     /// # Panics

@@ -6,8 +6,8 @@
 use super::{
     cluster::{FORMING_MAX, take_turn},
     cluster_status::StatusAnswer,
+    endpoints::Endpoints,
     ports::free_address,
-    roll::Roll,
 };
 use crate::clients::{client::Client, token::Claims};
 use rollcall_config::Settings;
@@ -58,8 +58,8 @@ impl TestPlan {
         settings.iter_mut().for_each(self.change);
         let starting = (0..self.nodes).map(|at| start_node(&hosts, at, settings[at].clone()));
         let nodes = futures::future::join_all(starting).await;
-        let roll = Roll::new(nodes.iter().map(|n| n.http().to_owned()).collect(), &secret);
-        let cluster = HttpCluster { links, roll, nodes, settings, restarted: Vec::new(), hosts, _turn: turn };
+        let endpoints = Endpoints::new(nodes.iter().map(|n| n.http().to_owned()).collect(), &secret);
+        let cluster = HttpCluster { links, endpoints, nodes, settings, restarted: Vec::new(), hosts, _turn: turn };
         cluster.await_formed(FORMING_MAX).await;
         cluster
     }
@@ -87,7 +87,7 @@ pub struct HttpCluster {
     /// The links between the nodes.
     pub links: Links,
     /// The addresses for clients.
-    pub roll: Roll,
+    pub endpoints: Endpoints,
     nodes: Vec<RunningNode>,
     settings: Vec<Settings>,
     restarted: Vec<String>,
@@ -183,7 +183,7 @@ impl HttpCluster {
     /// A client of the node at `at`.
     #[must_use]
     pub fn client(&self, at: usize, id: &str, scope: &str) -> Client {
-        self.roll.client(at, id, scope)
+        self.endpoints.client(at, id, scope)
     }
 
     /// A client with the scope `admin`, which may see and change the cluster.

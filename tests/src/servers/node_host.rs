@@ -1,4 +1,4 @@
-//! The place where a node of a cluster runs: its addresses, its data directory, and the environment of its process.
+//! The host of a node: its addresses, its data directory, and the environment of its process.
 
 use super::ports::free_address;
 use std::path::PathBuf;
@@ -6,9 +6,9 @@ use std::path::PathBuf;
 /// A part of every key.
 const KEY: &str = "0123456789abcdef";
 
-/// A place for one node, which keeps it over restarts.
+/// The host of one node. It stays the same across restarts.
 #[derive(Debug, Clone)]
-pub struct Place {
+pub struct NodeHost {
     /// The `host:port` for clients.
     pub http: String,
     /// The `host:port` for other nodes.
@@ -21,8 +21,8 @@ pub struct Place {
     pub env: Vec<(String, String)>,
 }
 
-impl Place {
-    /// A place on the host with two free ports.
+impl NodeHost {
+    /// Two free ports on this machine.
     #[must_use]
     pub fn here() -> Self {
         let (http, peer) = (free_address(), free_address());

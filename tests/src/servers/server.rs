@@ -3,7 +3,7 @@
 //! Settings are passed through the environment and as options; addresses are read from the first lines of output. `Drop` stops the node,
 //! and if the test process dies, the [`Reaper`] does.
 
-use super::{output::Output, place::Place, program::command, reaper::Reaper};
+use super::{node_host::NodeHost, output::Output, program::command, reaper::Reaper};
 use crate::{
     clients::{client::Client, token::Claims},
     wait::{DEADLINE, poll},
@@ -91,7 +91,7 @@ impl Launch {
 
     /// Uses the addresses, the data directory and the environment of a place.
     #[must_use]
-    pub fn on(mut self, place: Place) -> Self {
+    pub fn on(mut self, place: NodeHost) -> Self {
         self.settings.extend(place.env);
         (self.within, self.data) = (place.within, place.data);
         self.at(&place.http, &place.peer)

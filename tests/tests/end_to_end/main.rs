@@ -4,14 +4,14 @@
 //! `.cargo/config.toml` runs more tests at once than there are cores, because these tests mostly wait. The contract tests have their own
 //! binaries, because their shared nodes keep running until the process exits.
 
-mod capacity;
-mod compat;
-mod cut_links;
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
 mod backups;
+mod capacity;
 mod commands;
+mod compat;
 mod connections;
+mod cut_links;
 mod gateways;
 mod groups;
 mod invariants;

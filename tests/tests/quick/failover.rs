@@ -5,7 +5,7 @@
 
 use futures::future::join_all;
 use rollcall_tests::{
-    Delivered, FORMING_MAX, Load, LoadPlan, ProcessCluster, Roll, Socket, befriend, eventually_within,
+    Delivered, Endpoints, FORMING_MAX, Load, LoadPlan, ProcessCluster, Socket, befriend, eventually_within,
 };
 use serde_json::{Value, json};
 use std::{
@@ -21,7 +21,7 @@ const GRACE_MS: u64 = 5_000;
 async fn a_node_killed_under_load_causes_no_lost_write_and_no_false_offline() {
     let mut cluster = ProcessCluster::plan(3).set("presence.grace_ms", GRACE_MS).start().await;
     // The two watchers connect to the first two nodes, which are not killed.
-    let load = Load::begin(Roll::of(&cluster), LoadPlan { watchers: 2, ..LoadPlan::default() }).await;
+    let load = Load::begin(Endpoints::of(&cluster), LoadPlan { watchers: 2, ..LoadPlan::default() }).await;
     load.more(200).await;
     cluster.kill9(2);
     let killed = load.now();

@@ -13,7 +13,7 @@ mod smoke_tests;
 mod timing;
 
 use clap::{Parser, Subcommand};
-use comparison::{Crowd, Plan, ScalePlan, Scenario, compare};
+use comparison::{FriendGraph, Plan, ScalePlan, Scenario, compare};
 use rollcall_node::admin::open_files;
 use rollcall_tests::{program_beside_tool, use_program};
 use std::{fs, path::PathBuf, process::ExitCode, time::Duration};
@@ -120,7 +120,7 @@ async fn main() -> ExitCode {
     }
     // Each user has a connection, and with Redis two.
     open_files::raise();
-    let crowd = graph.map_or_else(|| Crowd::ring(ring_users, ring_friends), |file| Crowd::read(&file));
+    let crowd = graph.map_or_else(|| FriendGraph::ring(ring_users, ring_friends), |file| FriendGraph::read(&file));
     let mut plan =
         Plan { rounds, time: Duration::from_secs(seconds), kills, alone, connect_nodes, scale, ..Plan::of(crowd) };
     (plan.settling, plan.bare_loop) = (Duration::from_secs(settle_seconds), !alone);

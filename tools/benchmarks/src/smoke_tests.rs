@@ -1,13 +1,13 @@
 //! A few seconds of `just compare`, on Rollcall alone: the quick scenarios give all their figures. Redis and etcd are left out, since
 //! they are installed where the table is made, and not where tests run.
 
-use crate::comparison::{Crowd, Plan, ScalePlan, Scenario, compare};
+use crate::comparison::{FriendGraph, Plan, ScalePlan, Scenario, compare};
 use clap::{Parser as _, ValueEnum as _};
 use std::time::Duration;
 
 #[tokio::test]
 async fn the_comparison_measures_every_row() {
-    let crowd = Crowd::read(Crowd::ring(12, 4).file.path());
+    let crowd = FriendGraph::read(FriendGraph::ring(12, 4).file.path());
     assert_eq!((crowd.people(), crowd.friends[0].len()), (12, 4));
     let plan = Plan {
         rounds: 1,
@@ -55,7 +55,7 @@ async fn scale(scenario: Scenario, options: &str) -> Vec<(String, f64)> {
             scale,
             time: Duration::from_secs(1),
             settling: Duration::ZERO,
-            ..Plan::of(Crowd::ring(3, 2))
+            ..Plan::of(FriendGraph::ring(3, 2))
         },
         &[scenario],
     )

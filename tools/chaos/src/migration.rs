@@ -6,7 +6,7 @@
 
 use crate::harness::Volumes;
 use futures::{StreamExt as _, stream};
-use rollcall_tests::{Place, ProcessCluster, eventually_within, program};
+use rollcall_tests::{NodeHost, ProcessCluster, eventually_within, program};
 use serde_json::Value;
 use std::{
     fs,
@@ -66,7 +66,7 @@ async fn partly_copied(data: &Path) {
 
 pub(crate) async fn run(previous: PathBuf, count: usize) {
     let volumes = Volumes::new(3, count).expect("loop devices");
-    let places = (0..3).map(|at| Place { data: Some(volumes.data(at)), ..Place::here() }).collect();
+    let places = (0..3).map(|at| NodeHost { data: Some(volumes.data(at)), ..NodeHost::here() }).collect();
     let plan = ProcessCluster::plan(3).on(places).set("presence.session_ttl_ms", 86_400_000);
     let mut cluster = plan.prepare().await;
     (0..3).for_each(|at| start(&mut cluster, at, Some(previous.clone())));

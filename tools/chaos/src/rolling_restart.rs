@@ -3,7 +3,7 @@
 //!
 //! `just chaos rolling-restart [ROUNDS]`
 
-use rollcall_tests::{FORMING_MAX, Load, LoadPlan, ProcessCluster, Roll};
+use rollcall_tests::{Endpoints, FORMING_MAX, Load, LoadPlan, ProcessCluster};
 use std::time::Duration;
 
 /// How many users there are.
@@ -18,7 +18,7 @@ const BETWEEN: usize = USERS * 20;
 pub(crate) async fn run(rounds: usize) {
     let mut cluster =
         ProcessCluster::plan(3).set("cluster.partitions", 32).set("limits.history_entries", HISTORY).start().await;
-    let load = Load::begin(Roll::of(&cluster), LoadPlan { users: USERS, pace: PACE, ..LoadPlan::default() }).await;
+    let load = Load::begin(Endpoints::of(&cluster), LoadPlan { users: USERS, pace: PACE, ..LoadPlan::default() }).await;
     for round in 0..rounds {
         for at in 0..3 {
             load.more(BETWEEN).await;

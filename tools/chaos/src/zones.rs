@@ -6,7 +6,7 @@
 //! The program prints a line for each zone. It fails if somebody waited too long, an acknowledged write was lost or a connected user was
 //! shown offline.
 
-use rollcall_tests::{FORMING_MAX, Load, LoadPlan, ProcessCluster, Roll, StatusAnswer};
+use rollcall_tests::{Endpoints, FORMING_MAX, Load, LoadPlan, ProcessCluster, StatusAnswer};
 use std::{collections::BTreeSet, time::Duration};
 
 const ZONES: [&str; 3] = ["north", "south", "west"];
@@ -45,7 +45,7 @@ pub(crate) async fn run() {
     }
     cluster.get_ready();
     until_spread(&cluster).await;
-    let load = Load::begin(Roll::of(&cluster), LoadPlan { users: USERS, pace: PACE, ..LoadPlan::default() }).await;
+    let load = Load::begin(Endpoints::of(&cluster), LoadPlan { users: USERS, pace: PACE, ..LoadPlan::default() }).await;
     let mut lost_at = Vec::new();
     for (number, zone) in ZONES.iter().enumerate() {
         load.more(BETWEEN).await;

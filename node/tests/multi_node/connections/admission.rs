@@ -1,7 +1,7 @@
 //! Admission with a lost partition, with clients that give up, and with clients that have no token.
 
 use crate::{
-    across::{
+    multi_node::{
         client::{Client, Services},
         stage::{PARTITIONS, Stage},
     },

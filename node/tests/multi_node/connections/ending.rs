@@ -2,7 +2,7 @@
 //! and homes that move.
 
 use crate::{
-    across::{
+    multi_node::{
         client::{Client, Services},
         stage::{PARTITIONS, Stage},
     },
@@ -274,7 +274,7 @@ async fn replicas_know_the_last_heartbeat_time_of_each_session() {
         .request(
             &stage.nodes[1].instance.node,
             &rollcall_node::wire::peer::PeerRequest::Report,
-            crate::across::stage::DEADLINE,
+            crate::multi_node::stage::DEADLINE,
         )
         .await
         .unwrap();
@@ -303,7 +303,7 @@ async fn until_seen(home: &HomePartition, user: &UserId) {
             tokio::time::sleep(std::time::Duration::from_millis(1)).await;
         }
     };
-    tokio::time::timeout(crate::across::stage::DEADLINE, known).await.unwrap();
+    tokio::time::timeout(crate::multi_node::stage::DEADLINE, known).await.unwrap();
 }
 
 fn http(session: &SessionId) -> Intent {

@@ -1,6 +1,6 @@
 //! Connections that open at the same time take one request for each partition.
 
-use crate::across::{
+use crate::multi_node::{
     batching::user_in,
     client::{Client, Services},
     links::Sent,

@@ -1,6 +1,6 @@
 //! Which connections a rebalance closes, and when it is rejected or stops.
 
-use crate::across::{
+use crate::multi_node::{
     client::{Client, Services},
     stage::{DEADLINE, Stage, node_name},
 };

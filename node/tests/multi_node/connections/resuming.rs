@@ -1,6 +1,6 @@
 //! A node resumes with a new home instead of having every watch checked, and still learns of everything that it has missed.
 
-use crate::across::{
+use crate::multi_node::{
     client::{Client, Services},
     stage::{PARTITIONS, Stage, node_name},
 };

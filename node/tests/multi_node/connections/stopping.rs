@@ -1,6 +1,6 @@
 //! A stopping node sends its clients to other nodes in batches.
 
-use crate::across::stage::{DEADLINE, node_name};
+use crate::multi_node::stage::{DEADLINE, node_name};
 use rollcall_api::service::{ConnectRequest, Connection, Delivery, GoodbyeReason, GroupScope, prelude::*};
 use rollcall_config::Settings;
 use rollcall_node::{

@@ -1,6 +1,6 @@
 //! A client that watches a user of another node gets every change, even if links break, batches are lost or homes move.
 
-use crate::across::{
+use crate::multi_node::{
     client::{Client, Services},
     links::Sent,
     stage::{PARTITIONS, Stage, batches, node_name},

@@ -1,7 +1,7 @@
 //! A replaced connection changes nothing in rooms, and neither does its node when it returns.
 
 use super::grace::{LONG_GRACE_MS, lose_node_2, member, stage, until};
-use crate::across::{
+use crate::multi_node::{
     client::Services,
     stage::{DEADLINE, PARTITIONS, Stage, node_name},
 };

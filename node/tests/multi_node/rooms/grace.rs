@@ -1,6 +1,6 @@
 //! Members of rooms in their grace period: changes of their users reach them, and reads say when they may be missing.
 
-use crate::across::{
+use crate::multi_node::{
     client::{Client, Services},
     stage::{DEADLINE, PARTITIONS, Stage, node_name},
 };

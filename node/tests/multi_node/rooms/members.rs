@@ -1,6 +1,6 @@
 //! What others are shown of a room's member while several of its changes wait for the room's home.
 
-use crate::across::{
+use crate::multi_node::{
     client::{Client, Services},
     stage::{DEADLINE, PARTITIONS, Stage},
 };

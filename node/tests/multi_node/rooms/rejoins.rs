@@ -1,7 +1,7 @@
 //! A resumed session rejoins a room only while it is a member, and never undoes a removal.
 
 use super::grace::{LONG_GRACE_MS, lose_node_2, member, stage, until};
-use crate::across::{
+use crate::multi_node::{
     client::{Client, Services},
     stage::{PARTITIONS, Stage, node_name},
 };

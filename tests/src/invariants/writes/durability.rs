@@ -64,8 +64,8 @@ fn check_contacts(history: &History, verdict: &mut Verdict) {
 }
 
 fn check_pages(history: &History, pages: &Pages, verdict: &mut Verdict) {
-    let mut unnamed = kept::unnamed(pages);
-    let named = kept::by_serial(pages);
+    let mut unnamed = history_entries::unnamed(pages);
+    let named = history_entries::by_serial(pages);
     for op in history.acknowledged(OpKind::SetStatus).filter(|op| op.user == pages.user) {
         let (Some(serial), Some(version)) = (&op.serial, op.version) else {
             verdict.unchecked += 1;
@@ -77,7 +77,7 @@ fn check_pages(history: &History, pages: &Pages, verdict: &mut Verdict) {
         }
         let broken = match named.get(serial.as_str()) {
             Some(entries) => match entries.iter().find(|entry| entry.version == version) {
-                Some(entry) => kept::status_of(op)
+                Some(entry) => history_entries::status_of(op)
                     .filter(|status| entry.status != *status)
                     .map(|status| format!("was written with the status {status} but recorded with {}", entry.status)),
                 None => {
@@ -86,7 +86,7 @@ fn check_pages(history: &History, pages: &Pages, verdict: &mut Verdict) {
                 }
             },
             // The history keeps no text while a user is offline, so an entry with the right version and no text counts for this write.
-            None if kept::take(&mut unnamed, version) => None,
+            None if history_entries::take(&mut unnamed, version) => None,
             None => Some(format!("with version {version}, acknowledged by {} at {} µs, is missing", op.node, op.end)),
         };
         verdict.check(broken.map(|how| format!("{serial} of {} {how} (according to {})", op.user, pages.node)));

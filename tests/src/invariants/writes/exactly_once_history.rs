@@ -19,13 +19,13 @@ pub fn exactly_once_history(history: &History) -> Verdict {
 }
 
 fn check_pages(history: &History, pages: &Pages, verdict: &mut Verdict) {
-    let named = kept::by_serial(pages);
-    let mut unnamed = kept::unnamed(pages);
+    let named = history_entries::by_serial(pages);
+    let mut unnamed = history_entries::unnamed(pages);
     for op in history.ops.iter().filter(|op| op.user == pages.user && op.kind == OpKind::SetStatus) {
         let Some(serial) = &op.serial else { continue };
         let mut count = named.get(serial.as_str()).map_or(0, Vec::len);
         if count == 0 && op.outcome == RequestOutcome::Ok {
-            count = usize::from(op.version.is_some_and(|version| kept::take(&mut unnamed, version)));
+            count = usize::from(op.version.is_some_and(|version| history_entries::take(&mut unnamed, version)));
         }
         let shortened = !pages.complete && count == 0;
         let broken = match op.outcome {
@@ -34,7 +34,9 @@ fn check_pages(history: &History, pages: &Pages, verdict: &mut Verdict) {
                 continue;
             }
             // A repeated attempt counts as a new write if the server had already forgotten its idempotency key.
-            RequestOutcome::Ok | RequestOutcome::Unknown if kept::came_again(history, op, &named).is_some() => {
+            RequestOutcome::Ok | RequestOutcome::Unknown
+                if history_entries::came_again(history, op, &named).is_some() =>
+            {
                 verdict.unchecked += 1;
                 continue;
             }
@@ -56,7 +58,7 @@ fn check_pages(history: &History, pages: &Pages, verdict: &mut Verdict) {
 mod tests {
     use super::*;
     use crate::history::{Op, ReadEntry};
-    use crate::invariants::kept::KEYS_KEPT;
+    use crate::invariants::history_entries::KEYS_KEPT;
     use crate::invariants::sample::{broken_by, holding};
 
     #[test]

@@ -72,7 +72,7 @@ pub fn linearizability(history: &History) -> Verdict {
 /// twice because its idempotency key was forgotten, the second time counts as a write without an answer.
 fn timed(history: &History, ops: &[&Op]) -> (Vec<Timed>, Vec<Timed>) {
     let pages = ops.first().and_then(|op| history.pages.iter().find(|pages| pages.user == op.user));
-    let named = pages.map(kept::by_serial).unwrap_or_default();
+    let named = pages.map(history_entries::by_serial).unwrap_or_default();
     let mut numbers: BTreeMap<String, Text> = BTreeMap::new();
     let mut number = |text: Option<&str>| match text {
         Some(text) => {
@@ -95,7 +95,7 @@ fn timed(history: &History, ops: &[&Op]) -> (Vec<Timed>, Vec<Timed>) {
             _ => continue,
         };
         let timed = Timed { step, start: op.start, end: op.latest() };
-        if let Some(again) = kept::came_again(history, op, &named) {
+        if let Some(again) = history_entries::came_again(history, op, &named) {
             unknown.push(Timed { start: again, end: Micros::MAX, ..timed });
         }
         if op.outcome == RequestOutcome::Unknown { unknown.push(timed) } else { known.push(timed) }
@@ -238,7 +238,7 @@ mod tests {
 
     #[test]
     fn a_write_retried_after_its_idempotency_key_expired_may_be_read_again() {
-        for (others, holds) in [(kept::KEYS_KEPT, true), (kept::KEYS_KEPT - 1, false)] {
+        for (others, holds) in [(history_entries::KEYS_KEPT, true), (history_entries::KEYS_KEPT - 1, false)] {
             let mut history = History::default();
             let count = u32::try_from(others).expect("a few");
             for number in 0..=count {

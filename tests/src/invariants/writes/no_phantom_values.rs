@@ -63,7 +63,7 @@ fn guilt(written: Option<&Op>, at: Micros, shown: &CheckedParts<'_>) -> Option<S
         None => Some("it was never written".into()),
         Some(op) if !op.may_have_happened() => Some("it was rejected".into()),
         Some(op) if at < op.start => Some(format!("it was sent at {} µs", op.start)),
-        Some(op) if kept::status_of(op).is_some_and(|status| status != shown.status) => {
+        Some(op) if history_entries::status_of(op).is_some_and(|status| status != shown.status) => {
             Some(format!("as {}, but it was sent as {:?}", shown.status, op.status))
         }
         Some(op) => {

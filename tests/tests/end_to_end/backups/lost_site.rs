@@ -3,7 +3,13 @@
 use crate::monitoring::events::{assert_ends, start};
 use rollcall_tests::{Client, FORMING_MAX, ProcessCluster, Socket, eventually};
 use serde_json::{Value, json};
-use std::{sync::{Arc, atomic::{AtomicBool, Ordering}}, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 const USERS: usize = 12;
 const RETRY_DELAY: Duration = Duration::from_millis(100);

@@ -2,10 +2,10 @@
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
+use super::round_trip::{at, back_up};
 use crate::webhooks::delivery::{await_online, only_webhook};
 use rollcall_tests::{Launch, Receiver, Server, Socket, eventually, exchange};
 use serde_json::{Value, json};
-use super::round_trip::{at, back_up};
 
 const WARNING: &str = "rollcall_warnings{code=\"awaiting_restore\"}";
 

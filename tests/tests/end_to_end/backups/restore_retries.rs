@@ -1,9 +1,12 @@
 //! Commands retry after the errors of a proxy. A restore whose responses are lost still counts each user once.
 
+use super::round_trip::{back_up, run};
 use rollcall_tests::Server;
 use serde_json::json;
-use super::round_trip::{back_up, run};
-use tokio::{io::{AsyncReadExt as _, AsyncWriteExt as _, self}, net::{TcpListener, TcpStream}};
+use tokio::{
+    io::{self, AsyncReadExt as _, AsyncWriteExt as _},
+    net::{TcpListener, TcpStream},
+};
 
 /// A proxy that replaces the first response with an error page, after the node has executed the request.
 async fn fail_once(listener: TcpListener, node: String, status: u16) -> io::Result<()> {

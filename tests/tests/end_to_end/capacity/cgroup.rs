@@ -1,11 +1,11 @@
 //! Memory limits that the system sets. The node sees plain files in place of its cgroup, in a mount namespace of its own.
 
+use super::until_warning;
 use crate::connections::conflation::slow_reader;
 use rollcall_testkit::skip::not_run;
-use rollcall_tests::{Launch, Place, Server, Socket, eventually};
+use rollcall_tests::{Launch, NodeHost, Server, Socket, eventually};
 use serde_json::json;
 use std::{fs, process::Command};
-use super::until_warning;
 
 const LIMIT: &str = "rollcall_memory_limit_bytes";
 const MIB: u64 = 1 << 20;
@@ -21,7 +21,7 @@ impl FakeCgroup {
         let within = ["unshare", "--mount", "--propagation=private", "sh", "-c", script, cgroup.0.path().to_str()?]
             .map(String::from);
         Command::new(&within[0]).args(&within[1..]).arg("true").output().ok().filter(|run| run.status.success())?;
-        let place = Place { within: within.into(), ..Place::here() };
+        let place = NodeHost { within: within.into(), ..NodeHost::here() };
         Some((cgroup, launch.set("presence.ping_interval_ms", 3_600_000).on(place).start()))
     }
 

@@ -2,7 +2,7 @@
 
 use super::{Connected, leads_nothing, until_warning};
 use rollcall_testkit::skip::not_run;
-use rollcall_tests::{Client, FORMING_MAX, Piped, Place, ProcessCluster, Server, eventually};
+use rollcall_tests::{Client, FORMING_MAX, NodeHost, Piped, ProcessCluster, Server, eventually};
 use serde_json::json;
 use std::{
     fs::{self, File},
@@ -52,7 +52,7 @@ impl Drop for SmallDisk {
 }
 
 async fn cluster_on(disks: &[SmallDisk]) -> ProcessCluster {
-    let places = disks.iter().map(|disk| Place { data: Some(disk.data()), ..Place::here() }).collect();
+    let places = disks.iter().map(|disk| NodeHost { data: Some(disk.data()), ..NodeHost::here() }).collect();
     ProcessCluster::plan(disks.len()).set("presence.ping_interval_ms", 3_600_000).on(places).start().await
 }
 

@@ -1,15 +1,15 @@
 //! Floods against a memory limit. `MEMORY_LIMIT_MIB=512` runs them at a realistic size, which needs a release build.
 
 use super::{Connected, flood::Flood, leads_nothing, until_warning};
-use rollcall_tests::{ClusterPlan, Place, ProcessCluster, Socket, eventually};
+use rollcall_tests::{ClusterPlan, NodeHost, ProcessCluster, Socket, eventually};
 
 fn limit_bytes(default_mib: u64) -> u64 {
     std::env::var("MEMORY_LIMIT_MIB").map_or(default_mib, |mib| mib.parse().expect("a number")) << 20
 }
 
 /// Each thread takes memory, so their number must not depend on the machine.
-fn with_two_workers() -> Place {
-    Place { env: vec![("TOKIO_WORKER_THREADS".into(), "2".into())], ..Place::here() }
+fn with_two_workers() -> NodeHost {
+    NodeHost { env: vec![("TOKIO_WORKER_THREADS".into(), "2".into())], ..NodeHost::here() }
 }
 
 fn plan(nodes: usize) -> ClusterPlan {
@@ -61,7 +61,7 @@ async fn every_flood_ends_in_a_warning_and_a_rejection() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rlimit_data_is_detected_and_never_exceeded() {
     let limit = limit_bytes(256);
-    let place = Place { within: vec!["prlimit".into(), format!("--data={limit}")], ..with_two_workers() };
+    let place = NodeHost { within: vec!["prlimit".into(), format!("--data={limit}")], ..with_two_workers() };
     survives(Flood::Watches, plan(1).on(vec![place]), limit).await;
 }
 

@@ -2,7 +2,7 @@
 
 use super::{PREVIOUS_BUILD, await_protocol, finalize, kept, output_of, players::Players};
 use rollcall_tests::{
-    FORMING_MAX, Launch, Load, LoadPlan, ProcessCluster, Roll, eventually, eventually_within,
+    Endpoints, FORMING_MAX, Launch, Load, LoadPlan, ProcessCluster, eventually, eventually_within,
     stored::{Rows, state_rows},
 };
 use serde_json::json;
@@ -75,7 +75,7 @@ impl Loaded {
         let cluster = cluster_of(Binary::Previous).await;
         let players = Players::connect(&cluster).await;
         let plan = LoadPlan { users: 30, pace: Duration::from_millis(50), ..LoadPlan::default() };
-        Self { load: Load::begin(Roll::of(&cluster), plan).await, players, cluster }
+        Self { load: Load::begin(Endpoints::of(&cluster), plan).await, players, cluster }
     }
 
     async fn replace(&mut self, at: usize, binary: Binary) {

@@ -3,7 +3,7 @@
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
 use futures::future::join_all;
-use rollcall_tests::{DEADLINE, Place, Server, Socket, befriend, eventually, exchange};
+use rollcall_tests::{DEADLINE, NodeHost, Server, Socket, befriend, eventually, exchange};
 use serde_json::{Value, json};
 use std::sync::OnceLock;
 use tokio::{
@@ -218,7 +218,7 @@ async fn idle_connections_leave_file_descriptors_for_new_clients_and_the_node() 
     // The first limit is the soft one, which the node may raise up to the second.
     let few_files = "ulimit -S -n 40 && ulimit -H -n 200 && exec \"$@\"";
     let within = ["sh", "-c", few_files, "sh"].map(String::from).into();
-    let server = Server::launch().on(Place { within, ..Place::here() }).start();
+    let server = Server::launch().on(NodeHost { within, ..NodeHost::here() }).start();
     let mut resting = Vec::new();
     for number in 0..250 {
         let mut stream = TcpStream::connect(&server.address).await.expect("a connection");

@@ -106,7 +106,7 @@ async fn an_isolated_node_acknowledges_nothing_marks_reads_stale_and_disconnects
 
 /// Bob's connection to a node that was cut off, as soon as it accepts connections again.
 async fn reconnected(cluster: &HttpCluster, at: usize) -> Socket {
-    let (address, token) = (cluster.roll.address(at), cluster.roll.token("bob", "user"));
+    let (address, token) = (cluster.endpoints.address(at), cluster.endpoints.token("bob", "user"));
     eventually_within(FORMING_MAX, "the node takes connections again", async || {
         Socket::try_connect(&address, &token, "session=false&watch=contacts").await.ok()
     })

@@ -18,7 +18,7 @@ async fn member(cluster: &HttpCluster, home: usize, stem: &str) -> Client {
 }
 
 async fn follower(cluster: &HttpCluster, at: usize, viewer: &Client, watched: &Client) -> Socket {
-    let mut socket = Socket::connect(&cluster.roll.address(at), &viewer.token, "session=false&watch=none").await;
+    let mut socket = Socket::connect(&cluster.endpoints.address(at), &viewer.token, "session=false&watch=none").await;
     socket.watch(json!([watched.id])).await;
     socket.follow(GROUP).await;
     socket

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 /// The exit code of `rollcall status --wait` at the node `at`.
 async fn wait(cluster: &HttpCluster, at: usize, time: &'static str) -> Option<i32> {
-    let (url, token) = (format!("http://{}", cluster.roll.address(at)), cluster.roll.token("ops", "admin"));
+    let (url, token) = (format!("http://{}", cluster.endpoints.address(at)), cluster.endpoints.token("ops", "admin"));
     let run = move || {
         let directory = tempfile::tempdir().expect("a directory");
         Piped::start(directory.path(), &["status", "--url", &url, "--token", &token, "--wait", time], &[]).end().code()

@@ -10,7 +10,7 @@ const GRACE_MS: u64 = 2_000;
 async fn nobody_dies(stem: &str, cut: impl Fn(&HttpCluster)) {
     let cluster = HttpCluster::plan(3).with(|s| s.presence.grace_ms = GRACE_MS).start().await;
     let plan = LoadPlan { stem: stem.into(), users: 18, ..LoadPlan::default() };
-    let load = Load::begin(cluster.roll.clone(), plan).await;
+    let load = Load::begin(cluster.endpoints.clone(), plan).await;
     load.more(50).await;
     cut(&cluster);
     let cut_at = load.now();

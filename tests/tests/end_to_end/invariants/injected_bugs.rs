@@ -15,7 +15,7 @@ use rollcall_node::base::injected_bugs;
 use rollcall_tests::{
     Cut, FORMING_MAX, HttpCluster, eventually, eventually_within,
     history::{
-        CUT_OFF, Micros, Observed, ObservedPlan, Op, Guarantees, RecordedWatcher, RecordedWriter, Recorder,
+        CUT_OFF, Guarantees, Micros, Observed, ObservedPlan, Op, RecordedWatcher, RecordedWriter, Recorder,
         RequestOutcome,
     },
     invariants::{Finding, Summary, check},
@@ -79,7 +79,7 @@ struct Staged {
 impl Staged {
     async fn begin(cluster: HttpCluster, seed: u64) -> Self {
         let addresses: Vec<(String, String)> =
-            cluster.names().into_iter().enumerate().map(|(at, name)| (name, cluster.roll.address(at))).collect();
+            cluster.names().into_iter().enumerate().map(|(at, name)| (name, cluster.endpoints.address(at))).collect();
         let recorder = Recorder::new(guarantees(), &addresses);
         let plan = ObservedPlan {
             users: 12,
@@ -88,7 +88,7 @@ impl Staged {
             pace: Duration::from_millis(100),
             ..ObservedPlan::default()
         };
-        let observed = Observed::begin(&recorder, &cluster.roll, &plan).await;
+        let observed = Observed::begin(&recorder, &cluster.endpoints, &plan).await;
         let rng = ChaCha8Rng::seed_from_u64(seed);
         Self { cluster, recorder, observed, rng, over: Arc::default() }
     }
@@ -108,7 +108,7 @@ impl Staged {
     /// Delays a permission on its way from a user's home to the viewer's node. Meanwhile the viewer blocks the user, so the permission is
     /// outdated when it arrives.
     async fn a_decision_comes_late(&mut self) -> (JoinHandle<()>, Micros) {
-        let (cluster, recorder, roll) = (&self.cluster, &self.recorder, &self.cluster.roll);
+        let (cluster, recorder, endpoints) = (&self.cluster, &self.recorder, &self.cluster.endpoints);
         let here = self.rng.random_range(0..NODES);
         let viewer = someone_at_home(cluster, here).await;
         let mut elsewhere = Vec::new();
@@ -119,16 +119,17 @@ impl Staged {
             }
         }
         let (subject, home) = elsewhere.choose(&mut self.rng).expect("a user with a home elsewhere").clone();
-        let befriended = RecordedWriter::new(recorder, roll, "late-subject", &subject, here).add_contact(&viewer).await;
+        let befriended =
+            RecordedWriter::new(recorder, endpoints, "late-subject", &subject, here).add_contact(&viewer).await;
         assert_eq!(befriended, RequestOutcome::Ok);
         let names = cluster.names();
         cluster.links.cut_one_way(&names[home], &names[here], Cut::Silent);
-        let watcher = RecordedWatcher::new(recorder, roll, LATE, (&viewer, "user"), here);
+        let watcher = RecordedWatcher::new(recorder, endpoints, LATE, (&viewer, "user"), here);
         let watcher = watcher.watching(std::slice::from_ref(&subject));
         let watching = tokio::spawn(watcher.run(self.over.clone()));
         let connected = async || recorder.look(|h| h.links.iter().any(|l| l.watcher == LATE)).then_some(());
         eventually("the viewer is connected", connected).await;
-        let blocked = RecordedWriter::new(recorder, roll, "late-viewer", &viewer, here).block(&subject).await;
+        let blocked = RecordedWriter::new(recorder, endpoints, "late-viewer", &viewer, here).block(&subject).await;
         assert_eq!(blocked, RequestOutcome::Ok);
         cluster.links.heal();
         let told = async || recorder.look(|h| h.sightings.iter().any(|s| s.watcher == LATE)).then_some(());

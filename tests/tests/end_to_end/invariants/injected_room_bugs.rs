@@ -55,7 +55,7 @@ async fn run(fault: Option<&str>) -> Summary {
     let _injected = fault.map(|name| injected_bugs::inject(name).expect("a fault of this name"));
     let alone = home(&cluster, 0).await;
     let (ping_every, silence_max) = (Duration::from_secs(1), Duration::from_secs(5));
-    let mut crowd = RoomCrowd::new(&cluster.roll, RoomPlan { grace: GRACE, late: LATE, ping_every, silence_max });
+    let mut crowd = RoomCrowd::new(&cluster.endpoints, RoomPlan { grace: GRACE, late: LATE, ping_every, silence_max });
     let (mut living, mut mortal) = (Vec::new(), Vec::new());
     for number in 0..ROOMS {
         for at in 0..NODES {

@@ -2,10 +2,10 @@
 #![allow(clippy::expect_used, clippy::print_stdout, reason = "a test fails by panicking, and prints its table")]
 
 use rollcall_tests::{
-    Cut, FORMING_MAX, HttpCluster, ProcessCluster, Roll, eventually,
+    Cut, Endpoints, FORMING_MAX, HttpCluster, ProcessCluster, eventually,
     history::{
-        CUT_OFF, History, KILL, Observed, ObservedPlan, Op, Phase, Guarantees, Recorder, RequestOutcome, sample_process,
-        sample_roles,
+        CUT_OFF, Guarantees, History, KILL, Observed, ObservedPlan, Op, Phase, Recorder, RequestOutcome,
+        sample_process, sample_roles,
     },
     invariants::{Finding, Summary, check, resources_released},
 };
@@ -85,7 +85,7 @@ async fn a_killed_node_under_a_recorded_load_breaks_no_guarantee() {
     let addresses: Vec<(String, String)> =
         (0..cluster.len()).map(|at| (cluster.name(at).to_owned(), cluster.node(at).address.clone())).collect();
     let recorder = Recorder::new(guarantees(KILL), &addresses);
-    let observed = Observed::begin(&recorder, &Roll::of(&cluster), &ObservedPlan::default()).await;
+    let observed = Observed::begin(&recorder, &Endpoints::of(&cluster), &ObservedPlan::default()).await;
     observed.more(LOAD).await;
     for _ in 0..SAMPLES_BEFORE {
         sample(&recorder, &cluster, Phase::Before).await;
@@ -131,9 +131,9 @@ async fn a_node_cut_off_under_a_recorded_load_breaks_no_guarantee() {
     let cluster = plan.start().await;
     let names = cluster.names();
     let addresses: Vec<(String, String)> =
-        names.iter().enumerate().map(|(at, name)| (name.clone(), cluster.roll.address(at))).collect();
+        names.iter().enumerate().map(|(at, name)| (name.clone(), cluster.endpoints.address(at))).collect();
     let recorder = Recorder::new(guarantees(CUT_OFF), &addresses);
-    let observed = Observed::begin(&recorder, &cluster.roll, &ObservedPlan::default()).await;
+    let observed = Observed::begin(&recorder, &cluster.endpoints, &ObservedPlan::default()).await;
     observed.more(LOAD).await;
     cluster.cut_off(2, Cut::Silent);
     let fault = recorder.fault_begins(CUT_OFF, &["n3"]);

@@ -1,7 +1,7 @@
 //! Draining and removing a node. Its clients move to other nodes without being shown offline, its replicas are rebuilt elsewhere, and the
 //! cluster forgets it.
 
-use rollcall_tests::{FORMING_MAX, Load, LoadPlan, Piped, ProcessCluster, Roll, befriend, program};
+use rollcall_tests::{Endpoints, FORMING_MAX, Load, LoadPlan, Piped, ProcessCluster, befriend, program};
 use serde_json::json;
 use std::process::Command;
 
@@ -36,7 +36,7 @@ async fn a_drained_node_disconnects_its_clients_and_leads_nothing() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_is_permanently_removed_under_load() {
     let mut cluster = ProcessCluster::of(4).await;
-    let load = Load::begin(Roll::of(&cluster), LoadPlan::default()).await;
+    let load = Load::begin(Endpoints::of(&cluster), LoadPlan::default()).await;
     load.more(100).await;
     cluster.admin(0).delete("/v1/cluster/nodes/nobody").await.problem(404, "not_found");
     assert_eq!(cluster.drain(0, 3).await.must(202), json!({}));
@@ -45,7 +45,7 @@ async fn a_node_is_permanently_removed_under_load() {
     assert_eq!(cluster.remove(0, 3).await.must(202), json!({}));
     let gone = cluster.until_status(0, "n4 is forgotten", |s| s.node("n4").is_null()).await;
     assert_eq!(gone.held().get("n4"), None, "{:?}", gone.held());
-    load.roll().set((0..3).map(|at| cluster.node(at).address.clone()).collect());
+    load.endpoints().set((0..3).map(|at| cluster.node(at).address.clone()).collect());
     cluster.kill9(3);
     cluster.await_formed(FORMING_MAX).await;
     load.more(100).await;

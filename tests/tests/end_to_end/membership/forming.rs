@@ -1,6 +1,6 @@
 //! Clusters that form and grow, also under load. No acknowledged write is lost, and no connected user is shown offline.
 
-use rollcall_tests::{FORMING_MAX, Load, LoadPlan, ProcessCluster, Roll};
+use rollcall_tests::{Endpoints, FORMING_MAX, Load, LoadPlan, ProcessCluster};
 use serde_json::json;
 use std::time::Duration;
 
@@ -49,10 +49,10 @@ async fn one_node_grows_to_two_and_three_and_earlier_writes_are_on_every_node() 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fourth_node_joins_under_load_and_takes_its_share() {
     let mut cluster = ProcessCluster::of(3).await;
-    let load = Load::begin(Roll::of(&cluster), LoadPlan::default()).await;
+    let load = Load::begin(Endpoints::of(&cluster), LoadPlan::default()).await;
     load.more(200).await;
     let fourth = cluster.join_another();
-    load.roll().set(cluster.addresses());
+    load.endpoints().set(cluster.addresses());
     cluster.await_formed(FORMING_MAX).await;
     let status = cluster.status(fourth).await.expect("a status");
     let name = cluster.name(fourth);

@@ -1,7 +1,7 @@
 //! Five replicas: changing the replication factor under load, and losing two nodes at once.
 
 use crate::monitoring::events::{assert_ends, start};
-use rollcall_tests::{FORMING_MAX, Load, LoadPlan, ProcessCluster, Roll, Server, eventually};
+use rollcall_tests::{Endpoints, FORMING_MAX, Load, LoadPlan, ProcessCluster, Server, eventually};
 use serde_json::json;
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ async fn change_and_kill(partitions: usize, pairs: &[[usize; 2]]) {
     let mut cluster = plan.start().await;
     let users = 3 * partitions;
     let plan = LoadPlan { users, pace: Duration::from_millis(200), ..LoadPlan::default() };
-    let load = Load::begin(Roll::of(&cluster), plan).await;
+    let load = Load::begin(Endpoints::of(&cluster), plan).await;
     load.more(users).await;
     assert_ends(start(&cluster, &["replication", "5"]), 0, "the replication factor is 5");
     await_factor(&cluster, 5).await;

@@ -1,6 +1,6 @@
 //! A rolling restart of all nodes with the same program, under load.
 
-use rollcall_tests::{FORMING_MAX, Load, LoadPlan, ProcessCluster, Roll};
+use rollcall_tests::{Endpoints, FORMING_MAX, Load, LoadPlan, ProcessCluster};
 use std::time::Duration;
 
 /// Far longer than the guaranteed second, for slow machines.
@@ -9,7 +9,7 @@ const FAILING_MAX: Duration = Duration::from_secs(10);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolling_restart_under_load_is_invisible_to_watchers() {
     let mut cluster = ProcessCluster::of(3).await;
-    let load = Load::begin(Roll::of(&cluster), LoadPlan::default()).await;
+    let load = Load::begin(Endpoints::of(&cluster), LoadPlan::default()).await;
     for at in 0..3 {
         load.more(100).await;
         assert_eq!(cluster.terminate(at).code(), Some(0), "a clean stop");

@@ -1,11 +1,11 @@
 //! A cluster of one node, with the same load and the same checks as larger ones. A kill costs it only time.
 
-use rollcall_tests::{FORMING_MAX, Load, LoadPlan, ProcessCluster, Roll};
+use rollcall_tests::{Endpoints, FORMING_MAX, Load, LoadPlan, ProcessCluster};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_single_node_killed_under_load_loses_no_write_or_session() {
     let mut cluster = ProcessCluster::of(1).await;
-    let load = Load::begin(Roll::of(&cluster), LoadPlan { users: 12, ..LoadPlan::default() }).await;
+    let load = Load::begin(Endpoints::of(&cluster), LoadPlan { users: 12, ..LoadPlan::default() }).await;
     for _ in 0..2 {
         load.more(100).await;
         cluster.kill9(0);

@@ -2,7 +2,7 @@
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
-use rollcall_tests::{Piped, Place, Reply, Server, eventually, exchange};
+use rollcall_tests::{NodeHost, Piped, Reply, Server, eventually, exchange};
 use std::{collections::BTreeSet, sync::OnceLock};
 
 async fn get(address: &str, path: &str) -> Reply {
@@ -27,7 +27,8 @@ async fn the_metrics_reference_lists_exactly_the_exported_metrics() {
     let told: BTreeSet<(&str, &str)> =
         answered.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' ')).collect();
     let mut named = BTreeSet::new();
-    for line in include_str!("../../../../docs/reference/metrics.md").lines().filter(|line| line.starts_with("| `rollcall_"))
+    for line in
+        include_str!("../../../../docs/reference/metrics.md").lines().filter(|line| line.starts_with("| `rollcall_"))
     {
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();
         named.insert((cells[1].trim_matches('`'), cells[2]));
@@ -38,7 +39,7 @@ async fn the_metrics_reference_lists_exactly_the_exported_metrics() {
 #[tokio::test]
 async fn health_and_metrics_move_to_an_address_of_their_own_and_pages_stay() {
     let folder = tempfile::tempdir().expect("a directory");
-    let operations = Place::here().http;
+    let operations = NodeHost::here().http;
     let env = [("ROLLCALL_HTTP__OPS_LISTEN", operations.as_str()), ("ROLLCALL_CLUSTER__PARTITIONS", "8")];
     let node = Piped::start(folder.path(), &["serve", "--http", "127.0.0.1:0", "--peer", "127.0.0.1:0"], &env);
     let line = node.output.line("an address", |line| line.contains("listening on http://"));

@@ -4,7 +4,9 @@
 
 use crate::backups::round_trip::{at, back_up};
 use futures::future::join_all;
-use rollcall_tests::{Client, Cut, FORMING_MAX, HttpCluster, MINUTE_MS, Piped, Server, daily_schedule, eventually, now_ms, this_minute};
+use rollcall_tests::{
+    Client, Cut, FORMING_MAX, HttpCluster, MINUTE_MS, Piped, Server, daily_schedule, eventually, now_ms, this_minute,
+};
 use serde_json::{Value, json};
 use std::{fs, os::unix::fs::PermissionsExt as _, path::Path, time::Duration};
 

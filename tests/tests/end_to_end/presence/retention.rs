@@ -4,7 +4,10 @@
 
 use crate::backups::round_trip::back_up;
 use rollcall_config::{Settings, Webhook, WebhookEvents};
-use rollcall_tests::{Claims, Client, HttpCluster, Receiver, Server, eventually, now_s, stored::{Rows, log_rows, state_rows}};
+use rollcall_tests::{
+    Claims, Client, HttpCluster, Receiver, Server, eventually, now_s,
+    stored::{Rows, log_rows, state_rows},
+};
 use serde_json::{Value, json};
 use std::{fs, path::Path, time::Duration};
 

@@ -6,7 +6,10 @@ use crate::backups::round_trip::{at, back_up};
 use rollcall_tests::{Claims, Client, Launch, Operation, Server, eventually, exchange, operations};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, fs};
-use tokio::{io::{AsyncReadExt, AsyncWriteExt}, net::{TcpSocket, TcpStream}};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::{TcpSocket, TcpStream},
+};
 
 const TARGET: &str = "rollcall::audit";
 /// The administrative operations outside `/v1/cluster`.

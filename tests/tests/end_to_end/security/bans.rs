@@ -4,7 +4,9 @@
 
 use crate::backups::round_trip::{at, back_up};
 use futures::future::join_all;
-use rollcall_tests::{Claims, Client, Cut, HttpCluster, Operation, ProcessCluster, Server, Socket, eventually, now_s, operations};
+use rollcall_tests::{
+    Claims, Client, Cut, HttpCluster, Operation, ProcessCluster, Server, Socket, eventually, now_s, operations,
+};
 use serde_json::{Value, json};
 
 /// The users of these tests, each with the status that their tokens get.

@@ -3,15 +3,18 @@
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
-use axum::http::{HeaderMap, Uri};
+use super::reload_mistakes::{audit_after, replace};
 use crate::security::certificates::Ca;
+use axum::http::{HeaderMap, Uri};
 use futures::future::join_all;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use reqwest::{Method, Response};
 use rollcall_tests::{Claims, Piped, eventually, now_s};
-use std::{fs, sync::{Arc, Mutex}};
-use super::reload_mistakes::{audit_after, replace};
+use std::{
+    fs,
+    sync::{Arc, Mutex},
+};
 use tempfile::TempDir;
 
 const STEPS: usize = 60;

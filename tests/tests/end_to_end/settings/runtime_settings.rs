@@ -6,7 +6,10 @@ use crate::webhooks::delivery::{only_webhook, resets, taken};
 use futures::future::join_all;
 use rollcall_tests::{Client, ProcessCluster, Receiver, Server, eventually};
 use serde_json::json;
-use std::{fs, path::{Path, PathBuf}};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 use tempfile::TempDir;
 
 const ORIGIN: &str = "https://app.example";

@@ -2,11 +2,14 @@
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
+use super::delivery::{PATIENCE, await_online, behind_s, only_webhook, taken};
 use futures::future::join_all;
 use rollcall_tests::{ProcessCluster, Receiver, Server, StatusAnswer, eventually_within};
 use serde_json::json;
-use std::sync::{Arc, atomic::{AtomicBool, Ordering::SeqCst}};
-use super::delivery::{PATIENCE, await_online, behind_s, only_webhook, taken};
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering::SeqCst},
+};
 
 /// A flag for the test and its copy for the receiver.
 fn flag(value: bool) -> (Arc<AtomicBool>, Arc<AtomicBool>) {

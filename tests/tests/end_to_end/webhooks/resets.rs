@@ -2,9 +2,9 @@
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
+use super::delivery::{await_online, only_webhook, resets, run, taken};
 use rollcall_tests::{Piped, Receiver, Server, eventually};
 use serde_json::json;
-use super::delivery::{await_online, only_webhook, resets, run, taken};
 
 fn launch() -> rollcall_tests::Launch {
     Server::launch().set("cluster.partitions", 4).set("presence.session_ttl_ms", 600_000)

@@ -7,7 +7,7 @@ use super::{
     Plan,
     nodes::Nodes,
     references::redis::Redis,
-    table::{Figure, Table},
+    table::{Metric, Table},
 };
 
 /// The highest rate of changes before memory is measured again. Two cores deliver it on the friend graph.
@@ -26,15 +26,15 @@ async fn memory_in_use(plan: &Plan, table: &mut Table) {
         for (when, phase) in [("before changes", "changing statuses"), ("after changes", "disconnecting")] {
             let what = format!("memory per connected user, {watches}, {when} at {rate}/s");
             let taken = done.memory_kib(phase).saturating_sub(done.memory_kib("connecting"));
-            table.ours(&Figure { what, unit: "KiB", beside: "" }, taken as f64 / people as f64);
+            table.ours(&Metric { what, unit: "KiB", beside: "" }, taken as f64 / people as f64);
         }
     }
 }
 
 pub(super) async fn measure(plan: &Plan, table: &mut Table) {
-    let rate = Figure { what: "connection rate, each watching all friends".into(), unit: "/s", beside: "Redis" };
-    let cost = Figure { what: "CPU time per connection".into(), unit: "µs", beside: "Redis" };
-    let memory = Figure { what: "memory per connected user".into(), unit: "KiB", beside: "Redis" };
+    let rate = Metric { what: "connection rate, each watching all friends".into(), unit: "/s", beside: "Redis" };
+    let cost = Metric { what: "CPU time per connection".into(), unit: "µs", beside: "Redis" };
+    let memory = Metric { what: "memory per connected user".into(), unit: "KiB", beside: "Redis" };
     let people = plan.crowd.people() as f64;
     let node = Nodes::start(plan.connect_nodes, plan).await;
     let graph = plan.crowd.file.path().display().to_string();

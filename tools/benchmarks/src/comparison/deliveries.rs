@@ -8,7 +8,7 @@ use super::{
     nodes::Nodes,
     pace::{Changer, drive},
     references::{bare_loop, centrifugo::Centrifugo, redis::Redis, reference::Reference, subscribers::Audience},
-    table::{Figure, Table},
+    table::{Metric, Table},
 };
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -28,32 +28,32 @@ fn rates(plan: &Plan) -> impl Iterator<Item = Rate> {
 }
 
 impl Rate {
-    fn figure(&self, what: &str, unit: &'static str, beside: &'static str) -> Figure {
+    fn figure(&self, what: &str, unit: &'static str, beside: &'static str) -> Metric {
         let rate = if self.per_s == 0 { "saturated".to_owned() } else { format!("{} changes/s", self.per_s) };
-        Figure { what: format!("{what}, {rate}"), unit, beside }
+        Metric { what: format!("{what}, {rate}"), unit, beside }
     }
 
-    fn cost(&self) -> Figure {
+    fn cost(&self) -> Metric {
         self.figure("CPU time per delivery", "µs", "Redis")
     }
 
-    fn frame(&self) -> Figure {
+    fn frame(&self) -> Metric {
         self.figure("CPU time per frame", "µs", "a bare loop")
     }
 
-    fn p99(&self) -> Figure {
+    fn p99(&self) -> Metric {
         self.figure("p99 delivery latency", "ms", "Redis")
     }
 
-    fn deliveries(&self) -> Figure {
+    fn deliveries(&self) -> Metric {
         self.figure("delivery throughput", "/s", "Redis")
     }
 
-    fn memory(&self) -> Figure {
+    fn memory(&self) -> Metric {
         self.figure("memory of the server", "MiB", "Redis")
     }
 
-    fn covered(&self) -> Figure {
+    fn covered(&self) -> Metric {
         self.figure("skipped by conflation", "/s", "")
     }
 }

@@ -6,7 +6,7 @@ use super::{
     nodes::{LONG_SESSION_TTL_MS, Nodes},
     pace::drive,
     references::etcd::Etcd,
-    table::{Figure, Table},
+    table::{Metric, Table},
 };
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -14,14 +14,14 @@ use tokio::time::{Instant, sleep};
 /// Writes per user beyond the length of a full history. Being random, they leave the users at different distances from their next trim.
 const SURPLUS_WRITES: usize = 96;
 
-fn per_s(connections: usize) -> Figure {
+fn per_s(connections: usize) -> Metric {
     let what = format!("write throughput, {connections} connections");
-    Figure { what, unit: "/s", beside: "etcd" }
+    Metric { what, unit: "/s", beside: "etcd" }
 }
 
-fn latency(percentile: &str, connections: usize) -> Figure {
+fn latency(percentile: &str, connections: usize) -> Metric {
     let what = format!("{percentile} write latency, {connections} connections");
-    Figure { what, unit: "ms", beside: "etcd" }
+    Metric { what, unit: "ms", beside: "etcd" }
 }
 
 /// Changes as fast as they are answered, each to a random one of the stored users.
@@ -48,16 +48,16 @@ pub(super) async fn writes(plan: &Plan, table: &mut Table) {
         let done = write(*connections).await;
         let what = format!("disk reads per 1,000 writes and node, {connections} connections");
         let reads = (nodes.disk_reads().await - reads) as f64 / 3.0;
-        table.ours(&Figure { what, unit: "", beside: "" }, 1_000.0 * reads / done.figure("/answered/count"));
+        table.ours(&Metric { what, unit: "", beside: "" }, 1_000.0 * reads / done.figure("/answered/count"));
         let what = format!("elections and leadership transfers, {connections} connections");
-        table.ours(&Figure { what, unit: "", beside: "" }, (nodes.terms().await - terms) as f64);
+        table.ours(&Metric { what, unit: "", beside: "" }, (nodes.terms().await - terms) as f64);
         table.ours(&per_s(*connections), done.figure("/answered/per_s"));
         table.ours(&latency("p50", *connections), done.figure("/answered/p50_ms"));
         table.ours(&latency("p99", *connections), done.figure("/answered/p99_ms"));
         assert!(done.figure("/refused") == 0.0, "writes were rejected");
     }
     drop(nodes);
-    let syncs = Figure { what: "fsync rate of the disk".into(), unit: "/s", beside: "" };
+    let syncs = Metric { what: "fsync rate of the disk".into(), unit: "/s", beside: "" };
     table.ours(&syncs, syncs_per_s(plan.time.min(Duration::from_secs(2))));
     if plan.alone {
         return;
@@ -78,12 +78,12 @@ pub(super) async fn writes(plan: &Plan, table: &mut Table) {
 pub(super) async fn changes(plan: &Plan, table: &mut Table) {
     const FRIENDS: usize = 20;
     let Plan { people, changes_per_s, .. } = *plan;
-    let cost = Figure {
+    let cost = Metric {
         what: format!("cluster CPU time per write, {changes_per_s}/s, {FRIENDS} friends each"),
         unit: "ms",
         beside: "etcd",
     };
-    let half = Figure { what: format!("p50 write latency, {changes_per_s}/s"), unit: "ms", beside: "etcd" };
+    let half = Metric { what: format!("p50 write latency, {changes_per_s}/s"), unit: "ms", beside: "etcd" };
     let [people, rate, friends] = [people, changes_per_s, FRIENDS].map(|n| n.to_string());
     let duration = format!("{}s", plan.time.as_secs());
     let nodes = Nodes::start(3, plan).await;
@@ -106,8 +106,8 @@ pub(super) async fn changes(plan: &Plan, table: &mut Table) {
 
 /// Nodes that nobody uses.
 pub(super) async fn idle(plan: &Plan, table: &mut Table) {
-    let share = Figure { what: "CPU usage of an idle node".into(), unit: "% of a core", beside: "etcd" };
-    let memory = Figure { what: "memory of an empty node".into(), unit: "MiB", beside: "" };
+    let share = Metric { what: "CPU usage of an idle node".into(), unit: "% of a core", beside: "etcd" };
+    let memory = Metric { what: "memory of an empty node".into(), unit: "MiB", beside: "" };
     let nodes = Nodes::start(3, plan).await;
     let each = idling(plan.time, || nodes.used()).await / 3.0;
     table.ours(&share, each);

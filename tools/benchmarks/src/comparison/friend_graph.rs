@@ -4,13 +4,13 @@ use std::{collections::HashMap, fmt::Write as _, fs, path::Path};
 use tempfile::NamedTempFile;
 
 /// People, counted from 0, and their friends.
-pub(crate) struct Crowd {
+pub(crate) struct FriendGraph {
     pub(crate) friends: Vec<Vec<usize>>,
     /// The pairs, in the form that `rollcall bench --graph` reads.
     pub(crate) file: NamedTempFile,
 }
 
-impl Crowd {
+impl FriendGraph {
     /// A ring on which each person is a friend of the nearest `friends`.
     pub(crate) fn ring(people: usize, friends: usize) -> Self {
         let pairs = (0..people).flat_map(|a| (1..=friends / 2).map(move |n| (a, (a + n) % people)));

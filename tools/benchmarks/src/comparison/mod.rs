@@ -4,10 +4,10 @@
 //! measured. The smoke test in `tools/benchmarks/src/smoke_tests.rs` runs the same code.
 
 mod connects;
-mod crowd;
 mod deliveries;
 mod disk;
 mod durable;
+mod friend_graph;
 mod kills;
 mod nodes;
 mod pace;
@@ -19,7 +19,7 @@ use clap::ValueEnum;
 use rollcall_tests::program;
 use std::{path::PathBuf, time::Duration};
 
-pub(crate) use crowd::Crowd;
+pub(crate) use friend_graph::FriendGraph;
 pub(crate) use scale::ScalePlan;
 pub(crate) use table::Table;
 
@@ -92,7 +92,7 @@ pub(crate) struct Plan {
     /// Changes per second in `deliveries`, one measurement for each; 0 saturates the server.
     pub(crate) delivery_rates: Vec<usize>,
     /// The friends in the scenarios with sockets.
-    pub(crate) crowd: Crowd,
+    pub(crate) crowd: FriendGraph,
     /// The nodes that they connect to in the connection storm.
     pub(crate) connect_nodes: usize,
     /// The connections that write at once, one measurement for each number.
@@ -115,7 +115,7 @@ pub(crate) struct Plan {
 
 impl Plan {
     /// The plan that the published table is made with.
-    pub(crate) fn of(crowd: Crowd) -> Self {
+    pub(crate) fn of(crowd: FriendGraph) -> Self {
         Self {
             load: program().to_owned(),
             rounds: 3,

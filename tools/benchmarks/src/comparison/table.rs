@@ -5,7 +5,7 @@ use std::fmt;
 
 /// One row's heading.
 #[derive(Debug, Clone)]
-pub(crate) struct Figure {
+pub(crate) struct Metric {
     pub(crate) what: String,
     pub(crate) unit: &'static str,
     /// What it is compared with, or an empty string.
@@ -15,7 +15,7 @@ pub(crate) struct Figure {
 /// A row, with a value for each round.
 #[derive(Debug)]
 pub(crate) struct Row {
-    pub(crate) figure: Figure,
+    pub(crate) figure: Metric,
     ours: Vec<f64>,
     theirs: Vec<f64>,
 }
@@ -30,25 +30,25 @@ pub(crate) struct Table {
 
 impl Table {
     /// Adds a value of Rollcall.
-    pub(crate) fn ours(&mut self, figure: &Figure, value: f64) {
+    pub(crate) fn ours(&mut self, figure: &Metric, value: f64) {
         eprintln!("  {}: {} {}", figure.what, rounded(value), figure.unit);
         self.row(figure).ours.push(value);
     }
 
     /// Adds a value of the reference.
-    pub(crate) fn theirs(&mut self, figure: &Figure, value: f64) {
+    pub(crate) fn theirs(&mut self, figure: &Metric, value: f64) {
         eprintln!("  {}, {}: {} {}", figure.what, figure.beside, rounded(value), figure.unit);
         self.row(figure).theirs.push(value);
     }
 
     /// Adds a value of the reference `beside`, which gets a row of its own if the figure names another.
-    pub(crate) fn theirs_as(&mut self, figure: &Figure, beside: &'static str, value: f64) {
-        let (ours, figure) = (self.row(figure).ours.clone(), Figure { beside, ..figure.clone() });
+    pub(crate) fn theirs_as(&mut self, figure: &Metric, beside: &'static str, value: f64) {
+        let (ours, figure) = (self.row(figure).ours.clone(), Metric { beside, ..figure.clone() });
         self.row(&figure).ours = ours;
         self.theirs(&figure, value);
     }
 
-    fn row(&mut self, figure: &Figure) -> &mut Row {
+    fn row(&mut self, figure: &Metric) -> &mut Row {
         let is_same = |row: &Row| row.figure.what == figure.what && row.figure.beside == figure.beside;
         let at = self.rows.iter().position(is_same).unwrap_or(self.rows.len());
         if at == self.rows.len() {
@@ -137,7 +137,7 @@ mod tests {
 
     #[test]
     fn several_rounds_are_shown_as_their_median_and_range() {
-        let (mut table, figure) = (Table::default(), Figure { what: "p99".into(), unit: "ms", beside: "Redis" });
+        let (mut table, figure) = (Table::default(), Metric { what: "p99".into(), unit: "ms", beside: "Redis" });
         [340.0, 37.0, 60.0].into_iter().for_each(|value| table.ours(&figure, value));
         table.theirs(&figure, 20.0);
         assert!(table.to_string().contains("| 60.0 ms (37.0 to 340, n=3) | Redis: 20.0 ms | 3.00 × |"), "{table}");

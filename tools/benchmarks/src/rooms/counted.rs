@@ -5,7 +5,7 @@
 use super::meter::{Meter, allow_files, micros_each};
 use futures::future::join_all;
 use rollcall_tests::{
-    Client, ProcessCluster, Roll, eventually,
+    Client, Endpoints, ProcessCluster, eventually,
     history::{RoomCrowd, RoomPlan},
     invariants::{Finding, check_rooms},
 };
@@ -111,7 +111,7 @@ async fn listed(cluster: &ProcessCluster, places: &[usize]) -> RoomCrowd {
         ping_every: Duration::from_secs(15),
         silence_max: Duration::from_secs(60),
     };
-    let mut crowd = RoomCrowd::new(&Roll::of(cluster), plan);
+    let mut crowd = RoomCrowd::new(&Endpoints::of(cluster), plan);
     for number in 0..LISTED {
         crowd.enter(&format!("listed-{number}"), ROOM, places[number % places.len()], None);
     }

@@ -6,7 +6,7 @@
 use super::meter::{Meter, allow_files, at_percent, micros_each};
 use futures::{StreamExt, future::join, stream};
 use rollcall_tests::{
-    Client, FORMING_MAX, ProcessCluster, Receiver, Roll, Socket, eventually, request,
+    Client, Endpoints, FORMING_MAX, ProcessCluster, Receiver, Socket, eventually, request,
     room_events::{RoomChange, RoomModel, Seat, webhook_setting},
 };
 use serde_json::json;
@@ -96,10 +96,12 @@ impl Target {
         }
         cluster.get_ready();
         cluster.await_formed(FORMING_MAX).await;
-        let (roll, mut sockets) = (Roll::of(&cluster), Vec::new());
+        let (endpoints, mut sockets) = (Endpoints::of(&cluster), Vec::new());
         for user in 0..USERS {
-            sockets
-                .push(Socket::connect(&roll.address(user), &roll.room_token(&format!("u{user}")), "watch=none").await);
+            sockets.push(
+                Socket::connect(&endpoints.address(user), &endpoints.room_token(&format!("u{user}")), "watch=none")
+                    .await,
+            );
         }
         let services = (0..cluster.len()).map(|at| cluster.service(at)).collect();
         let meter = Meter::of((0..cluster.len()).map(|at| cluster.node(at).process()).collect()).await;

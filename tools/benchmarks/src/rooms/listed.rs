@@ -2,7 +2,7 @@
 
 use super::meter::{Meter, allow_files, at_percent, micros_each};
 use rollcall_tests::{
-    ProcessCluster, ReaderGroup, Roll, Speed,
+    Endpoints, ProcessCluster, ReaderGroup, Speed,
     history::{Absence, RoomCrowd, RoomPlan},
     invariants::{Finding, check_rooms},
     throttled_proxy,
@@ -44,7 +44,7 @@ fn plan() -> RoomPlan {
 
 /// Measures the changes of a room with few members, all at one node like the readers of [`friends`].
 async fn few(cluster: &ProcessCluster, meter: &Meter) {
-    let mut crowd = RoomCrowd::new(&Roll::of(cluster), plan());
+    let mut crowd = RoomCrowd::new(&Endpoints::of(cluster), plan());
     for number in 0..FEW {
         crowd.enter(&format!("few-{number}"), "few", 0, None);
     }
@@ -91,7 +91,7 @@ async fn changes(crowd: &RoomCrowd, count: usize, pause: Duration) {
 
 /// Fills a room on all nodes. Returns whether everybody ended with the same list, and nobody was shown anything wrong.
 async fn many(cluster: &ProcessCluster, meter: &Meter, members: usize, slow: usize, seconds: u64) -> bool {
-    let mut crowd = RoomCrowd::new(&Roll::of(cluster), plan());
+    let mut crowd = RoomCrowd::new(&Endpoints::of(cluster), plan());
     let (speed, slow_speed) = watch::channel(Speed::Full);
     let begun = Instant::now();
     for number in 0..members {

@@ -6,7 +6,7 @@
 
 use super::counted::ROOM;
 use futures::{StreamExt, future, stream};
-use rollcall_tests::Roll;
+use rollcall_tests::Endpoints;
 use std::{
     io,
     net::SocketAddr,
@@ -96,9 +96,9 @@ fn lines() -> mpsc::Receiver<String> {
 pub(crate) async fn run(node: SocketAddr, first: usize, count: usize) {
     let mut orders = lines();
     let secret = orders.recv().await.expect("a secret");
-    let roll = Roll::new(vec![node.to_string()], &secret);
+    let endpoints = Endpoints::new(vec![node.to_string()], &secret);
     let opening =
-        (first..first + count).map(|number| open_in_the_end(node, roll.room_token(&format!("counted-{number}"))));
+        (first..first + count).map(|number| open_in_the_end(node, endpoints.room_token(&format!("counted-{number}"))));
     let sockets: Vec<TcpStream> =
         stream::iter(opening).buffer_unordered(OPENED_AT_ONCE).filter_map(future::ready).collect().await;
     println!("{}", sockets.len());

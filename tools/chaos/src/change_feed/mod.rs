@@ -12,7 +12,7 @@ mod users;
 use clap::Args;
 use reader::Reader;
 use received::{Received, differences};
-use rollcall_tests::{FORMING_MAX, ProcessCluster, Receiver, Roll};
+use rollcall_tests::{Endpoints, FORMING_MAX, ProcessCluster, Receiver};
 use std::{collections::BTreeMap, path::Path, process::ExitCode, time::Duration};
 use tokio::time::{Instant, sleep};
 use users::People;
@@ -67,9 +67,9 @@ pub(crate) async fn run(options: Options) -> ExitCode {
     let receiver = Receiver::start(|number, _| takes(number)).await;
     let folder = tempfile::tempdir().expect("a folder");
     let mut cluster = ProcessCluster::plan(3).set("webhooks", webhooks(&receiver, folder.path())).start().await;
-    let roll = Roll::of(&cluster);
-    let reader = Reader::start(&roll);
-    let people = People::begin(&roll, options.users);
+    let endpoints = Endpoints::of(&cluster);
+    let reader = Reader::start(&endpoints);
+    let people = People::begin(&endpoints, options.users);
 
     for number in 0..options.kills {
         sleep(Duration::from_secs(options.every)).await;

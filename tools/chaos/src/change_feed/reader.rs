@@ -1,7 +1,7 @@
 //! A backend that follows everybody with `GET /v1/events?watch=all`, and comes back to the next node when its stream ends.
 
 use super::received::Received;
-use rollcall_tests::{Client, Roll};
+use rollcall_tests::{Client, Endpoints};
 use std::{
     sync::{
         Arc, Mutex,
@@ -22,8 +22,8 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
-    pub(crate) fn start(roll: &Roll) -> Self {
-        let nodes: Vec<Client> = (0..3).map(|at| roll.client(at, "the-reader", "service")).collect();
+    pub(crate) fn start(endpoints: &Endpoints) -> Self {
+        let nodes: Vec<Client> = (0..3).map(|at| endpoints.client(at, "the-reader", "service")).collect();
         let (told, openings) = (Arc::<Mutex<Received>>::default(), Arc::<AtomicUsize>::default());
         let reading = tokio::spawn(follow(nodes, told.clone(), openings.clone()));
         Self { told, openings, reading }

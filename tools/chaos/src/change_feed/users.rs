@@ -2,7 +2,7 @@
 
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rollcall_tests::{Client, Reply, Roll};
+use rollcall_tests::{Client, Endpoints, Reply};
 use serde_json::{Value, json};
 use std::{
     collections::BTreeMap,
@@ -41,11 +41,11 @@ pub(crate) struct People {
 }
 
 impl People {
-    pub(crate) fn begin(roll: &Roll, count: usize) -> Self {
+    pub(crate) fn begin(endpoints: &Endpoints, count: usize) -> Self {
         let names: Vec<String> = (0..count).map(|number| format!("user-{number}")).collect();
         let done = Arc::<Done>::default();
         let living = names.iter().zip(0_u64..).map(|(name, seed)| {
-            let nodes = (0..3).map(|at| roll.client(at, "the-service", "service")).collect();
+            let nodes = (0..3).map(|at| endpoints.client(at, "the-service", "service")).collect();
             let path = format!("/v1/users/{name}");
             let rng = ChaCha8Rng::seed_from_u64(seed);
             tokio::spawn(Person { path, nodes, at: 0, session: None, rng, done: done.clone() }.live())

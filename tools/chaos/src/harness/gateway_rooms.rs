@@ -5,7 +5,7 @@
 
 use rollcall_presence::{UserId, partition_of};
 use rollcall_tests::{
-    Delivered, Receiver, Roll, Socket, looked_for,
+    Delivered, Endpoints, Receiver, Socket, looked_for,
     room_events::{RoomChange, RoomModel, webhook_setting},
 };
 use serde_json::{Value, json};
@@ -82,7 +82,7 @@ impl GatewayRooms {
         webhook_setting(&self.receiver, self.folder.path(), &[r#"events = ["rooms"]"#, r#"rooms = ["call-*"]"#])
     }
 
-    pub(super) fn begin(&mut self, roll: &Roll, gateways: usize, partitions: u16) {
+    pub(super) fn begin(&mut self, endpoints: &Endpoints, gateways: usize, partitions: u16) {
         for number in 0..gateways {
             let user_in = |partition| {
                 let mut ids = (0..).map(|n| format!("gateway{number}-{n}"));
@@ -90,19 +90,19 @@ impl GatewayRooms {
             };
             let users = (0..partitions).filter_map(user_in).collect();
             self.tasks.spawn(
-                Gateway { number, users, moves: 0, is_opening: false, seen: self.seen.clone() }.run(roll.clone()),
+                Gateway { number, users, moves: 0, is_opening: false, seen: self.seen.clone() }.run(endpoints.clone()),
             );
         }
-        self.tasks.spawn(read(roll.clone(), self.seen.clone()));
+        self.tasks.spawn(read(endpoints.clone(), self.seen.clone()));
     }
 
     /// Waits until the backend knows the final state. Returns the violations, and whether any gateway has resumed.
-    pub(super) async fn settle(self, roll: &Roll) -> (Vec<String>, bool) {
+    pub(super) async fn settle(self, endpoints: &Endpoints) -> (Vec<String>, bool) {
         self.seen.lock().is_quiet = true;
         let mut findings = Vec::new();
         looked_for(SETTLE_MAX, async || {
             sleep(PACE).await;
-            findings = Vec::from_iter(self.difference(roll).await);
+            findings = Vec::from_iter(self.difference(endpoints).await);
             findings.is_empty().then_some(())
         })
         .await;
@@ -124,9 +124,9 @@ impl GatewayRooms {
         (findings, *resumes > 0)
     }
 
-    async fn difference(&self, roll: &Roll) -> Option<String> {
+    async fn difference(&self, endpoints: &Endpoints) -> Option<String> {
         let expected: BTreeSet<String> = self.seen.lock().current.values().cloned().collect();
-        let Some(read) = fresh_rooms(roll, 0).await else { return Some("reads of rooms stay stale".into()) };
+        let Some(read) = fresh_rooms(endpoints, 0).await else { return Some("reads of rooms stay stale".into()) };
         let reported = RoomModel::of(&self.receiver).present.into_iter().map(|(room, _)| room).collect();
         let (source, found) =
             [("a read", read), ("the webhook", reported)].into_iter().find(|(_, it)| *it != expected)?;
@@ -135,19 +135,19 @@ impl GatewayRooms {
 }
 
 /// The rooms that have members, unless the node at `place` says that it may lack some.
-async fn fresh_rooms(roll: &Roll, place: usize) -> Option<BTreeSet<String>> {
-    let service = roll.client(place, "backend", "service");
+async fn fresh_rooms(endpoints: &Endpoints, place: usize) -> Option<BTreeSet<String>> {
+    let service = endpoints.client(place, "backend", "service");
     let reply = timeout(RESPONSE_MAX, service.try_send("GET", "/v1/rooms?limit=500", &[], None)).await.ok()?.ok()?;
     let page =
         (reply.status == 200).then(|| reply.json()).filter(|page| page["stale"] == false && page["next"].is_null())?;
     page["rooms"].as_array()?.iter().map(|entry| entry["room"].as_str().map(str::to_owned)).collect()
 }
 
-async fn read(roll: Roll, seen: Shared) {
+async fn read(endpoints: Endpoints, seen: Shared) {
     for place in 0.. {
         sleep(PACE).await;
         let joined: BTreeSet<String> = seen.lock().current.values().cloned().collect();
-        let Some(found) = fresh_rooms(&roll, place).await else { continue };
+        let Some(found) = fresh_rooms(&endpoints, place).await else { continue };
         let mut seen = seen.lock();
         seen.fresh_reads += 1;
         for room in &joined - &found {
@@ -187,10 +187,10 @@ struct Gateway {
 }
 
 impl Gateway {
-    async fn run(mut self, roll: Roll) {
+    async fn run(mut self, endpoints: Endpoints) {
         let mut query = String::new();
         for place in self.number.. {
-            let (address, token) = (roll.address(place), roll.token("gateway", "service"));
+            let (address, token) = (endpoints.address(place), endpoints.token("gateway", "service"));
             if let Ok(Ok(mut socket)) = timeout(RESPONSE_MAX, Socket::try_gateway(&address, &token, &query)).await {
                 query = format!("resume={}", socket.resume());
                 self.serve(&mut socket).await;

@@ -4,8 +4,8 @@
 //! repeatedly falls silent for longer than a dead user may be shown online, and then comes back.
 
 use rollcall_tests::{
-    Roll,
-    history::{RecordedPerson, RecordedWriter, Recorder, RequestOutcome},
+    Endpoints,
+    history::{RecordedUser, RecordedWriter, Recorder, RequestOutcome},
 };
 use std::{
     sync::{
@@ -36,7 +36,7 @@ pub(super) struct Heartbeats {
 
 impl Heartbeats {
     /// Starts `count` users that send a heartbeat every `pace`.
-    pub(super) fn begin(recorder: &Recorder, roll: &Roll, count: usize, pace: Duration) -> Self {
+    pub(super) fn begin(recorder: &Recorder, endpoints: &Endpoints, count: usize, pace: Duration) -> Self {
         let dead = recorder
             .look(|history| Duration::from_micros(history.guarantees.death_us() + history.guarantees.delivery_us));
         let (enough, over) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
@@ -44,10 +44,10 @@ impl Heartbeats {
         let person = |(at, user): (usize, &String)| {
             if at % CONNECTED_EVERY == CONNECTED_EVERY - 1 {
                 let life = pace * u32::try_from(LIFE + at).unwrap_or(u32::MAX);
-                let person = RecordedPerson::new(recorder, roll, user, at);
+                let person = RecordedUser::new(recorder, endpoints, user, at);
                 return tokio::spawn(person.die_again_and_again((life, dead), enough.clone(), over.clone()));
             }
-            let writer = RecordedWriter::new(recorder, roll, user, user, at);
+            let writer = RecordedWriter::new(recorder, endpoints, user, user, at);
             let life = if at % 2 == 1 { LIFE + at } else { usize::MAX };
             tokio::spawn(live(writer, Ways { pace, life, dead }, enough.clone(), over.clone()))
         };

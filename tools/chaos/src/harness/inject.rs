@@ -226,7 +226,7 @@ fn cut(
 async fn slow_readers(members: &ClusterMembers, users: &[String]) -> Vec<Socket> {
     let mut sockets = Vec::new();
     for at in 0..SLOW_READERS {
-        let (address, token) = (members.roll.address(at), members.roll.token("the-service", "service"));
+        let (address, token) = (members.endpoints.address(at), members.endpoints.token("the-service", "service"));
         let connected = async {
             let mut socket = Socket::try_connect(&address, &token, "session=false&watch=none").await.ok()?;
             socket.try_send(&json!({"type": "watch", "users": users})).await.ok()?;

@@ -2,7 +2,7 @@
 
 use super::Programs;
 use rollcall_tests::{
-    Client, ProcessCluster, Roll, StatusAnswer,
+    Client, Endpoints, ProcessCluster, StatusAnswer,
     history::{History, RESTART, Recorder},
     looked_for,
 };
@@ -39,7 +39,7 @@ fn last_led(history: &History) -> BTreeMap<String, usize> {
 pub(super) struct ClusterMembers {
     pub(super) cluster: ProcessCluster,
     pub(super) recorder: Recorder,
-    pub(super) roll: Roll,
+    pub(super) endpoints: Endpoints,
     /// The program that nodes are started with.
     pub(super) programs: Programs,
     /// The places of the nodes that are members, whether they run or not.
@@ -55,11 +55,11 @@ pub(super) struct ClusterMembers {
 }
 
 impl ClusterMembers {
-    pub(super) fn new(cluster: ProcessCluster, recorder: Recorder, roll: Roll, programs: Programs) -> Self {
+    pub(super) fn new(cluster: ProcessCluster, recorder: Recorder, endpoints: Endpoints, programs: Programs) -> Self {
         let members = (0..cluster.len()).collect();
         let (struck, excused) = (BTreeSet::new(), BTreeMap::new());
         let (findings, failures) = (Vec::new(), Vec::new());
-        Self { cluster, recorder, roll, programs, members, struck, excused, findings, failures }
+        Self { cluster, recorder, endpoints, programs, members, struck, excused, findings, failures }
     }
 
     /// The places of all members.
@@ -294,6 +294,6 @@ impl ClusterMembers {
 
     /// Gives the clients the addresses of all members, whether they run or not.
     fn tell_clients(&self) {
-        self.roll.set(self.members.iter().map(|at| self.cluster.node(*at).address.clone()).collect());
+        self.endpoints.set(self.members.iter().map(|at| self.cluster.node(*at).address.clone()).collect());
     }
 }

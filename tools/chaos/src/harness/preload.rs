@@ -40,7 +40,7 @@ fn contacts(user: usize) -> Vec<String> {
 /// A service client that uses all members in turn.
 fn client(members: &ClusterMembers) -> Client {
     let addresses = members.all().into_iter().map(|at| members.cluster.node(at).address.clone()).collect();
-    Client::in_turn(addresses, "the-service", members.roll.token("the-service", "service"))
+    Client::in_turn(addresses, "the-service", members.endpoints.token("the-service", "service"))
 }
 
 /// Retries a request until it succeeds, and returns the response.

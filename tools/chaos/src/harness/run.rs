@@ -14,7 +14,7 @@ use super::{
     schedule::FaultRound,
 };
 use rollcall_tests::{
-    PARTITIONS, ProcessCluster, Roll, StatusAnswer,
+    Endpoints, PARTITIONS, ProcessCluster, StatusAnswer,
     history::{
         GroupLoad, Guarantees, History, Observed, ObservedPlan, Phase, Record, RecordedWatcher, Recorder,
         sample_process, sample_roles,
@@ -95,9 +95,9 @@ pub(crate) async fn run(plan: &ChaosPlan) -> Report {
     guarantees.required_faults =
         BTreeSet::from_iter(kinds.iter().map(|kind| kind.recorded().to_owned())).into_iter().collect();
     let recorder = Recorder::new(guarantees, &addresses);
-    let mut roll = Roll::of(&cluster);
-    roll.has_gateways = plan.previous.is_none();
-    let mut members = ClusterMembers::new(cluster, recorder, roll, programs);
+    let mut endpoints = Endpoints::of(&cluster);
+    endpoints.has_gateways = plan.previous.is_none();
+    let mut members = ClusterMembers::new(cluster, recorder, endpoints, programs);
     if let Err(why) = members.whole("the start").await {
         members.fail(why);
     }
@@ -137,9 +137,9 @@ struct Running<'a> {
 
 impl Running<'_> {
     async fn run(mut self, kinds: &[super::FaultKind], not_run: Vec<NotRun>) -> Report {
-        let (recorder, roll) = (self.members.recorder.clone(), self.members.roll.clone());
+        let (recorder, endpoints) = (self.members.recorder.clone(), self.members.endpoints.clone());
         let over = Arc::new(AtomicBool::new(false));
-        let looking = tokio::spawn(look(recorder.clone(), roll.clone(), over.clone()));
+        let looking = tokio::spawn(look(recorder.clone(), endpoints.clone(), over.clone()));
         let load = ObservedPlan {
             users: self.plan.writers,
             watchers: self.plan.nodes,
@@ -147,16 +147,17 @@ impl Running<'_> {
             attempts_max: ATTEMPTS_MAX,
             ..ObservedPlan::default()
         };
-        let heartbeats = Heartbeats::begin(&recorder, &roll, self.plan.heartbeats, Duration::from_millis(HEARTBEAT_MS));
-        let watcher = RecordedWatcher::new(&recorder, &roll, "heartbeats-w", ("the-service", "service"), 0);
+        let heartbeats =
+            Heartbeats::begin(&recorder, &endpoints, self.plan.heartbeats, Duration::from_millis(HEARTBEAT_MS));
+        let watcher = RecordedWatcher::new(&recorder, &endpoints, "heartbeats-w", ("the-service", "service"), 0);
         let watcher = watcher.watching(&heartbeats.users);
         let watching = tokio::spawn(watcher.clone().run(over.clone()));
         let groups = (self.plan.group_members >= 2 && self.plan.previous.is_none())
-            .then(|| GroupLoad::begin(&recorder, &roll, self.plan.group_members, self.plan.seed));
+            .then(|| GroupLoad::begin(&recorder, &endpoints, self.plan.group_members, self.plan.seed));
         if let Some(rooms) = &mut self.rooms {
-            rooms.begin(&roll, self.plan.room_gateways, PARTITIONS);
+            rooms.begin(&endpoints, self.plan.room_gateways, PARTITIONS);
         }
-        let observed = Observed::begin(&recorder, &roll, &load).await;
+        let observed = Observed::begin(&recorder, &endpoints, &load).await;
         observed.more(LOAD + LOAD / 2).await;
         self.sample(Phase::Before).await;
         let users = observed.users().to_vec();
@@ -171,7 +172,7 @@ impl Running<'_> {
             groups.settle().await;
         }
         if let Some(rooms) = self.rooms.take() {
-            let (findings, has_resumed) = rooms.settle(&roll).await;
+            let (findings, has_resumed) = rooms.settle(&endpoints).await;
             self.members.findings.extend(findings);
             self.members.failures.extend((!has_resumed).then(|| "no gateway in rooms has resumed".into()));
         }
@@ -307,10 +308,10 @@ async fn joined(who: &str, task: JoinHandle<()>) -> Result<(), String> {
 }
 
 /// Records which node leads which partition, as every node reports it, until the run is over.
-async fn look(recorder: Recorder, roll: Roll, over: Arc<AtomicBool>) {
+async fn look(recorder: Recorder, endpoints: Endpoints, over: Arc<AtomicBool>) {
     while !over.load(Ordering::Relaxed) {
-        for at in 0..roll.len() {
-            let admin = roll.client(at, "the-admin", "admin");
+        for at in 0..endpoints.len() {
+            let admin = endpoints.client(at, "the-admin", "admin");
             if let Ok(Some(status)) = timeout(STATUS_MAX, StatusAnswer::ask(&admin)).await {
                 sample_roles(&recorder, &recorder.name_of(&admin.address), &status);
             }

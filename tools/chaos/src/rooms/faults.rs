@@ -2,7 +2,7 @@
 
 use rollcall_node::admin::open_files;
 use rollcall_tests::{
-    Client, Cut, FORMING_MAX, HttpCluster, ProcessCluster, Roll, StatusAnswer, eventually,
+    Client, Cut, Endpoints, FORMING_MAX, HttpCluster, ProcessCluster, StatusAnswer, eventually,
     history::{RoomCrowd, RoomPlan},
     invariants::{Finding, check_rooms},
 };
@@ -44,9 +44,15 @@ struct Load {
 
 impl Load {
     /// Lets members enter at these nodes. Half of those at the node `mortals_at` will die with it; the others will go on elsewhere.
-    async fn begin(roll: &Roll, room: &str, members: usize, places: &[usize], mortals_at: Option<usize>) -> Self {
+    async fn begin(
+        endpoints: &Endpoints,
+        room: &str,
+        members: usize,
+        places: &[usize],
+        mortals_at: Option<usize>,
+    ) -> Self {
         let (ping_every, silence_max) = (Duration::from_secs(1), Duration::from_secs(5));
-        let crowd = RoomCrowd::new(roll, RoomPlan { grace: GRACE, late: LATE, ping_every, silence_max });
+        let crowd = RoomCrowd::new(endpoints, RoomPlan { grace: GRACE, late: LATE, ping_every, silence_max });
         let mut load = Self { crowd, living: Vec::new(), mortal: Vec::new(), changes: 0 };
         for number in 0..members {
             let at = places[number % places.len()];
@@ -98,7 +104,7 @@ async fn kill(cluster: &mut ProcessCluster, victim: Victim, members: usize) -> b
         Victim::Members => (&all, others[0], Some(others[0])),
         Victim::Both => (&all, home, Some(home)),
     };
-    let mut load = Load::begin(&Roll::of(cluster), &room, members, places, mortals_at).await;
+    let mut load = Load::begin(&Endpoints::of(cluster), &room, members, places, mortals_at).await;
     load.goes_on(CALM).await;
     load.mortal.iter().for_each(|member| load.crowd.dies(*member));
     cluster.kill9(killed);
@@ -119,7 +125,7 @@ async fn cut(members: usize) -> bool {
         names.iter().position(|name| name == home)
     })
     .await;
-    let mut load = Load::begin(&cluster.roll, room, members, &[0, 1, 2], None).await;
+    let mut load = Load::begin(&cluster.endpoints, room, members, &[0, 1, 2], None).await;
     load.goes_on(CALM).await;
     cluster.links.cut(&names[home], &names[(home + 1) % names.len()], Cut::Silent);
     load.goes_on(CUT_FOR).await;

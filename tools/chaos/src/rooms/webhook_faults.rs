@@ -7,7 +7,7 @@ use super::{
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rollcall_tests::{
-    FORMING_MAX, ProcessCluster, Receiver, Roll, eventually, now_ms,
+    Endpoints, FORMING_MAX, ProcessCluster, Receiver, eventually, now_ms,
     room_events::{
         CheckReport, Delivery, RoomChange, RoomEventHistory, RoomModel, ViolationKind, check, webhook_setting,
     },
@@ -200,7 +200,7 @@ pub(crate) async fn run(options: Options) -> bool {
 
     let mut rng = ChaCha8Rng::seed_from_u64(options.seed);
     lock(&inbox).failures = Some(ChaCha8Rng::from_rng(&mut rng));
-    let crowd = Crowd::start(Roll::of(&cluster), options.users.into(), options.rooms.into(), options.seed).await;
+    let crowd = Crowd::start(Endpoints::of(&cluster), options.users.into(), options.rooms.into(), options.seed).await;
     let (end, mut counts) = (Instant::now() + Duration::from_secs(options.seconds), KillCounts::default());
     for kind in KILLS.into_iter().cycle() {
         sleep(Duration::from_millis(rng.random_range(2_000..15_000))).await;

@@ -2,7 +2,7 @@
 
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rollcall_tests::{Roll, Socket, idle, now_ms, request, room_events::Stay};
+use rollcall_tests::{Endpoints, Socket, idle, now_ms, request, room_events::Stay};
 use serde_json::json;
 use std::{
     ops::Range,
@@ -46,20 +46,20 @@ pub(crate) struct Record {
 
 /// What all users share.
 pub(crate) struct Crowd {
-    roll: Roll,
+    endpoints: Endpoints,
     rooms: usize,
     record: Mutex<Record>,
 }
 
 impl Crowd {
     /// Starts the users. Every tenth is invisible until it vanishes, and a new user replaces each that does.
-    pub(crate) async fn start(roll: Roll, users: usize, rooms: usize, seed: u64) -> Arc<Self> {
+    pub(crate) async fn start(endpoints: Endpoints, users: usize, rooms: usize, seed: u64) -> Arc<Self> {
         let record = Mutex::new(Record { positions: vec![None; users], ..Record::default() });
-        let crowd = Arc::new(Self { roll, rooms, record });
+        let crowd = Arc::new(Self { endpoints, rooms, record });
         for slot in 0..users {
             let id = format!("user-{slot}");
             if slot.is_multiple_of(10) {
-                crowd.roll.client(slot, &id, "user").set_status(json!({"status": "invisible"})).await;
+                crowd.endpoints.client(slot, &id, "user").set_status(json!({"status": "invisible"})).await;
             }
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
             rng.set_stream(slot as u64 + 1);
@@ -149,8 +149,9 @@ impl User {
             Some(token) if self.rng.random_ratio(3, 4) => format!("watch=none&resume={token}"),
             _ => "watch=none".to_owned(),
         };
-        let roll = &self.crowd.roll;
-        let socket = Socket::try_connect(&roll.address(self.node), &roll.room_token(&self.id), &query).await.ok()?;
+        let endpoints = &self.crowd.endpoints;
+        let socket =
+            Socket::try_connect(&endpoints.address(self.node), &endpoints.room_token(&self.id), &query).await.ok()?;
         self.resume = Some(socket.resume());
         Some(socket)
     }

@@ -1,8 +1,8 @@
 //! The settings `events` and `rooms` of a webhook.
 
+use super::{Backend, enter};
 use crate::webhooks::delivery::await_online;
 use rollcall_tests::Piped;
-use super::{Backend, enter};
 
 #[tokio::test]
 async fn the_configuration_check_names_a_wrong_field() {

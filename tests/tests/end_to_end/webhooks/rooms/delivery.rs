@@ -1,10 +1,16 @@
 //! Retries and splitting of room events.
 
-use crate::webhooks::delivery::PATIENCE;
-use rollcall_tests::{eventually_within, room_events::{RoomChange, RoomModel}};
-use serde_json::Value;
-use std::sync::{Arc, atomic::{AtomicBool, Ordering::SeqCst}};
 use super::{Backend, CALLS, enter};
+use crate::webhooks::delivery::PATIENCE;
+use rollcall_tests::{
+    eventually_within,
+    room_events::{RoomChange, RoomModel},
+};
+use serde_json::Value;
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering::SeqCst},
+};
 
 #[tokio::test]
 async fn a_rejected_request_is_repeated_under_the_same_id() {

@@ -9,9 +9,12 @@ mod failures;
 mod gateways;
 mod resets;
 
-use rollcall_tests::{Claims, Launch, Receiver, Server, Socket, eventually, eventually_within, room_events::{RoomChange, RoomModel, webhook_setting}};
-use serde_json::{Value, json};
 use super::delivery::PATIENCE;
+use rollcall_tests::{
+    Claims, Launch, Receiver, Server, Socket, eventually, eventually_within,
+    room_events::{RoomChange, RoomModel, webhook_setting},
+};
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 /// The fields of a webhook for the rooms `call-*`.

@@ -1,8 +1,8 @@
 //! When `room.reset` is sent. Everyone present follows it, and then `room.synced`.
 
+use super::{Backend, CALLS, connect, enter, join, launch};
 use crate::webhooks::delivery::{await_online, run};
 use rollcall_tests::{Server, Socket, room_events::RoomModel};
-use super::{Backend, CALLS, connect, enter, join, launch};
 
 /// It begins when the restarted node is ready, and must outlast a reconnect. Each restart delays exits and `room.synced` by as much.
 const GRACE_MS: u64 = 5_000;

@@ -1,7 +1,7 @@
 //! The floor of all deliveries: one thread that writes the bytes of a notification to sockets that are ready, and does nothing else.
 
 use super::subscribers::presence;
-use crate::comparison::crowd::Crowd;
+use crate::comparison::friend_graph::FriendGraph;
 use rustix::time::{ClockId, clock_gettime};
 use std::{
     io::Write as _,
@@ -13,7 +13,7 @@ use tokio::{io::AsyncReadExt as _, task::JoinSet};
 
 /// Writes a frame to each friend of one person after the other, `per_s` persons a second or, if it is 0, as many as possible. Returns the
 /// CPU time for a frame.
-pub(crate) async fn time_per_frame(crowd: &Crowd, per_s: usize, time: Duration) -> Duration {
+pub(crate) async fn time_per_frame(crowd: &FriendGraph, per_s: usize, time: Duration) -> Duration {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("its address");
     let mut readers = JoinSet::new();

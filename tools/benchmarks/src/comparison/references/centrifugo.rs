@@ -6,7 +6,7 @@ use super::{
     reference::{Reference, directory},
     subscribers::{Audience, CONNECTING, Changes, Heard, channel},
 };
-use crate::comparison::{crowd::Crowd, pace::Changer};
+use crate::comparison::{friend_graph::FriendGraph, pace::Changer};
 use futures::{SinkExt as _, StreamExt as _, stream};
 use rollcall_tests::{Claims, eventually, free_address};
 use serde_json::json;
@@ -51,13 +51,13 @@ impl Centrifugo {
     }
 
     /// Connects all users, and subscribes them to their friends.
-    pub(crate) async fn gather(&self, crowd: &Crowd) -> Audience {
+    pub(crate) async fn gather(&self, crowd: &FriendGraph) -> Audience {
         let started = Instant::now();
         let connecting = crowd.friends.iter().enumerate().map(|(user, friends)| self.connect(channel(user), friends));
         Audience::new(started, stream::iter(connecting).buffer_unordered(CONNECTING).collect().await, listen)
     }
 
-    pub(crate) async fn publishers(&self, count: usize, crowd: &Crowd, heard: &Heard) -> Vec<Publisher> {
+    pub(crate) async fn publishers(&self, count: usize, crowd: &FriendGraph, heard: &Heard) -> Vec<Publisher> {
         let mut publishers = Vec::new();
         for changes in Changes::split(count, crowd.people(), heard) {
             publishers.push(Publisher { socket: self.connect("publisher".into(), &[]).await, changes });

@@ -8,7 +8,7 @@ use super::{
     reference::{Reference, directory},
     subscribers::{Audience, CONNECTING, Changes, Heard, channel},
 };
-use crate::comparison::{crowd::Crowd, pace::Changer};
+use crate::comparison::{friend_graph::FriendGraph, pace::Changer};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rollcall_tests::{eventually, free_address};
 use std::{io, sync::Arc, time::Duration};
@@ -46,7 +46,7 @@ impl Redis {
     }
 
     /// Connects everybody, and subscribes them to their friends.
-    pub(crate) async fn gather(&self, crowd: &Crowd) -> Audience {
+    pub(crate) async fn gather(&self, crowd: &FriendGraph) -> Audience {
         let started = Instant::now();
         let subscribing = crowd.friends.iter().map(|friends| self.subscribe(friends));
         let connections = stream::iter(subscribing).buffer_unordered(CONNECTING).try_collect().await;
@@ -75,7 +75,7 @@ impl Redis {
         Ok(BufReader::with_capacity(1_024, stream))
     }
 
-    pub(crate) async fn publishers(&self, count: usize, crowd: &Crowd, heard: &Heard) -> Vec<Publisher> {
+    pub(crate) async fn publishers(&self, count: usize, crowd: &FriendGraph, heard: &Heard) -> Vec<Publisher> {
         let mut publishers = Vec::new();
         for changes in Changes::split(count, crowd.people(), heard) {
             publishers.push(Publisher { connection: self.connect().await.expect("a connection"), changes });

@@ -11,7 +11,7 @@ use super::{
     results::{Results, Target},
 };
 use rollcall_tests::{
-    Client, ClusterPlan, Launch, Place, ProcessCluster, Roll, StatusAnswer, cpu_time, program, resident_kib,
+    Client, ClusterPlan, Endpoints, Launch, NodeHost, ProcessCluster, StatusAnswer, cpu_time, program, resident_kib,
 };
 use serde_json::Value;
 use std::{
@@ -43,7 +43,7 @@ pub(super) struct ScaleCluster<'a> {
     pub(super) probe: Probe,
     pub(super) nodes: ProcessCluster,
     /// The nodes that the probe and other HTTP clients use.
-    pub(super) running: Roll,
+    pub(super) running: Endpoints,
     /// For each node, a plain HTTP address that leads to its client port. Empty unless the nodes use TLS.
     pub(super) tunnels: Vec<String>,
     /// The `http.ops_listen` of each node. Empty if it is not set.
@@ -109,17 +109,17 @@ pub(super) fn cluster_plan(nodes: usize, partitions: u16) -> ClusterPlan {
 }
 
 /// The addresses of the nodes whose data is kept in a directory, if it was marked as reusable.
-pub(super) fn reusable_places(kept: &Path) -> Option<Vec<Place>> {
+pub(super) fn reusable_places(kept: &Path) -> Option<Vec<NodeHost>> {
     let place = |line: &str| {
         let (http, peer) = line.split_once(' ').expect("two addresses");
-        Place { http: http.into(), peer: peer.into(), ..Place::here() }
+        NodeHost { http: http.into(), peer: peer.into(), ..NodeHost::here() }
     };
     Some(fs::read_to_string(kept.join(REUSABLE_FILE)).ok()?.lines().map(place).collect())
 }
 
 impl<'a> ScaleCluster<'a> {
     fn new(plan: &'a Plan, nodes: ProcessCluster, kept: Option<PathBuf>, is_reused: bool) -> Self {
-        let (probe, running) = (Probe::default(), Roll::of(&nodes));
+        let (probe, running) = (Probe::default(), Endpoints::of(&nodes));
         Self { plan, probe, nodes, running, tunnels: Vec::new(), ops_addresses: Vec::new(), kept, is_reused }
     }
 
@@ -154,8 +154,8 @@ impl<'a> ScaleCluster<'a> {
             let created = fs::create_dir_all(all).and_then(|()| fs::create_dir(kept));
             created.unwrap_or_else(|error| panic!("{}: {error}", kept.display()));
         }
-        let place = |n| Place { data: kept.as_ref().map(|kept| kept.join(format!("n{n}"))), ..Place::here() };
-        let mut places: Vec<Place> = (1..=NODES + 1).map(place).collect();
+        let place = |n| NodeHost { data: kept.as_ref().map(|kept| kept.join(format!("n{n}"))), ..NodeHost::here() };
+        let mut places: Vec<NodeHost> = (1..=NODES + 1).map(place).collect();
         for (place, earlier) in places.iter_mut().zip(reused.into_iter().flatten()) {
             (place.http, place.peer) = (earlier.http, earlier.peer);
         }

@@ -10,7 +10,7 @@ use super::{
     results::{Results, Target},
     users::ids::{id, in_key_order, mix},
 };
-use rollcall_tests::{Place, ProcessCluster};
+use rollcall_tests::{NodeHost, ProcessCluster};
 use std::{
     cell::Cell,
     fs,
@@ -49,7 +49,7 @@ pub(super) async fn start_cluster<'a>(
     (cluster, baseline)
 }
 
-async fn prepare(plan: &Plan, places: Vec<Place>) -> ProcessCluster {
+async fn prepare(plan: &Plan, places: Vec<NodeHost>) -> ProcessCluster {
     cluster_plan(plan.scale.friends.nodes.into(), plan.scale.partitions).on(places).prepare().await
 }
 
@@ -70,7 +70,7 @@ async fn import_once(plan: &Plan, users: usize) -> Option<PathBuf> {
     }
     assert!(!kept.exists(), "{} holds an incomplete import: delete it", kept.display());
     fs::create_dir_all(&kept).expect("a writable directory");
-    let place = |n| Place { data: Some(kept.join(format!("n{n}"))), ..Place::here() };
+    let place = |n| NodeHost { data: Some(kept.join(format!("n{n}"))), ..NodeHost::here() };
     let nodes = prepare(plan, (1..=count).map(place).collect()).await;
     let mut cluster = ScaleCluster::start_prepared(plan, nodes, Some(kept.clone())).await;
     import(&cluster, users).await;

@@ -14,7 +14,7 @@ use super::{
     users::ids::{id, in_key_order},
 };
 use futures::{StreamExt as _, stream};
-use rollcall_tests::{Roll, now_ms};
+use rollcall_tests::{Endpoints, now_ms};
 use serde::Deserialize;
 use std::{
     cell::{Cell, RefCell},
@@ -50,7 +50,7 @@ struct Session {
 
 /// All sessions, and how they send heartbeats at the moment.
 struct Sessions {
-    nodes: Roll,
+    nodes: Endpoints,
     users: usize,
     connections: usize,
     ttl: Duration,

@@ -4,7 +4,7 @@
 //! the requests of a connection one at a time, so the number of connections is the concurrency.
 
 use futures::{StreamExt as _, stream};
-use rollcall_tests::Roll;
+use rollcall_tests::Endpoints;
 use std::{
     cell::Cell,
     io::{self, ErrorKind, Read as _, Write as _},
@@ -80,7 +80,7 @@ pub(super) struct Counts {
 
 /// One connection, opened on demand. It follows changes of the node list.
 pub(super) struct Pipeline<'a> {
-    nodes: &'a Roll,
+    nodes: &'a Endpoints,
     index: usize,
     counts: &'a Counts,
     /// The open connection, and the address that it leads to.
@@ -89,7 +89,7 @@ pub(super) struct Pipeline<'a> {
 }
 
 impl<'a> Pipeline<'a> {
-    pub(super) fn new(nodes: &'a Roll, index: usize, counts: &'a Counts) -> Self {
+    pub(super) fn new(nodes: &'a Endpoints, index: usize, counts: &'a Counts) -> Self {
         Self { nodes, index, counts, connection: None, buffer: vec![0; READ_BYTES] }
     }
 
@@ -163,7 +163,7 @@ const HOLD_PAUSE: Duration = Duration::from_millis(50);
 /// A numbered series of requests that must all succeed.
 pub(super) struct Bulk<'a> {
     pub(super) name: &'a str,
-    pub(super) nodes: &'a Roll,
+    pub(super) nodes: &'a Endpoints,
     pub(super) requests: usize,
     pub(super) connections: usize,
     /// Requests per batch.

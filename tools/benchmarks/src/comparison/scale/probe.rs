@@ -7,7 +7,7 @@
 
 use rollcall_client::{HttpConnection, Server};
 use rollcall_presence::{UserId, partition_of};
-use rollcall_tests::{Roll, now_ms};
+use rollcall_tests::{Endpoints, now_ms};
 use std::{
     sync::{Arc, LazyLock, Mutex, MutexGuard},
     time::Duration,
@@ -72,7 +72,7 @@ pub(super) fn probe_user(partition: u16, partitions: u16) -> String {
 }
 
 impl Probe {
-    pub(super) fn start(nodes: &Roll, partitions: u16) -> Self {
+    pub(super) fn start(nodes: &Endpoints, partitions: u16) -> Self {
         let mut tasks = JoinSet::new();
         let start = |partition: u16| {
             let user = probe_user(partition, partitions);
@@ -89,7 +89,7 @@ impl Probe {
     }
 
     /// Repeats a GET of `path`. After an error it retries at the same node.
-    pub(super) fn reading(nodes: &Roll, path: &'static str, connection: Connection) -> Self {
+    pub(super) fn reading(nodes: &Endpoints, path: &'static str, connection: Connection) -> Self {
         let (mut tasks, waits) = (JoinSet::new(), Arc::new(Mutex::default()));
         tasks.spawn_on(read(nodes.clone(), path, connection, waits.clone()), RUNTIME.handle());
         Self { partitions: vec![waits], _tasks: tasks }
@@ -128,7 +128,7 @@ impl Probe {
     }
 }
 
-async fn read(nodes: Roll, path: &str, connection: Connection, waits: Arc<Mutex<Waits>>) {
+async fn read(nodes: Endpoints, path: &str, connection: Connection, waits: Arc<Mutex<Waits>>) {
     let (token, mut node, mut open) = (nodes.token("operator", "admin"), 0, None);
     loop {
         let started = *lock(&waits).pending.get_or_insert_with(Instant::now);
@@ -155,7 +155,7 @@ async fn read(nodes: Roll, path: &str, connection: Connection, waits: Arc<Mutex<
 }
 
 struct Writer {
-    nodes: Roll,
+    nodes: Endpoints,
     node: usize,
     /// The open connection, and the address that it leads to.
     connection: Option<(String, HttpConnection)>,

@@ -6,7 +6,7 @@ use super::{
     volume::Volumes,
 };
 use crate::harness::{FaultKind, kind::MachineNeed};
-use rollcall_tests::Place;
+use rollcall_tests::NodeHost;
 use std::{collections::BTreeSet, env, fs, path::PathBuf};
 
 /// Where Debian installs the library, below the architecture's directory.
@@ -111,12 +111,12 @@ impl FaultEquipment {
     }
 
     /// The place of every node.
-    pub(crate) fn places(&self) -> Vec<Place> {
+    pub(crate) fn places(&self) -> Vec<NodeHost> {
         (0..self.nodes).map(|at| self.place(at)).collect()
     }
 
-    fn place(&self, at: usize) -> Place {
-        let mut place = Place::here();
+    fn place(&self, at: usize) -> NodeHost {
+        let mut place = NodeHost::here();
         if let Some(network) = &self.network {
             (place.http, place.peer, place.within) = (network.http(at), network.peer(at), network.within(at));
         }

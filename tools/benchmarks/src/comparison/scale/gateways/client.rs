@@ -4,7 +4,7 @@ use super::super::sockets::lock;
 use crate::comparison::scale::users::ids::{id, mix, user_of};
 use hdrhistogram::Histogram;
 use rollcall_client::{Frame, Presence, Server, Socket, SocketEvent, Status};
-use rollcall_tests::{Roll, now_ms};
+use rollcall_tests::{Endpoints, now_ms};
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
 use std::{
@@ -79,7 +79,7 @@ pub(super) struct Gateway {
     pub(super) count: usize,
     /// A stream has the number of its user.
     pub(super) users: Range<usize>,
-    pub(super) nodes: Roll,
+    pub(super) nodes: Endpoints,
     pub(super) seen: Arc<Seen>,
     /// The time between two status changes of the whole cluster, while there are any.
     pub(super) pace: watch::Receiver<Option<Duration>>,

@@ -25,7 +25,7 @@ use super::{
 use dialer::DialOptions;
 use generator::{Command, Generators};
 use proxies::Proxies;
-use rollcall_tests::{Roll, now_ms};
+use rollcall_tests::{Endpoints, now_ms};
 use round::{Counts, JITTER, Storm};
 use std::time::Duration;
 use tls::Termination;
@@ -76,7 +76,7 @@ pub(in super::super) async fn measure(plan: &Plan, results: &mut Results) {
     };
     results.add("users online on sockets", Some(online as f64), "", Target::None);
     let ops = (0..cluster.nodes.len()).map(|at| cluster.ops_address(at).clone()).collect();
-    let ops = Roll::new(ops, cluster.nodes.secret());
+    let ops = Endpoints::new(ops, cluster.nodes.secret());
     let readers = READS.map(|(_, path, connection)| {
         Probe::reading(if path == "/readyz" { &ops } else { &cluster.running }, path, connection)
     });
