@@ -8,9 +8,8 @@ use crate::{
         Guarantees, History, Observed, ObservedPlan, Op, OpKind, Presence, RecordedUser, Recorder, RequestOutcome,
     },
     invariants::{
-        Verdict, validity,
-        watchers::{convergence, monotonic_versions},
-        writes::{durability, exactly_once_history, no_phantom_values, no_rollback},
+        Verdict, convergence, durability, exactly_once_history, monotonic_versions, no_phantom_values, no_rollback,
+        validity,
     },
     servers::endpoints::Endpoints,
 };

@@ -4,7 +4,6 @@
 //! separately, so Raft never queues behind connection tasks. See docs/decisions/0047-client-threads.md.
 
 use crate::base::limits::{BLOCKING_THREADS_WITH_DATA_LIMIT, IDLE_THREAD_MS};
-use rollcall_api::service::Caller;
 use rustix::process::{Resource, getrlimit};
 use std::{io, time::Duration};
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -46,6 +45,7 @@ mod tests {
         time::grace_clock::Holder,
     };
     use parking_lot::Mutex;
+    use rollcall_api::service::Caller;
     use rollcall_api::{mint, service::prelude::*};
     use rollcall_cluster::Environment;
     use rollcall_config::{Scope, Settings};

@@ -17,9 +17,9 @@ mod sessions;
 mod summary;
 mod validity;
 mod verdict;
-pub(crate) mod watchers;
+mod watchers;
 mod watches;
-pub(crate) mod writes;
+mod writes;
 
 pub use availability::automatic_recovery::automatic_recovery;
 pub use availability::majority_available::majority_available;

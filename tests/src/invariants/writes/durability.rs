@@ -5,7 +5,7 @@
 
 use crate::{
     history::{History, Op, OpKind, Pages, RequestOutcome, SERVICE},
-    invariants::{Verdict, kept},
+    invariants::{Verdict, history_entries},
 };
 use std::collections::BTreeMap;
 

@@ -5,7 +5,7 @@
 
 use crate::{
     history::{History, OpKind, Pages, RequestOutcome},
-    invariants::{Verdict, kept},
+    invariants::{Verdict, history_entries},
 };
 
 /// Checks all changes of status of users whose histories were read.

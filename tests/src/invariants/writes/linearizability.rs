@@ -11,7 +11,7 @@
 
 use crate::{
     history::{History, Micros, Op, OpKind, RequestOutcome},
-    invariants::{Verdict, kept},
+    invariants::{Verdict, history_entries},
 };
 use std::collections::BTreeMap;
 use todc_utils::{Action, History as Actions, Specification, WGLChecker};

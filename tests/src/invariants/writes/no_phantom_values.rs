@@ -5,7 +5,7 @@
 
 use crate::{
     history::{History, Micros, Op, OpKind, Presence},
-    invariants::{Verdict, kept},
+    invariants::{Verdict, history_entries},
 };
 use std::collections::BTreeMap;
 
