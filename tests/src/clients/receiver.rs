@@ -54,7 +54,7 @@ impl Receiver {
     }
 
     /// The same on another address of this machine.
-    pub(crate) async fn listening(
+    pub async fn listening(
         host: &str,
         respond: impl Fn(usize, &Value) -> &'static str + Send + Sync + 'static,
     ) -> Self {

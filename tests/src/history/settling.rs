@@ -25,7 +25,7 @@ pub(super) async fn settle(recorder: &Recorder, endpoints: &Endpoints, users: &[
             eyes.push(viewer);
         }
     }
-    let readers: Vec<Client> = (0..endpoints.len())
+    let readers: Vec<Client> = (0..endpoints.count())
         .flat_map(|at| eyes.iter().map(move |(viewer, scope)| endpoints.client(at, viewer, scope)))
         .collect();
     let _ = looked_for(SETTLING_MAX, async || equal(&readers, users, watchers).await.then_some(())).await;

@@ -11,8 +11,7 @@ mod history_entries;
 #[cfg(test)]
 pub(crate) mod room_sample;
 mod rooms;
-#[cfg(test)]
-pub(crate) mod sample;
+pub mod sample;
 mod sessions;
 mod summary;
 mod validity;

@@ -2,6 +2,7 @@
 //!
 //! Alice writes, Carol falls silent, and Bob may not see Alice for a while. The node n3 is killed, and later cut off.
 
+#[cfg(test)]
 use super::Verdict;
 use crate::history::{
     CUT_OFF, Fault, FinalRead, Guarantees, History, KILL, Life, Link, Micros, Op, OpKind, Pages, Phase, Presence,
@@ -12,6 +13,7 @@ use crate::history::{
 pub(crate) const MS: Micros = 1_000;
 
 /// Changes the history with `mutate`, and returns the first violation that `checker` finds then.
+#[cfg(test)]
 pub(crate) fn broken_by(checker: fn(&History) -> Verdict, mutate: impl FnOnce(&mut History)) -> String {
     let mut history = holding();
     assert!(checker(&history).holds(), "the invariant holds without the injected bug");
@@ -22,6 +24,7 @@ pub(crate) fn broken_by(checker: fn(&History) -> Verdict, mutate: impl FnOnce(&m
 }
 
 /// Shows Alice's latest presence to the watcher `w1` again, as a snapshot with `change` applied.
+#[cfg(test)]
 pub(crate) fn shown_again(history: &mut History, change: impl FnOnce(&mut Sighting)) {
     let last = history.sightings.iter().rev().find(|s| s.watcher == "w1" && s.subject == "alice");
     let mut again = last.expect("one").clone();
@@ -189,7 +192,8 @@ fn ends() -> Vec<Record> {
 }
 
 /// The history that keeps every guarantee.
-pub(crate) fn holding() -> History {
+#[must_use]
+pub fn holding() -> History {
     let second = 1_000 * MS;
     let mut history = History::new(Guarantees {
         nodes: ["n1", "n2", "n3"].map(String::from).into(),

@@ -19,7 +19,7 @@ pub struct Endpoints {
     addresses: Arc<Mutex<Vec<String>>>,
     secret: Arc<str>,
     /// Whether every other group follower connects through a gateway.
-    pub(crate) has_gateways: bool,
+    pub has_gateways: bool,
 }
 
 impl Endpoints {
@@ -56,7 +56,8 @@ impl Endpoints {
     }
 
     /// How many addresses there are now.
-    pub(crate) fn len(&self) -> usize {
+    #[must_use]
+    pub fn count(&self) -> usize {
         self.addresses.lock().unwrap_or_else(PoisonError::into_inner).len()
     }
 

@@ -241,7 +241,10 @@ impl Server {
     }
 
     /// Waits until the node is ready.
-    pub(crate) fn get_ready(&mut self) -> Result<(), FailedStart> {
+    ///
+    /// # Errors
+    /// If the process exits first.
+    pub fn get_ready(&mut self) -> Result<(), FailedStart> {
         let output = self.output().clone();
         let address = match &self.launch.fixed {
             Some([http, _]) => Some(http.clone()),

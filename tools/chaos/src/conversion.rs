@@ -62,7 +62,6 @@ fn converted(server: &Server) -> usize {
 }
 
 pub(crate) async fn run(previous: PathBuf, users: usize) {
-    let current = rollcall_tests::program().to_owned();
     let volume = Volume::with_bytes(VOLUME_BYTES).expect("a volume");
     let mut launch = Server::launch().set("cluster.partitions", PARTITIONS).set("limits.compaction_s", 0);
     launch.program = Some(previous);

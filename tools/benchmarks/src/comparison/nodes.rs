@@ -128,7 +128,7 @@ impl Nodes {
 }
 
 /// `rollcall bench` on the servers with these addresses.
-fn bench_command(program: &Path, urls: &[String], args: &[&str]) -> Command {
+pub(super) fn bench_command(program: &Path, urls: &[String], args: &[&str]) -> Command {
     let mut command = Command::new(program);
     command.args(["bench", "--json", "--url", &urls[0], "--nodes", &urls.join(",")]).args(args);
     for name in ["ROLLCALL_URL", "ROLLCALL_TOKEN", "ROLLCALL_CA_FILE"] {
@@ -139,7 +139,7 @@ fn bench_command(program: &Path, urls: &[String], args: &[&str]) -> Command {
 }
 
 /// What a benchmark prints in the end, or `null` if it fails.
-async fn figures(running: &mut tokio::process::Child) -> Value {
+pub(super) async fn figures(running: &mut tokio::process::Child) -> Value {
     let mut printed = String::new();
     running.stdout.take().expect("a pipe").read_to_string(&mut printed).await.expect("text");
     running.wait().await.expect("its end");

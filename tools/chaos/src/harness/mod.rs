@@ -19,13 +19,12 @@ mod schedule;
 mod store_damage;
 mod stutter;
 
-pub(crate) use host::equipment::NotRun;
 pub(crate) use host::volume::Volumes;
-pub(crate) use kind::{FaultKind, MachineNeed};
+pub(crate) use kind::FaultKind;
 pub(crate) use programs::Programs;
-pub(crate) use report::{Injected, Report, all_written_after};
+pub(crate) use report::{Injected, Report};
 pub(crate) use run::run;
-pub(crate) use schedule::{FaultRound, PlannedFault, Schedule};
+pub(crate) use schedule::{PlannedFault, Schedule};
 
 use std::{path::PathBuf, time::Duration};
 

@@ -310,7 +310,7 @@ async fn joined(who: &str, task: JoinHandle<()>) -> Result<(), String> {
 /// Records which node leads which partition, as every node reports it, until the run is over.
 async fn look(recorder: Recorder, endpoints: Endpoints, over: Arc<AtomicBool>) {
     while !over.load(Ordering::Relaxed) {
-        for at in 0..endpoints.len() {
+        for at in 0..endpoints.count() {
             let admin = endpoints.client(at, "the-admin", "admin");
             if let Ok(Some(status)) = timeout(STATUS_MAX, StatusAnswer::ask(&admin)).await {
                 sample_roles(&recorder, &recorder.name_of(&admin.address), &status);

@@ -94,7 +94,7 @@ mod tests {
         let mut pairs = 0;
         for round in (0..50).flat_map(|seed| all(true, seed)).filter(|round| round.steps.len() > 1) {
             let [first, second] = round.steps[..] else { panic!("more than two: {round:?}") };
-            let network = |step: PlannedFault| step.kind.need() == Some(super::super::MachineNeed::Network);
+            let network = |step: PlannedFault| step.kind.need() == Some(super::super::kind::MachineNeed::Network);
             assert!(!first.kind.is_alone() && !second.kind.is_alone(), "{round:?}");
             assert!(!(network(first) && network(second)), "{round:?}");
             pairs += 1;

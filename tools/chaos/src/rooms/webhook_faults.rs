@@ -1,9 +1,6 @@
 //! Checks a room webhook while users move, nodes are killed and the receiver fails half of its requests.
 
-use super::{
-    meter::allow_files,
-    webhook_users::{Crowd, GRACE_MS, NODES, Position},
-};
+use super::webhook_users::{Crowd, GRACE_MS, NODES, Position};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rollcall_tests::{
@@ -190,7 +187,7 @@ fn print_report(history: &RoomEventHistory, report: &CheckReport) {
 /// Returns whether both guarantees held, and the run has exercised them.
 pub(crate) async fn run(options: Options) -> bool {
     println!("{options:?}");
-    allow_files(usize::from(options.users) * 2 + 500);
+    rollcall_node::admin::open_files::raise();
     let inbox = Arc::new(Mutex::new(Inbox { deliveries: Vec::new(), failures: None }));
     let (receiver, folder) = (start_receiver(inbox.clone()).await, tempfile::tempdir().expect("a folder"));
     let webhooks = webhook_setting(&receiver, folder.path(), &[r#"events = ["rooms"]"#, r#"rooms = ["call-*"]"#]);

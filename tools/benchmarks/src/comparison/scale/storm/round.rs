@@ -83,7 +83,7 @@ impl Round {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::super::ids::id, *};
+    use super::{super::super::users::ids::id, *};
 
     #[test]
     fn only_a_user_who_was_online_counts_as_shown_offline() {

@@ -23,7 +23,7 @@ const MEMORY_MIB: f64 = 1_907.0;
 /// Adding a node copies data, so it gets this many deadlines.
 const JOIN_DEADLINES: u32 = 5;
 
-pub(super) async fn measure(plan: &Plan, results: &mut Results) {
+pub(crate) async fn measure(plan: &Plan, results: &mut Results) {
     let scale = &plan.scale;
     let mut cluster = ScaleCluster::start(plan, "population", scale.partitions).await;
     let few = FEW_USERS.min(scale.users);
