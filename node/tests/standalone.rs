@@ -1,6 +1,5 @@
 //! A node that knows no other one, for tests of its other parts.
 
-use async_trait::async_trait;
 use futures::future::BoxFuture;
 use rollcall_cluster::LinkError;
 use rollcall_node::{
@@ -14,41 +13,48 @@ use tokio::sync::watch;
 /// The only node of a cluster: its data cannot be moved anywhere.
 pub struct OnlyNode(pub NodeName);
 
-#[async_trait]
 impl Admin for OnlyNode {
-    async fn drain(&self, node: &NodeName) -> Result<(), AdminRejection> {
-        if *node != self.0 {
-            return Err(AdminRejection::UnknownNode);
-        }
-        Err(AdminRejection::Rejected("cannot drain the only node of a cluster: add another node first".into()))
+    fn drain<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, Result<(), AdminRejection>> {
+        Box::pin(async move {
+            if *node != self.0 {
+                return Err(AdminRejection::UnknownNode);
+            }
+            Err(AdminRejection::Rejected("cannot drain the only node of a cluster: add another node first".into()))
+        })
     }
 
-    async fn undrain(&self, node: &NodeName) -> Result<(), AdminRejection> {
-        if *node == self.0 { Ok(()) } else { Err(AdminRejection::UnknownNode) }
+    fn undrain<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, Result<(), AdminRejection>> {
+        Box::pin(async move { if *node == self.0 { Ok(()) } else { Err(AdminRejection::UnknownNode) } })
     }
 
-    async fn set_replication(&self, _: u8) -> Result<(), AdminRejection> {
-        Err(AdminRejection::Rejected("this cluster has one node".into()))
+    fn set_replication(&self, _: u8) -> BoxFuture<'_, Result<(), AdminRejection>> {
+        Box::pin(async move { Err(AdminRejection::Rejected("this cluster has one node".into())) })
     }
 
-    async fn complete_restore(&self) -> Result<(), AdminRejection> {
-        Ok(())
+    fn complete_restore(&self) -> BoxFuture<'_, Result<(), AdminRejection>> {
+        Box::pin(async move { Ok(()) })
     }
 
-    async fn finalize(&self) -> Result<u16, AdminRejection> {
-        Ok(rollcall_presence::PROTOCOL_VERSION)
+    fn finalize(&self) -> BoxFuture<'_, Result<u16, AdminRejection>> {
+        Box::pin(async move { Ok(rollcall_presence::PROTOCOL_VERSION) })
     }
 
     fn events(&self, _: usize) -> Option<Vec<ClusterEvent>> {
         None
     }
 
-    async fn remove(&self, node: &NodeName) -> Result<(), AdminRejection> {
-        if *node == self.0 { Err(AdminRejection::LastReplica) } else { Err(AdminRejection::UnknownNode) }
+    fn remove<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, Result<(), AdminRejection>> {
+        Box::pin(async move {
+            if *node == self.0 { Err(AdminRejection::LastReplica) } else { Err(AdminRejection::UnknownNode) }
+        })
     }
 
-    async fn repair(&self, _: &[NodeName], _: bool) -> Result<rollcall_api::repair::RepairStatus, AdminRejection> {
-        Err(AdminRejection::Rejected("this cluster has one node, and it is running".into()))
+    fn repair<'a>(
+        &'a self,
+        _: &'a [NodeName],
+        _: bool,
+    ) -> BoxFuture<'a, Result<rollcall_api::repair::RepairStatus, AdminRejection>> {
+        Box::pin(async move { Err(AdminRejection::Rejected("this cluster has one node, and it is running".into())) })
     }
 }
 

@@ -1,7 +1,6 @@
 //! Backups and restores.
 
-use super::error::ServiceError;
-use async_trait::async_trait;
+use super::error::ServiceFuture;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use rollcall_presence::{RequestKey, UserId};
@@ -39,36 +38,30 @@ pub struct RestoreCounts {
 }
 
 /// Backups and restores.
-#[async_trait]
 pub trait BackupService: Send + Sync {
     /// Streams a backup of all users of the cluster. The backup is produced while it is read, and dropping the stream ends it. The
     /// last bytes of an incomplete backup say that it is incomplete.
     ///
     /// # Errors
     /// `Unavailable` if another backup is running.
-    async fn backup(&self) -> Result<BoxStream<'static, BackupChunk>, ServiceError>;
+    fn backup(&self) -> ServiceFuture<'_, BoxStream<'static, BackupChunk>>;
 
     /// Records the current time as that of the last good backup.
     ///
     /// # Errors
     /// `Unavailable` without a quorum.
-    async fn confirm_backup(&self) -> Result<(), ServiceError>;
+    fn confirm_backup(&self) -> ServiceFuture<'_, ()>;
 
     /// Restores the users in `items`, which is a part of a backup. Existing users are replaced only with `overwrite`.
     ///
     /// # Errors
     /// After `Malformed` or `Conflict` nothing changed. After `Unavailable` some users may be restored; it is safe to repeat the
     /// call.
-    async fn restore(
-        &self,
-        items: Bytes,
-        overwrite: bool,
-        key: Option<RequestKey>,
-    ) -> Result<RestoreCounts, ServiceError>;
+    fn restore(&self, items: Bytes, overwrite: bool, key: Option<RequestKey>) -> ServiceFuture<'_, RestoreCounts>;
 
     /// Ends the cluster's wait for a restore, if it awaits one.
     ///
     /// # Errors
     /// `Unavailable` without a quorum.
-    async fn complete_restore(&self) -> Result<(), ServiceError>;
+    fn complete_restore(&self) -> ServiceFuture<'_, ()>;
 }

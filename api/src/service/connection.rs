@@ -1,12 +1,15 @@
 //! The interface of one connection: a WebSocket, an event stream, or a stream of a gateway.
 
-use super::{dnd::DndState, error::ServiceError, group_scope::GroupScope};
+use super::{
+    dnd::DndState,
+    error::{ServiceError, ServiceFuture},
+    group_scope::GroupScope,
+};
 use crate::model::{
     rooms::{RoomChanges, RoomEntry, RoomList},
     roster::{RosterChanges, RosterList},
     wire::EncodedPresence,
 };
-use async_trait::async_trait;
 use futures::future::BoxFuture;
 use rollcall_presence::{
     Activity, Device, GroupId, Meta, NodeName, RoomId, SessionId, SessionUpdate, StatusSetting, UnixMs, UserId, Viewer,
@@ -171,7 +174,6 @@ pub enum Disconnect {
 }
 
 /// A served connection. Dropping it without [`close`](Connection::close) counts as a connection lost now.
-#[async_trait]
 pub trait Connection: Send + 'static {
     /// Returns what to send next. Only one task may poll it. The latest presence of a watched user replaces an older one that is
     /// still pending.
@@ -191,20 +193,20 @@ pub trait Connection: Send + 'static {
     ///
     /// # Errors
     /// `LimitExceeded` (`watches`) or `Unavailable`; nothing changed.
-    async fn watch(&mut self, users: Vec<(UserId, Option<u64>)>) -> Result<Vec<Arc<EncodedPresence>>, ServiceError>;
+    fn watch(&mut self, users: Vec<(UserId, Option<u64>)>) -> ServiceFuture<'_, Vec<Arc<EncodedPresence>>>;
 
     /// Returns the snapshot of the user's contacts that follows `welcome`, if the connection watches them. Called once.
     ///
     /// # Errors
     /// `Unavailable`; the client has to connect again.
-    async fn contacts_snapshot(&mut self) -> Result<Vec<Arc<EncodedPresence>>, ServiceError>;
+    fn contacts_snapshot(&mut self) -> ServiceFuture<'_, Vec<Arc<EncodedPresence>>>;
 
     /// Follows the user's contacts from now on, including later changes of that list. `known` has the contacts that the client knows,
     /// each with its version.
     ///
     /// # Errors
     /// `LimitExceeded` (`watches per user`) or `Unavailable`; nothing changed.
-    async fn watch_contacts(&mut self, known: Vec<(UserId, u64)>) -> Result<WatchedContacts, ServiceError>;
+    fn watch_contacts(&mut self, known: Vec<(UserId, u64)>) -> ServiceFuture<'_, WatchedContacts>;
 
     /// Delivers [`Delivery::Contacts`] from now on, while the contacts are watched.
     fn track_contacts(&mut self);
@@ -213,29 +215,29 @@ pub trait Connection: Send + 'static {
     fn take_contact_changes(&mut self) -> Vec<(UserId, bool)>;
 
     /// Stops watching `users`. No delivery about them follows.
-    async fn unwatch(&mut self, users: Vec<UserId>) -> Result<(), ServiceError>;
+    fn unwatch(&mut self, users: Vec<UserId>) -> ServiceFuture<'_, ()>;
 
     /// Changes the session, and returns once that is durable.
     ///
     /// # Errors
     /// `UnknownSession` when it has ended, or `Unavailable`.
-    async fn update_session(&mut self, update: SessionUpdate) -> Result<(), ServiceError>;
+    fn update_session(&mut self, update: SessionUpdate) -> ServiceFuture<'_, ()>;
 
     /// Opens a gateway's stream again, without its watches and rosters. Returns whether it has a new session.
-    async fn reopen(&mut self, request: StreamRequest) -> Result<bool, ServiceError>;
+    fn reopen(&mut self, request: StreamRequest) -> ServiceFuture<'_, bool>;
 
     /// Joins a room, or replaces the connection's entry in it. `entry` is `None` for a connection without a session, which only watches.
     /// The changes after the returned list are delivered.
     ///
     /// # Errors
     /// `LimitExceeded` or `Unavailable`; nothing changed.
-    async fn join_room(&mut self, room: RoomId, entry: Option<RoomEntry>) -> Result<RoomList, ServiceError>;
+    fn join_room(&mut self, room: RoomId, entry: Option<RoomEntry>) -> ServiceFuture<'_, RoomList>;
 
     /// The same only if the session is still a listed member, so that it never undoes a removal.
     ///
     /// # Errors
     /// Also `Conflict`, if the room's home cannot confirm that.
-    async fn rejoin_room(&mut self, room: RoomId, entry: Option<RoomEntry>) -> Result<RoomList, ServiceError>;
+    fn rejoin_room(&mut self, room: RoomId, entry: Option<RoomEntry>) -> ServiceFuture<'_, RoomList>;
 
     /// Replaces the state of the connection's member. The caller runs the future in a task of its own, and one at a time for each room.
     ///
@@ -244,7 +246,7 @@ pub trait Connection: Send + 'static {
     fn set_room_state(&self, room: &RoomId, state: Meta) -> BoxFuture<'static, Result<(), ServiceError>>;
 
     /// Leaves a room and stops its deliveries.
-    async fn leave_room(&mut self, room: &RoomId);
+    fn leave_room<'a>(&'a mut self, room: &'a RoomId) -> BoxFuture<'a, ()>;
 
     /// The rooms that the connection is in.
     fn rooms(&self) -> Vec<RoomId>;
@@ -257,19 +259,19 @@ pub trait Connection: Send + 'static {
     ///
     /// # Errors
     /// `NotAMember`, `LimitExceeded` or `Unavailable`; nothing changed.
-    async fn follow_group(&mut self, group: GroupId) -> Result<RosterList, ServiceError>;
+    fn follow_group(&mut self, group: GroupId) -> ServiceFuture<'_, RosterList>;
 
     /// Stops following a group. No delivery about it follows.
     fn unfollow_group(&mut self, group: &GroupId);
 
     /// Replaces the groups that the connection may use, for a new token. No later delivery shows anything through other groups.
-    async fn set_group_scope(&mut self, scope: GroupScope);
+    fn set_group_scope(&mut self, scope: GroupScope) -> BoxFuture<'_, ()>;
 
     /// The user's current groups, as far as the connection may use them.
     ///
     /// # Errors
     /// `Unavailable`.
-    async fn groups(&mut self) -> Result<Arc<[GroupId]>, ServiceError>;
+    fn groups(&mut self) -> ServiceFuture<'_, Arc<[GroupId]>>;
 
     /// Returns how many pending presences were replaced by newer ones since the last call.
     fn take_conflated(&mut self) -> u64 {
@@ -284,5 +286,5 @@ pub trait Connection: Send + 'static {
 
     /// Ends the connection. If the session ends [now](Disconnect::Closed), this returns once it has ended. The session ends even if the
     /// caller does not wait.
-    async fn close(self: Box<Self>, ending: Disconnect);
+    fn close(self: Box<Self>, ending: Disconnect) -> BoxFuture<'static, ()>;
 }

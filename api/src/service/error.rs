@@ -1,6 +1,12 @@
 //! The errors of the service. `problem.rs` maps them to HTTP responses.
 
+use futures::future::BoxFuture;
 use rollcall_presence::{UserId, outcome::Capacity, restrictions::Denial};
+
+/// The result of a call to the service.
+///
+/// The traits spell this out, because the lifetime bounds of `async_trait` are slow to compile: docs/decisions/0014-build-profiles.md.
+pub type ServiceFuture<'a, T> = BoxFuture<'a, Result<T, ServiceError>>;
 
 /// Why the service rejected a call or failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

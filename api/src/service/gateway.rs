@@ -2,9 +2,9 @@
 
 use super::{
     connection::{Connection, Disconnect, GoodbyeReason, StreamRequest},
-    error::ServiceError,
+    error::{ServiceError, ServiceFuture},
 };
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use rollcall_presence::{GatewayId, NodeName, PartitionId, UnixMs, UserId, gateway::StreamCommand};
 use std::{
     sync::Arc,
@@ -46,7 +46,6 @@ pub struct ConnectedGateway {
 }
 
 /// Keeps the sessions of a gateway alive. Dropping it starts their grace period. It must end before the connections of the streams do.
-#[async_trait]
 pub trait GatewayLease: Send {
     /// Ready when the server closes the connection, with the delay before a reconnect, ms.
     fn poll_goodbye(&mut self, cx: &mut Context<'_>) -> Poll<(GoodbyeReason, u64)>;
@@ -58,11 +57,10 @@ pub trait GatewayLease: Send {
     fn record_contact(&mut self, at: UnixMs);
 
     /// Like [`Connection::close`], for all sessions.
-    async fn close(self: Box<Self>, ending: Disconnect);
+    fn close(self: Box<Self>, ending: Disconnect) -> BoxFuture<'static, ()>;
 }
 
 /// The streams of a gateway's connection. Every call fails with `Unavailable` once a newer connection has replaced it.
-#[async_trait]
 pub trait GatewayStreams: Send + Sync {
     /// Checks that the node has memory for a stream. One that `is_reopened` has a session already.
     ///
@@ -80,15 +78,15 @@ pub trait GatewayStreams: Send + Sync {
     fn check_partition(&self, user: &UserId) -> Result<(), ServiceError>;
 
     /// Opens a stream, and says whether its session is new. The end of the returned connection does not end that session.
-    async fn open(
+    fn open(
         self: Arc<Self>,
         number: i64,
         request: StreamRequest,
-    ) -> Result<(Box<dyn Connection>, bool), ServiceError>;
+    ) -> ServiceFuture<'static, (Box<dyn Connection>, bool)>;
 
     /// Executes a write for a stream, which need not be open on this connection.
-    async fn execute(&self, number: i64, user: &UserId, command: StreamCommand) -> Result<(), ServiceError>;
+    fn execute<'a>(&'a self, number: i64, user: &'a UserId, command: StreamCommand) -> ServiceFuture<'a, ()>;
 
     /// Records that the gateway has named everything again, which ends the other room members of its earlier connections.
-    async fn mark_synced(&self) -> Result<(), ServiceError>;
+    fn mark_synced(&self) -> ServiceFuture<'_, ()>;
 }

@@ -2,10 +2,9 @@
 
 use super::{error::ServiceError, socket_memory::SocketMemory};
 use crate::model::stats::NodeStats;
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 
 /// The readiness, metrics and memory of this node.
-#[async_trait]
 pub trait HealthService: Send + Sync {
     /// Checks that calls other than administration may be served.
     ///
@@ -16,13 +15,13 @@ pub trait HealthService: Send + Sync {
     }
 
     /// The metrics of this node. This waits up to a second for other nodes to report which partitions they lead.
-    async fn stats(&self) -> NodeStats;
+    fn stats(&self) -> BoxFuture<'_, NodeStats>;
 
     /// Whether the node can serve requests. `Err` contains the reason why not.
-    async fn ready(&self) -> Result<(), &'static str>;
+    fn ready(&self) -> BoxFuture<'_, Result<(), &'static str>>;
 
     /// Whether the node's replicas have caught up once since its start.
-    async fn has_caught_up(&self) -> bool;
+    fn has_caught_up(&self) -> BoxFuture<'_, bool>;
 
     /// How much memory is left for socket buffers. It is called for every write.
     fn socket_memory(&self) -> SocketMemory {

@@ -33,7 +33,7 @@ pub use connection::{
     Welcome,
 };
 pub use dnd::DndState;
-pub use error::ServiceError;
+pub use error::{ServiceError, ServiceFuture};
 pub use gateway::{ConnectedGateway, GatewayLease, GatewayRequest, GatewayStreams};
 pub use group_scope::GroupScope;
 pub use groups::{GroupPage, GroupService};

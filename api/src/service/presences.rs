@@ -2,12 +2,11 @@
 
 use super::{
     caller::Caller,
-    error::ServiceError,
+    error::ServiceFuture,
     group_scope::GroupScope,
     page::{Page, UserPosition},
 };
 use crate::model::change_feed::{FeedStart, FeedUpdate};
-use async_trait::async_trait;
 use futures::stream::BoxStream;
 use rollcall_presence::{Device, GroupId, Profile, PublicPresence, Status, UserId, Viewer};
 use serde::Serialize;
@@ -79,43 +78,47 @@ pub struct StatusQuery {
 }
 
 /// What viewers and services see of other users.
-#[async_trait]
 pub trait ViewService: Send + Sync {
     /// Whether `users` are at a device, in the given order, duplicates included.
-    async fn activity(&self, users: &[UserId]) -> Result<Vec<UserActivity>, ServiceError>;
+    fn activity<'a>(&'a self, users: &'a [UserId]) -> ServiceFuture<'a, Vec<UserActivity>>;
 
     /// Why `viewer` may see `user` through the groups in `scope`, or not.
-    async fn explain(&self, user: &UserId, viewer: &UserId, scope: &GroupScope) -> Result<Explanation, ServiceError>;
+    fn explain<'a>(
+        &'a self,
+        user: &'a UserId,
+        viewer: &'a UserId,
+        scope: &'a GroupScope,
+    ) -> ServiceFuture<'a, Explanation>;
 
     /// The profiles of `users` as `viewer` may see them, in the given order, duplicates included.
-    async fn profiles(
-        &self,
-        caller: &Caller,
-        viewer: &Viewer,
-        scope: &GroupScope,
-        users: &[UserId],
-    ) -> Result<Vec<Profile>, ServiceError>;
+    fn profiles<'a>(
+        &'a self,
+        caller: &'a Caller,
+        viewer: &'a Viewer,
+        scope: &'a GroupScope,
+        users: &'a [UserId],
+    ) -> ServiceFuture<'a, Vec<Profile>>;
 
     /// The presences of `users` as `viewer` may see them, in the given order, duplicates included.
-    async fn presences(
-        &self,
-        caller: &Caller,
-        viewer: &Viewer,
-        scope: &GroupScope,
-        users: &[UserId],
-    ) -> Result<Vec<VisiblePresence>, ServiceError>;
+    fn presences<'a>(
+        &'a self,
+        caller: &'a Caller,
+        viewer: &'a Viewer,
+        scope: &'a GroupScope,
+        users: &'a [UserId],
+    ) -> ServiceFuture<'a, Vec<VisiblePresence>>;
 
     /// One page of the users that are shown with one of the wanted statuses. A page before the last may be short, or empty. A user
     /// that keeps such a status while the pages are read is on exactly one of them.
     ///
     /// # Errors
     /// `Unavailable` if one of the homes does not respond.
-    async fn users_by_status(&self, wanted: StatusQuery) -> Result<Page<PublicPresence, UserPosition>, ServiceError>;
+    fn users_by_status(&self, wanted: StatusQuery) -> ServiceFuture<'_, Page<PublicPresence, UserPosition>>;
 
     /// Returns the change feed after a position. The first item has no changes, only the position. If the stream is read slowly, it
     /// keeps only the latest state of each user.
     ///
     /// # Errors
     /// `Unavailable` if one of the homes does not respond.
-    async fn change_feed(&self, from: FeedStart) -> Result<BoxStream<'static, FeedUpdate>, ServiceError>;
+    fn change_feed(&self, from: FeedStart) -> ServiceFuture<'_, BoxStream<'static, FeedUpdate>>;
 }

@@ -1,10 +1,9 @@
 //! A user's own data: status, sessions, lists and history.
 
 use super::{
-    caller::Caller, dnd::DndState, error::ServiceError, page::Page, presences::VisiblePresence,
+    caller::Caller, dnd::DndState, error::ServiceFuture, page::Page, presences::VisiblePresence,
     private_data::PrivateData,
 };
-use async_trait::async_trait;
 use rollcall_presence::{
     Activity, CommandReply, Device, HistoryEntry, Intent, ListKind, Meta, Privacy, RequestKey, SessionId, SessionKind,
     SessionStatus, SessionUpdate, StatusSetting, UnixMs, UserId, dnd::DndChange,
@@ -47,75 +46,78 @@ pub struct HistoryQuery {
 }
 
 /// A user's own data: status, sessions, lists and history.
-#[async_trait]
 pub trait UserService: Send + Sync {
     /// Executes a write at the user's home and returns once it is durable.
     ///
     /// # Errors
-    /// [`ServiceError`]. Only after `Unavailable` may the write still take effect.
-    async fn write(
-        &self,
-        caller: &Caller,
-        user: &UserId,
+    /// [`ServiceError`](super::ServiceError). Only after `Unavailable` may the write still take effect.
+    fn write<'a>(
+        &'a self,
+        caller: &'a Caller,
+        user: &'a UserId,
         intent: Intent,
         key: Option<RequestKey>,
-    ) -> Result<CommandReply, ServiceError>;
+    ) -> ServiceFuture<'a, CommandReply>;
 
     /// Records a heartbeat of a session. The update is made durable if it changes anything.
     ///
     /// # Errors
     /// `UnknownSession` or `UserDeleted` when it has ended.
-    async fn heartbeat(
-        &self,
-        caller: &Caller,
-        user: &UserId,
-        session: &SessionId,
+    fn heartbeat<'a>(
+        &'a self,
+        caller: &'a Caller,
+        user: &'a UserId,
+        session: &'a SessionId,
         update: SessionUpdate,
         key: Option<RequestKey>,
-    ) -> Result<(), ServiceError>;
+    ) -> ServiceFuture<'a, ()>;
 
     /// The live sessions of a user, oldest first.
-    async fn sessions(&self, caller: &Caller, user: &UserId) -> Result<Vec<LiveSession>, ServiceError>;
+    fn sessions<'a>(&'a self, caller: &'a Caller, user: &'a UserId) -> ServiceFuture<'a, Vec<LiveSession>>;
 
     /// What only an export shows of a user.
-    async fn private_data(&self, caller: &Caller, user: &UserId) -> Result<PrivateData, ServiceError>;
+    fn private_data<'a>(&'a self, caller: &'a Caller, user: &'a UserId) -> ServiceFuture<'a, PrivateData>;
 
     /// The snooze and the quiet hours of a user.
-    async fn dnd(&self, caller: &Caller, user: &UserId) -> Result<DndState, ServiceError>;
+    fn dnd<'a>(&'a self, caller: &'a Caller, user: &'a UserId) -> ServiceFuture<'a, DndState>;
 
     /// Changes them, like a [`write`](Self::write), and returns the result.
-    async fn change_dnd(
-        &self,
-        caller: &Caller,
-        user: &UserId,
+    fn change_dnd<'a>(
+        &'a self,
+        caller: &'a Caller,
+        user: &'a UserId,
         change: DndChange,
         key: Option<RequestKey>,
-    ) -> Result<DndState, ServiceError>;
+    ) -> ServiceFuture<'a, DndState>;
 
     /// Whether a schedule can use the time zone with this name.
     fn has_time_zone(&self, name: &str) -> bool;
 
     /// The manual status and the presence of a user.
-    async fn status(&self, caller: &Caller, user: &UserId) -> Result<(StatusSetting, VisiblePresence), ServiceError>;
+    fn status<'a>(
+        &'a self,
+        caller: &'a Caller,
+        user: &'a UserId,
+    ) -> ServiceFuture<'a, (StatusSetting, VisiblePresence)>;
 
     /// One page of a list, in byte order of the ids, starting after `after`.
-    async fn list(
-        &self,
-        caller: &Caller,
-        user: &UserId,
+    fn list<'a>(
+        &'a self,
+        caller: &'a Caller,
+        user: &'a UserId,
         list: ListKind,
         after: Option<UserId>,
         limit: usize,
-    ) -> Result<Page<(UserId, UnixMs), UserId>, ServiceError>;
+    ) -> ServiceFuture<'a, Page<(UserId, UnixMs), UserId>>;
 
     /// The privacy options of a user.
-    async fn privacy(&self, caller: &Caller, user: &UserId) -> Result<Privacy, ServiceError>;
+    fn privacy<'a>(&'a self, caller: &'a Caller, user: &'a UserId) -> ServiceFuture<'a, Privacy>;
 
     /// One page of a user's history, newest entry first.
-    async fn history(
-        &self,
-        caller: &Caller,
-        user: &UserId,
+    fn history<'a>(
+        &'a self,
+        caller: &'a Caller,
+        user: &'a UserId,
         query: HistoryQuery,
-    ) -> Result<Page<HistoryEntry, u64>, ServiceError>;
+    ) -> ServiceFuture<'a, Page<HistoryEntry, u64>>;
 }

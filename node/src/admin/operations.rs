@@ -1,6 +1,6 @@
 //! Administrative operations on the cluster, as a trait. In a cluster the placement group executes them.
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use rollcall_api::{repair::RepairStatus, service::ServiceError};
 use rollcall_presence::{ClusterEvent, NodeName};
 
@@ -40,37 +40,36 @@ impl From<AdminRejection> for ServiceError {
 }
 
 /// Executes an operator's requests.
-#[async_trait]
 pub trait Admin: Send + Sync + 'static {
     /// Begins to move all partitions away from a node.
     ///
     /// # Errors
     /// [`AdminRejection`].
-    async fn drain(&self, node: &NodeName) -> Result<(), AdminRejection>;
+    fn drain<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, Result<(), AdminRejection>>;
 
     /// Cancels the drain of a node.
     ///
     /// # Errors
     /// [`AdminRejection`].
-    async fn undrain(&self, node: &NodeName) -> Result<(), AdminRejection>;
+    fn undrain<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, Result<(), AdminRejection>>;
 
     /// Changes the replication factor. The replicas move afterward.
     ///
     /// # Errors
     /// [`AdminRejection`].
-    async fn set_replication(&self, replication: u8) -> Result<(), AdminRejection>;
+    fn set_replication(&self, replication: u8) -> BoxFuture<'_, Result<(), AdminRejection>>;
 
     /// Ends the cluster's wait for a restore, if it awaits one.
     ///
     /// # Errors
     /// [`AdminRejection`].
-    async fn complete_restore(&self) -> Result<(), AdminRejection>;
+    fn complete_restore(&self) -> BoxFuture<'_, Result<(), AdminRejection>>;
 
     /// Raises the cluster to this binary's protocol version, and returns it.
     ///
     /// # Errors
     /// [`AdminRejection`].
-    async fn finalize(&self) -> Result<u16, AdminRejection>;
+    fn finalize(&self) -> BoxFuture<'_, Result<u16, AdminRejection>>;
 
     /// Up to `limit` cluster events from this node's replica, newest first; `None` if it has no readable replica.
     fn events(&self, limit: usize) -> Option<Vec<ClusterEvent>>;
@@ -79,11 +78,12 @@ pub trait Admin: Send + Sync + 'static {
     ///
     /// # Errors
     /// [`AdminRejection`].
-    async fn remove(&self, node: &NodeName) -> Result<(), AdminRejection>;
+    fn remove<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, Result<(), AdminRejection>>;
 
     /// Returns what a repair without the nodes `lost` still has to do. Unless `dry_run`, it also takes the next step.
     ///
     /// # Errors
     /// [`AdminRejection`].
-    async fn repair(&self, lost: &[NodeName], dry_run: bool) -> Result<RepairStatus, AdminRejection>;
+    fn repair<'a>(&'a self, lost: &'a [NodeName], dry_run: bool)
+    -> BoxFuture<'a, Result<RepairStatus, AdminRejection>>;
 }

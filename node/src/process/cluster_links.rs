@@ -5,7 +5,6 @@ use crate::{
     base::limits::CATCH_UP_MS,
     routing::peers::PeerLinks,
 };
-use async_trait::async_trait;
 use futures::future::BoxFuture;
 use rollcall_api::repair::{RepairPartition, RepairState, RepairStatus};
 use rollcall_cluster::{
@@ -140,57 +139,64 @@ fn drain_blocker(placement: &Placement, node: &NodeName) -> Option<&'static str>
     )
 }
 
-#[async_trait]
 impl Admin for Cluster {
-    async fn drain(&self, node: &NodeName) -> Result<(), AdminRejection> {
-        if let Some(reason) = drain_blocker(&self.placement().borrow(), node) {
-            return Err(AdminRejection::Rejected(reason.into()));
-        }
-        Ok(Self::drain(self, node).await?)
+    fn drain<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, Result<(), AdminRejection>> {
+        Box::pin(async move {
+            if let Some(reason) = drain_blocker(&self.placement().borrow(), node) {
+                return Err(AdminRejection::Rejected(reason.into()));
+            }
+            Ok(Self::drain(self, node).await?)
+        })
     }
 
-    async fn undrain(&self, node: &NodeName) -> Result<(), AdminRejection> {
-        Ok(Self::undrain(self, node).await?)
+    fn undrain<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, Result<(), AdminRejection>> {
+        Box::pin(async move { Ok(Self::undrain(self, node).await?) })
     }
 
-    async fn set_replication(&self, replication: u8) -> Result<(), AdminRejection> {
-        Ok(Self::set_replication(self, replication).await?)
+    fn set_replication(&self, replication: u8) -> BoxFuture<'_, Result<(), AdminRejection>> {
+        Box::pin(async move { Ok(Self::set_replication(self, replication).await?) })
     }
 
-    async fn complete_restore(&self) -> Result<(), AdminRejection> {
-        Ok(Self::complete_restore(self).await?)
+    fn complete_restore(&self) -> BoxFuture<'_, Result<(), AdminRejection>> {
+        Box::pin(async move { Ok(Self::complete_restore(self).await?) })
     }
 
-    async fn finalize(&self) -> Result<u16, AdminRejection> {
-        Ok(Self::finalize(self).await?)
+    fn finalize(&self) -> BoxFuture<'_, Result<u16, AdminRejection>> {
+        Box::pin(async move { Ok(Self::finalize(self).await?) })
     }
 
     fn events(&self, limit: usize) -> Option<Vec<ClusterEvent>> {
         Self::events(self, limit)
     }
 
-    async fn remove(&self, node: &NodeName) -> Result<(), AdminRejection> {
-        Ok(Self::remove(self, node).await?)
+    fn remove<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, Result<(), AdminRejection>> {
+        Box::pin(async move { Ok(Self::remove(self, node).await?) })
     }
 
-    async fn repair(&self, lost: &[NodeName], dry_run: bool) -> Result<RepairStatus, AdminRejection> {
-        let plan = Self::repair(self, lost, dry_run).await.map_err(|error| match error {
-            RepairError::Interrupted => AdminRejection::OutcomeUnknown,
-            error => AdminRejection::Rejected(error.to_string()),
-        })?;
-        let RepairPlan { stage, survivors, placement_source, partitions } = plan;
-        let state = match stage {
-            RepairStage::Repairing => RepairState::Repairing,
-            RepairStage::Rebuilding => RepairState::Rebuilding,
-            RepairStage::Done => RepairState::Done,
-        };
-        let partition =
-            |PlannedPartition { id, source, complete, users }| RepairPartition { id, source, complete, users };
-        Ok(RepairStatus {
-            state,
-            survivors,
-            placement_source,
-            partitions: partitions.into_iter().map(partition).collect(),
+    fn repair<'a>(
+        &'a self,
+        lost: &'a [NodeName],
+        dry_run: bool,
+    ) -> BoxFuture<'a, Result<RepairStatus, AdminRejection>> {
+        Box::pin(async move {
+            let plan = Self::repair(self, lost, dry_run).await.map_err(|error| match error {
+                RepairError::Interrupted => AdminRejection::OutcomeUnknown,
+                error => AdminRejection::Rejected(error.to_string()),
+            })?;
+            let RepairPlan { stage, survivors, placement_source, partitions } = plan;
+            let state = match stage {
+                RepairStage::Repairing => RepairState::Repairing,
+                RepairStage::Rebuilding => RepairState::Rebuilding,
+                RepairStage::Done => RepairState::Done,
+            };
+            let partition =
+                |PlannedPartition { id, source, complete, users }| RepairPartition { id, source, complete, users };
+            Ok(RepairStatus {
+                state,
+                survivors,
+                placement_source,
+                partitions: partitions.into_iter().map(partition).collect(),
+            })
         })
     }
 }

@@ -1,13 +1,13 @@
 //! A connection of the fake service. Its outbox holds the latest state of each watched user.
 
 use super::{Fake, NOT_REQUESTED, now, users::Users};
-use async_trait::async_trait;
 use futures::future::BoxFuture;
 use rollcall_api::{
     rooms::{RoomEntry, RoomList},
     roster::RosterList,
     service::{
-        Connection, Delivery, Disconnect, GoodbyeReason, GroupScope, ServiceError, StreamRequest, WatchedContacts,
+        Connection, Delivery, Disconnect, GoodbyeReason, GroupScope, ServiceError, ServiceFuture, StreamRequest,
+        WatchedContacts,
     },
     wire::EncodedPresence,
 };
@@ -91,7 +91,6 @@ impl FakeConnection {
     }
 }
 
-#[async_trait]
 impl Connection for FakeConnection {
     fn poll_delivery(&mut self, cx: &mut Context<'_>) -> Poll<Delivery> {
         self.with(|outbox| {
@@ -107,26 +106,28 @@ impl Connection for FakeConnection {
         })
     }
 
-    async fn watch(&mut self, users: Vec<(UserId, Option<u64>)>) -> Result<Vec<Arc<EncodedPresence>>, ServiceError> {
-        self.fake.allowed()?;
-        let all = self.fake.users.lock();
-        let snapshot = users.into_iter().map(|(user, _)| {
-            let encoded = Arc::new(EncodedPresence::new(&all.seen(&user), false));
-            self.with(|outbox| {
-                outbox.pending.remove(&user);
-                outbox.watched.insert(user, encoded.json.to_string());
+    fn watch(&mut self, users: Vec<(UserId, Option<u64>)>) -> ServiceFuture<'_, Vec<Arc<EncodedPresence>>> {
+        Box::pin(async move {
+            self.fake.allowed()?;
+            let all = self.fake.users.lock();
+            let snapshot = users.into_iter().map(|(user, _)| {
+                let encoded = Arc::new(EncodedPresence::new(&all.seen(&user), false));
+                self.with(|outbox| {
+                    outbox.pending.remove(&user);
+                    outbox.watched.insert(user, encoded.json.to_string());
+                });
+                encoded
             });
-            encoded
-        });
-        Ok(snapshot.collect())
+            Ok(snapshot.collect())
+        })
     }
 
-    async fn contacts_snapshot(&mut self) -> Result<Vec<Arc<EncodedPresence>>, ServiceError> {
-        self.fake.contacts_rejection.lock().take().map_or(Ok(Vec::new()), Err)
+    fn contacts_snapshot(&mut self) -> ServiceFuture<'_, Vec<Arc<EncodedPresence>>> {
+        Box::pin(async move { self.fake.contacts_rejection.lock().take().map_or(Ok(Vec::new()), Err) })
     }
 
-    async fn watch_contacts(&mut self, _: Vec<(UserId, u64)>) -> Result<WatchedContacts, ServiceError> {
-        Ok(WatchedContacts::default())
+    fn watch_contacts(&mut self, _: Vec<(UserId, u64)>) -> ServiceFuture<'_, WatchedContacts> {
+        Box::pin(async move { Ok(WatchedContacts::default()) })
     }
 
     fn track_contacts(&mut self) {}
@@ -135,27 +136,29 @@ impl Connection for FakeConnection {
         Vec::new()
     }
 
-    async fn unwatch(&mut self, _: Vec<UserId>) -> Result<(), ServiceError> {
-        Ok(())
+    fn unwatch(&mut self, _: Vec<UserId>) -> ServiceFuture<'_, ()> {
+        Box::pin(async move { Ok(()) })
     }
 
-    async fn reopen(&mut self, _: StreamRequest) -> Result<bool, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn reopen(&mut self, _: StreamRequest) -> ServiceFuture<'_, bool> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
-    async fn update_session(&mut self, update: SessionUpdate) -> Result<(), ServiceError> {
-        drop(self.fake.gate.lock().await);
-        let (user, session) = self.with(|outbox| (outbox.user.clone(), outbox.session.clone()));
-        let intent = Intent::for_session_update(session.ok_or(ServiceError::UnknownSession)?, update);
-        intent.map_or(Ok(()), |intent| self.fake.write_now(&user, intent, None).map(drop))
+    fn update_session(&mut self, update: SessionUpdate) -> ServiceFuture<'_, ()> {
+        Box::pin(async move {
+            drop(self.fake.gate.lock().await);
+            let (user, session) = self.with(|outbox| (outbox.user.clone(), outbox.session.clone()));
+            let intent = Intent::for_session_update(session.ok_or(ServiceError::UnknownSession)?, update);
+            intent.map_or(Ok(()), |intent| self.fake.write_now(&user, intent, None).map(drop))
+        })
     }
 
-    async fn rejoin_room(&mut self, room: RoomId, entry: Option<RoomEntry>) -> Result<RoomList, ServiceError> {
-        self.join_room(room, entry).await
+    fn rejoin_room(&mut self, room: RoomId, entry: Option<RoomEntry>) -> ServiceFuture<'_, RoomList> {
+        Box::pin(async move { self.join_room(room, entry).await })
     }
 
-    async fn join_room(&mut self, _: RoomId, _: Option<RoomEntry>) -> Result<RoomList, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn join_room(&mut self, _: RoomId, _: Option<RoomEntry>) -> ServiceFuture<'_, RoomList> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
     fn set_room_state(&self, room: &RoomId, state: Meta) -> BoxFuture<'static, Result<(), ServiceError>> {
@@ -169,8 +172,10 @@ impl Connection for FakeConnection {
         })
     }
 
-    async fn leave_room(&mut self, room: &RoomId) {
-        self.fake.room_log.lock().push(format!("{room} leave"));
+    fn leave_room<'a>(&'a mut self, room: &'a RoomId) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            self.fake.room_log.lock().push(format!("{room} leave"));
+        })
     }
 
     fn rooms(&self) -> Vec<RoomId> {
@@ -179,26 +184,28 @@ impl Connection for FakeConnection {
 
     fn require_groups(&mut self, _: Vec<(RoomId, GroupId)>) {}
 
-    async fn follow_group(&mut self, _: GroupId) -> Result<RosterList, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn follow_group(&mut self, _: GroupId) -> ServiceFuture<'_, RosterList> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
     fn unfollow_group(&mut self, _: &GroupId) {}
 
-    async fn set_group_scope(&mut self, _: GroupScope) {
-        unreachable!("{NOT_REQUESTED}")
+    fn set_group_scope(&mut self, _: GroupScope) -> BoxFuture<'_, ()> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
-    async fn groups(&mut self) -> Result<Arc<[GroupId]>, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn groups(&mut self) -> ServiceFuture<'_, Arc<[GroupId]>> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
     fn record_contact(&mut self, _: UnixMs) {
         self.with(|outbox| outbox.heard += 1);
     }
 
-    async fn close(mut self: Box<Self>, ending: Disconnect) {
-        self.ending = Some(ending);
+    fn close(mut self: Box<Self>, ending: Disconnect) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            self.ending = Some(ending);
+        })
     }
 }
 

@@ -3,9 +3,9 @@
 mod connection;
 mod users;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use connection::{FakeConnection, Outbox};
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use parking_lot::Mutex;
 use rollcall_api::{
@@ -15,7 +15,8 @@ use rollcall_api::{
     service::{
         Caller, ConnectRequest, ConnectedGateway, Connection, Disconnect, DndState, Explanation, GatewayRequest,
         GoodbyeReason, GroupPage, GroupScope, HistoryQuery, LiveSession, Page, PresenceService, PrivateData,
-        RestoreCounts, ServiceError, StatusQuery, UserActivity, UserPosition, VisiblePresence, Welcome, prelude::*,
+        RestoreCounts, ServiceError, ServiceFuture, StatusQuery, UserActivity, UserPosition, VisiblePresence, Welcome,
+        prelude::*,
     },
     stats::NodeStats,
     wire::{ClusterFigures, ClusterStatus, GroupSize, Located},
@@ -178,234 +179,247 @@ fn name() -> NodeName {
 
 impl PresenceService for Fake {}
 
-#[async_trait]
 impl UserService for Fake {
-    async fn write(
-        &self,
-        _: &Caller,
-        user: &UserId,
+    fn write<'a>(
+        &'a self,
+        _: &'a Caller,
+        user: &'a UserId,
         intent: Intent,
         key: Option<RequestKey>,
-    ) -> Result<CommandReply, ServiceError> {
-        let _open = if user.as_str() == "urgent" { None } else { Some(self.gate.lock().await) };
-        self.write_now(user, intent, key)
+    ) -> ServiceFuture<'a, CommandReply> {
+        Box::pin(async move {
+            let _open = if user.as_str() == "urgent" { None } else { Some(self.gate.lock().await) };
+            self.write_now(user, intent, key)
+        })
     }
 
-    async fn heartbeat(
-        &self,
-        _: &Caller,
-        user: &UserId,
-        session: &SessionId,
+    fn heartbeat<'a>(
+        &'a self,
+        _: &'a Caller,
+        user: &'a UserId,
+        session: &'a SessionId,
         update: SessionUpdate,
         key: Option<RequestKey>,
-    ) -> Result<(), ServiceError> {
-        match Intent::for_session_update(session.clone(), update) {
-            Some(intent) => self.write_now(user, intent, key).map(drop),
-            None => self.allowed(),
-        }
+    ) -> ServiceFuture<'a, ()> {
+        Box::pin(async move {
+            match Intent::for_session_update(session.clone(), update) {
+                Some(intent) => self.write_now(user, intent, key).map(drop),
+                None => self.allowed(),
+            }
+        })
     }
 
-    async fn sessions(&self, _: &Caller, _: &UserId) -> Result<Vec<LiveSession>, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn sessions<'a>(&'a self, _: &'a Caller, _: &'a UserId) -> ServiceFuture<'a, Vec<LiveSession>> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
-    async fn private_data(&self, _: &Caller, _: &UserId) -> Result<PrivateData, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn private_data<'a>(&'a self, _: &'a Caller, _: &'a UserId) -> ServiceFuture<'a, PrivateData> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
-    async fn dnd(&self, _: &Caller, _: &UserId) -> Result<DndState, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn dnd<'a>(&'a self, _: &'a Caller, _: &'a UserId) -> ServiceFuture<'a, DndState> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
-    async fn change_dnd(
-        &self,
-        _: &Caller,
-        _: &UserId,
+    fn change_dnd<'a>(
+        &'a self,
+        _: &'a Caller,
+        _: &'a UserId,
         _: DndChange,
         _: Option<RequestKey>,
-    ) -> Result<DndState, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    ) -> ServiceFuture<'a, DndState> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
     fn has_time_zone(&self, _: &str) -> bool {
         unreachable!("{NOT_REQUESTED}")
     }
 
-    async fn status(&self, _: &Caller, user: &UserId) -> Result<(StatusSetting, VisiblePresence), ServiceError> {
-        self.allowed()?;
-        let setting = self.users.lock().record(user).setting;
-        Ok((setting, self.seen(user)))
+    fn status<'a>(&'a self, _: &'a Caller, user: &'a UserId) -> ServiceFuture<'a, (StatusSetting, VisiblePresence)> {
+        Box::pin(async move {
+            self.allowed()?;
+            let setting = self.users.lock().record(user).setting;
+            Ok((setting, self.seen(user)))
+        })
     }
 
-    async fn list(
-        &self,
-        _: &Caller,
-        _: &UserId,
+    fn list<'a>(
+        &'a self,
+        _: &'a Caller,
+        _: &'a UserId,
         _: ListKind,
         _: Option<UserId>,
         _: usize,
-    ) -> Result<Page<(UserId, UnixMs), UserId>, ServiceError> {
-        self.allowed().map(|()| Page { items: Vec::new(), next: None })
+    ) -> ServiceFuture<'a, Page<(UserId, UnixMs), UserId>> {
+        Box::pin(async move { self.allowed().map(|()| Page { items: Vec::new(), next: None }) })
     }
 
-    async fn privacy(&self, _: &Caller, _: &UserId) -> Result<Privacy, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn privacy<'a>(&'a self, _: &'a Caller, _: &'a UserId) -> ServiceFuture<'a, Privacy> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
-    async fn history(&self, _: &Caller, _: &UserId, _: HistoryQuery) -> Result<Page<HistoryEntry, u64>, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn history<'a>(
+        &'a self,
+        _: &'a Caller,
+        _: &'a UserId,
+        _: HistoryQuery,
+    ) -> ServiceFuture<'a, Page<HistoryEntry, u64>> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 }
 
-#[async_trait]
 impl ViewService for Fake {
-    async fn activity(&self, _: &[UserId]) -> Result<Vec<UserActivity>, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn activity<'a>(&'a self, _: &'a [UserId]) -> ServiceFuture<'a, Vec<UserActivity>> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
-    async fn explain(&self, _: &UserId, _: &UserId, _: &GroupScope) -> Result<Explanation, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn explain<'a>(&'a self, _: &'a UserId, _: &'a UserId, _: &'a GroupScope) -> ServiceFuture<'a, Explanation> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
-    async fn profiles(
-        &self,
-        _: &Caller,
-        _: &Viewer,
-        _: &GroupScope,
-        _: &[UserId],
-    ) -> Result<Vec<Profile>, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn profiles<'a>(
+        &'a self,
+        _: &'a Caller,
+        _: &'a Viewer,
+        _: &'a GroupScope,
+        _: &'a [UserId],
+    ) -> ServiceFuture<'a, Vec<Profile>> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
-    async fn presences(
-        &self,
-        _: &Caller,
-        _: &Viewer,
-        _: &GroupScope,
-        requested: &[UserId],
-    ) -> Result<Vec<VisiblePresence>, ServiceError> {
-        self.allowed()?;
-        Ok(requested.iter().map(|user| self.seen(user)).collect())
+    fn presences<'a>(
+        &'a self,
+        _: &'a Caller,
+        _: &'a Viewer,
+        _: &'a GroupScope,
+        requested: &'a [UserId],
+    ) -> ServiceFuture<'a, Vec<VisiblePresence>> {
+        Box::pin(async move {
+            self.allowed()?;
+            Ok(requested.iter().map(|user| self.seen(user)).collect())
+        })
     }
 
-    async fn users_by_status(&self, _: StatusQuery) -> Result<Page<PublicPresence, UserPosition>, ServiceError> {
-        self.allowed().map(|()| Page { items: Vec::new(), next: None })
+    fn users_by_status(&self, _: StatusQuery) -> ServiceFuture<'_, Page<PublicPresence, UserPosition>> {
+        Box::pin(async move { self.allowed().map(|()| Page { items: Vec::new(), next: None }) })
     }
 
-    async fn change_feed(&self, _: FeedStart) -> Result<BoxStream<'static, FeedUpdate>, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn change_feed(&self, _: FeedStart) -> ServiceFuture<'_, BoxStream<'static, FeedUpdate>> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 }
 
-#[async_trait]
 impl BanService for Fake {
-    async fn banned_until(&self, _: &UserId) -> Result<Option<UnixMs>, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn banned_until<'a>(&'a self, _: &'a UserId) -> ServiceFuture<'a, Option<UnixMs>> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
-    async fn bans(&self, _: Option<UserId>, _: usize) -> Result<Page<(UserId, UnixMs), UserId>, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn bans(&self, _: Option<UserId>, _: usize) -> ServiceFuture<'_, Page<(UserId, UnixMs), UserId>> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
-    async fn check_token(&self, _: UserToken) -> Result<(), ServiceError> {
-        Ok(())
+    fn check_token(&self, _: UserToken) -> ServiceFuture<'_, ()> {
+        Box::pin(async move { Ok(()) })
     }
 }
 
-#[async_trait]
 impl GroupService for Fake {
-    async fn change_members(&self, _: &GroupId, _: Vec<UserId>, _: Vec<UserId>) -> Result<(), ServiceError> {
-        self.allowed()
+    fn change_members<'a>(&'a self, _: &'a GroupId, _: Vec<UserId>, _: Vec<UserId>) -> ServiceFuture<'a, ()> {
+        Box::pin(async move { self.allowed() })
     }
 
-    async fn delete_group(&self, _: &GroupId) -> Result<(), ServiceError> {
-        self.allowed()
+    fn delete_group<'a>(&'a self, _: &'a GroupId) -> ServiceFuture<'a, ()> {
+        Box::pin(async move { self.allowed() })
     }
 
-    async fn group_size(&self, group: &GroupId) -> Result<GroupSize, ServiceError> {
-        self.allowed().map(|()| GroupSize { group: group.clone(), members: 0, online: 0 })
+    fn group_size<'a>(&'a self, group: &'a GroupId) -> ServiceFuture<'a, GroupSize> {
+        Box::pin(async move { self.allowed().map(|()| GroupSize { group: group.clone(), members: 0, online: 0 }) })
     }
 
-    async fn group_members(
-        &self,
-        _: &Caller,
-        _: &Viewer,
-        _: &GroupScope,
-        _: &GroupId,
+    fn group_members<'a>(
+        &'a self,
+        _: &'a Caller,
+        _: &'a Viewer,
+        _: &'a GroupScope,
+        _: &'a GroupId,
         _: StatusQuery,
-    ) -> Result<GroupPage, ServiceError> {
-        self.allowed().map(|()| GroupPage { presences: Vec::new(), next: None, scanned: 0 })
+    ) -> ServiceFuture<'a, GroupPage> {
+        Box::pin(async move { self.allowed().map(|()| GroupPage { presences: Vec::new(), next: None, scanned: 0 }) })
     }
 
-    async fn user_groups(
-        &self,
-        _: &Caller,
-        _: &UserId,
-        _: &GroupScope,
+    fn user_groups<'a>(
+        &'a self,
+        _: &'a Caller,
+        _: &'a UserId,
+        _: &'a GroupScope,
         _: Option<GroupId>,
         _: usize,
-    ) -> Result<Page<(GroupId, UnixMs), GroupId>, ServiceError> {
-        self.allowed().map(|()| Page { items: Vec::new(), next: None })
+    ) -> ServiceFuture<'a, Page<(GroupId, UnixMs), GroupId>> {
+        Box::pin(async move { self.allowed().map(|()| Page { items: Vec::new(), next: None }) })
     }
 
-    async fn sync_groups(&self, _: &Caller, _: &UserId, _: Vec<GroupId>, _: u64) -> Result<(), ServiceError> {
-        self.allowed()
+    fn sync_groups<'a>(&'a self, _: &'a Caller, _: &'a UserId, _: Vec<GroupId>, _: u64) -> ServiceFuture<'a, ()> {
+        Box::pin(async move { self.allowed() })
     }
 
-    async fn use_groups(&self, _: &Caller, _: &UserId, _: ActiveGroups) -> Result<(), ServiceError> {
-        self.allowed()
+    fn use_groups<'a>(&'a self, _: &'a Caller, _: &'a UserId, _: ActiveGroups) -> ServiceFuture<'a, ()> {
+        Box::pin(async move { self.allowed() })
     }
 }
 
-#[async_trait]
 impl RoomService for Fake {
-    async fn room_users(&self, _: &RoomId) -> Result<BTreeSet<UserId>, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn room_users<'a>(&'a self, _: &'a RoomId) -> ServiceFuture<'a, BTreeSet<UserId>> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
-    async fn room_members(
-        &self,
-        _: &RoomId,
+    fn room_members<'a>(
+        &'a self,
+        _: &'a RoomId,
         _: Option<MemberId>,
         _: usize,
         _: bool,
-    ) -> Result<MemberPage, ServiceError> {
-        self.allowed().map(|()| MemberPage { total: 0, members: Vec::new(), next: None, stale: false })
+    ) -> ServiceFuture<'a, MemberPage> {
+        Box::pin(async move {
+            self.allowed().map(|()| MemberPage { total: 0, members: Vec::new(), next: None, stale: false })
+        })
     }
 
-    async fn rooms(&self, _: Option<RoomTotal>, _: usize) -> Result<RoomPage, ServiceError> {
-        self.allowed().map(|()| RoomPage { rooms: Vec::new(), next: None, stale: false })
+    fn rooms(&self, _: Option<RoomTotal>, _: usize) -> ServiceFuture<'_, RoomPage> {
+        Box::pin(async move { self.allowed().map(|()| RoomPage { rooms: Vec::new(), next: None, stale: false }) })
     }
 
-    async fn room_totals(&self, rooms: &[RoomId]) -> Result<Vec<RoomSummary>, ServiceError> {
-        self.allowed()
-            .map(|()| rooms.iter().map(|room| RoomSummary { room: room.clone(), total: 0, stale: false }).collect())
+    fn room_totals<'a>(&'a self, rooms: &'a [RoomId]) -> ServiceFuture<'a, Vec<RoomSummary>> {
+        Box::pin(async move {
+            self.allowed()
+                .map(|()| rooms.iter().map(|room| RoomSummary { room: room.clone(), total: 0, stale: false }).collect())
+        })
     }
 
-    async fn remove_from_room(&self, _: &RoomId, _: &UserId) -> Result<(), ServiceError> {
-        self.allowed()
+    fn remove_from_room<'a>(&'a self, _: &'a RoomId, _: &'a UserId) -> ServiceFuture<'a, ()> {
+        Box::pin(async move { self.allowed() })
     }
 }
 
-#[async_trait]
 impl ConnectService for Fake {
-    async fn connect(&self, request: ConnectRequest) -> Result<(Welcome, Box<dyn Connection>), ServiceError> {
-        self.allowed()?;
-        let user = request.viewer.user;
-        if user.as_str().starts_with("held") {
-            let _held = self.held.clone();
-            std::future::pending::<()>().await;
-        }
-        let session = request.session.map(|_| self.open(&user, SessionKind::WebSocket)).transpose()?;
-        let number = self.next.fetch_add(1, Ordering::Relaxed);
-        self.connections.lock().insert(number, Outbox::new(user, session.clone()));
-        let connection = FakeConnection { fake: self.me.upgrade().unwrap(), number, ending: None };
-        let resume = session.as_ref().map(ToString::to_string);
-        Ok((Welcome { session, resumed: false, node: name(), resume }, Box::new(connection)))
+    fn connect(&self, request: ConnectRequest) -> ServiceFuture<'_, (Welcome, Box<dyn Connection>)> {
+        Box::pin(async move {
+            self.allowed()?;
+            let user = request.viewer.user;
+            if user.as_str().starts_with("held") {
+                let _held = self.held.clone();
+                std::future::pending::<()>().await;
+            }
+            let session = request.session.map(|_| self.open(&user, SessionKind::WebSocket)).transpose()?;
+            let number = self.next.fetch_add(1, Ordering::Relaxed);
+            self.connections.lock().insert(number, Outbox::new(user, session.clone()));
+            let connection = FakeConnection { fake: self.me.upgrade().unwrap(), number, ending: None };
+            let resume = session.as_ref().map(ToString::to_string);
+            Ok((Welcome { session, resumed: false, node: name(), resume }, Box::new(connection) as Box<dyn Connection>))
+        })
     }
 
-    async fn connect_gateway(&self, _: GatewayRequest) -> Result<ConnectedGateway, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn connect_gateway(&self, _: GatewayRequest) -> ServiceFuture<'_, ConnectedGateway> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
     fn has_resume_backlog(&self) -> bool {
@@ -413,18 +427,17 @@ impl ConnectService for Fake {
     }
 }
 
-#[async_trait]
 impl ClusterService for Fake {
-    async fn cluster_status(&self) -> ClusterStatus {
-        unreachable!("{NOT_REQUESTED}")
+    fn cluster_status(&self) -> BoxFuture<'_, ClusterStatus> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
-    async fn cluster_stats(&self) -> ClusterFigures {
-        unreachable!("{NOT_REQUESTED}")
+    fn cluster_stats(&self) -> BoxFuture<'_, ClusterFigures> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
-    async fn cluster_top(&self) -> Result<rollcall_api::top::ClusterTop, ServiceError> {
-        Ok(Default::default())
+    fn cluster_top(&self) -> ServiceFuture<'_, rollcall_api::top::ClusterTop> {
+        Box::pin(async move { Ok(Default::default()) })
     }
 
     fn cluster_events(&self, _: usize) -> Result<rollcall_api::wire::ClusterEvents, ServiceError> {
@@ -435,71 +448,75 @@ impl ClusterService for Fake {
         *self.rules.lock()
     }
 
-    async fn locate(&self, user: &UserId) -> Located {
-        Located { user: user.clone(), partition: PartitionId(0), leader: Some(name()), replicas: vec![name()] }
+    fn locate<'a>(&'a self, user: &'a UserId) -> BoxFuture<'a, Located> {
+        Box::pin(async move {
+            Located { user: user.clone(), partition: PartitionId(0), leader: Some(name()), replicas: vec![name()] }
+        })
     }
 
-    async fn drain(&self, _: &NodeName) -> Result<(), ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn drain<'a>(&'a self, _: &'a NodeName) -> ServiceFuture<'a, ()> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
-    async fn undrain(&self, _: &NodeName) -> Result<(), ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn undrain<'a>(&'a self, _: &'a NodeName) -> ServiceFuture<'a, ()> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
-    async fn set_replication(&self, _: u8) -> Result<(), ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn set_replication(&self, _: u8) -> ServiceFuture<'_, ()> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
-    async fn rebalance(&self) -> Result<u64, ServiceError> {
-        Ok(0)
+    fn rebalance(&self) -> ServiceFuture<'_, u64> {
+        Box::pin(async move { Ok(0) })
     }
 
-    async fn finalize(&self) -> Result<u16, ServiceError> {
-        Ok(self.protocol_version())
+    fn finalize(&self) -> ServiceFuture<'_, u16> {
+        Box::pin(async move { Ok(self.protocol_version()) })
     }
 
-    async fn remove(&self, _: &NodeName) -> Result<(), ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn remove<'a>(&'a self, _: &'a NodeName) -> ServiceFuture<'a, ()> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
-    async fn repair(&self, _: &[NodeName], _: bool) -> Result<rollcall_api::repair::RepairStatus, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn repair<'a>(&'a self, _: &'a [NodeName], _: bool) -> ServiceFuture<'a, rollcall_api::repair::RepairStatus> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 }
 
-#[async_trait]
 impl BackupService for Fake {
-    async fn backup(&self) -> Result<BoxStream<'static, BackupChunk>, ServiceError> {
-        // More than the buffers of a connection hold.
-        Ok(Box::pin(futures::stream::iter(vec![BackupChunk::from(vec![0; 1 << 20]); 16])))
+    fn backup(&self) -> ServiceFuture<'_, BoxStream<'static, BackupChunk>> {
+        Box::pin(async move {
+            // More than the buffers of a connection hold.
+            Ok(futures::StreamExt::boxed(futures::stream::iter(vec![BackupChunk::from(vec![0; 1 << 20]); 16])))
+        })
     }
 
-    async fn confirm_backup(&self) -> Result<(), ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn confirm_backup(&self) -> ServiceFuture<'_, ()> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
-    async fn restore(&self, _: Bytes, _: bool, _: Option<RequestKey>) -> Result<RestoreCounts, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn restore(&self, _: Bytes, _: bool, _: Option<RequestKey>) -> ServiceFuture<'_, RestoreCounts> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
-    async fn complete_restore(&self) -> Result<(), ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+    fn complete_restore(&self) -> ServiceFuture<'_, ()> {
+        Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 }
 
-#[async_trait]
 impl HealthService for Fake {
-    async fn stats(&self) -> NodeStats {
-        let frames_sent = [(name(), 3)].into();
-        NodeStats { node: "n1".into(), frames_sent, rss_bytes: Some(1), ..NodeStats::default() }
+    fn stats(&self) -> BoxFuture<'_, NodeStats> {
+        Box::pin(async move {
+            let frames_sent = [(name(), 3)].into();
+            NodeStats { node: "n1".into(), frames_sent, rss_bytes: Some(1), ..NodeStats::default() }
+        })
     }
 
-    async fn ready(&self) -> Result<(), &'static str> {
-        self.allowed().map_err(|_| "no quorum")
+    fn ready(&self) -> BoxFuture<'_, Result<(), &'static str>> {
+        Box::pin(async move { self.allowed().map_err(|_| "no quorum") })
     }
 
-    async fn has_caught_up(&self) -> bool {
-        false
+    fn has_caught_up(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async move { false })
     }
 }

@@ -30,13 +30,15 @@ use crate::{
         request::{CheckedUser, HomeRequest},
     },
 };
-use async_trait::async_trait;
 use futures::{FutureExt as _, future::BoxFuture};
 use rollcall_api::{
     admission::gate::{Opening, Priority},
     rooms::{RoomEntry, RoomList},
     roster::RosterList,
-    service::{Caller, Connection, Delivery, Disconnect, GroupScope, ServiceError, StreamRequest, WatchedContacts},
+    service::{
+        Caller, Connection, Delivery, Disconnect, GroupScope, ServiceError, ServiceFuture, StreamRequest,
+        WatchedContacts,
+    },
     wire::EncodedPresence,
 };
 use rollcall_presence::{
@@ -303,7 +305,6 @@ async fn follow(node: Arc<Node>, outbox: Arc<Outbox>, changes: BTreeMap<UserId, 
     }
 }
 
-#[async_trait]
 impl Connection for LiveConnection {
     fn poll_delivery(&mut self, cx: &mut Context<'_>) -> Poll<Delivery> {
         loop {
@@ -354,28 +355,32 @@ impl Connection for LiveConnection {
         self.outbox.poll_pending(cx, self.following.is_none())
     }
 
-    async fn watch(&mut self, users: Vec<(UserId, Option<u64>)>) -> Result<Vec<Arc<EncodedPresence>>, ServiceError> {
-        let max = self.node.limits.watches;
-        if self.outbox.explicit_with(users.iter().map(|(user, _)| user)) > max {
-            return Err(ServiceError::LimitExceeded { what: "watches", max: u64::from(max) });
-        }
-        let watching = watch_explicitly(&self.node, &self.outbox, &users, self.is_restoring());
-        if users.len() > WATCH_WITHOUT_TURN_MAX {
-            self.node.gate.turn(self.priority()).await?.run(watching).await?;
-        } else {
-            watching.await?;
-        }
-        Ok(self.outbox.snapshot(&users))
+    fn watch(&mut self, users: Vec<(UserId, Option<u64>)>) -> ServiceFuture<'_, Vec<Arc<EncodedPresence>>> {
+        Box::pin(async move {
+            let max = self.node.limits.watches;
+            if self.outbox.explicit_with(users.iter().map(|(user, _)| user)) > max {
+                return Err(ServiceError::LimitExceeded { what: "watches", max: u64::from(max) });
+            }
+            let watching = watch_explicitly(&self.node, &self.outbox, &users, self.is_restoring());
+            if users.len() > WATCH_WITHOUT_TURN_MAX {
+                self.node.gate.turn(self.priority()).await?.run(watching).await?;
+            } else {
+                watching.await?;
+            }
+            Ok(self.outbox.snapshot(&users))
+        })
     }
 
-    async fn contacts_snapshot(&mut self) -> Result<Vec<Arc<EncodedPresence>>, ServiceError> {
-        let _opening = self.opening.take();
-        let users: Vec<_> = self.follow_contacts(true).await?.into_iter().map(|user| (user, None)).collect();
-        Ok(self.outbox.snapshot(&users))
+    fn contacts_snapshot(&mut self) -> ServiceFuture<'_, Vec<Arc<EncodedPresence>>> {
+        Box::pin(async move {
+            let _opening = self.opening.take();
+            let users: Vec<_> = self.follow_contacts(true).await?.into_iter().map(|user| (user, None)).collect();
+            Ok(self.outbox.snapshot(&users))
+        })
     }
 
-    async fn watch_contacts(&mut self, known: Vec<(UserId, u64)>) -> Result<WatchedContacts, ServiceError> {
-        self.follow_known(known).await
+    fn watch_contacts(&mut self, known: Vec<(UserId, u64)>) -> ServiceFuture<'_, WatchedContacts> {
+        Box::pin(async move { self.follow_known(known).await })
     }
 
     fn track_contacts(&mut self) {
@@ -386,34 +391,38 @@ impl Connection for LiveConnection {
         self.outbox.take_contact_changes()
     }
 
-    async fn unwatch(&mut self, users: Vec<UserId>) -> Result<(), ServiceError> {
-        self.outbox.unfollow(&users);
-        self.node.watches.unwatch(&self.outbox, &users, WatchReason::Any);
-        Ok(())
+    fn unwatch(&mut self, users: Vec<UserId>) -> ServiceFuture<'_, ()> {
+        Box::pin(async move {
+            self.outbox.unfollow(&users);
+            self.node.watches.unwatch(&self.outbox, &users, WatchReason::Any);
+            Ok(())
+        })
     }
 
-    async fn update_session(&mut self, update: SessionUpdate) -> Result<(), ServiceError> {
-        let Some(held) = &self.session else { return Err(ServiceError::UnknownSession) };
-        let user = self.user().clone();
-        if let Some(stream) = &self.stream {
-            return stream.write(&user, StreamCommand::Update(update)).await.map(drop);
-        }
-        let Some(intent) = Intent::for_session_update(held.id.clone(), update) else { return Ok(()) };
-        self.node.require_protocol(intent.min_protocol_version())?;
-        self.node.homes.request(&user, call::write(user.clone(), intent, None)).await?;
-        Ok(())
+    fn update_session(&mut self, update: SessionUpdate) -> ServiceFuture<'_, ()> {
+        Box::pin(async move {
+            let Some(held) = &self.session else { return Err(ServiceError::UnknownSession) };
+            let user = self.user().clone();
+            if let Some(stream) = &self.stream {
+                return stream.write(&user, StreamCommand::Update(update)).await.map(drop);
+            }
+            let Some(intent) = Intent::for_session_update(held.id.clone(), update) else { return Ok(()) };
+            self.node.require_protocol(intent.min_protocol_version())?;
+            self.node.homes.request(&user, call::write(user.clone(), intent, None)).await?;
+            Ok(())
+        })
     }
 
-    async fn reopen(&mut self, request: StreamRequest) -> Result<bool, ServiceError> {
-        self.reopen_stream(request).await
+    fn reopen(&mut self, request: StreamRequest) -> ServiceFuture<'_, bool> {
+        Box::pin(async move { self.reopen_stream(request).await })
     }
 
-    async fn join_room(&mut self, room: RoomId, entry: Option<RoomEntry>) -> Result<RoomList, ServiceError> {
-        self.enter_room(room, entry, Join::Plain).await
+    fn join_room(&mut self, room: RoomId, entry: Option<RoomEntry>) -> ServiceFuture<'_, RoomList> {
+        Box::pin(async move { self.enter_room(room, entry, Join::Plain).await })
     }
 
-    async fn rejoin_room(&mut self, room: RoomId, entry: Option<RoomEntry>) -> Result<RoomList, ServiceError> {
-        self.enter_room(room, entry, Join::Resume).await
+    fn rejoin_room(&mut self, room: RoomId, entry: Option<RoomEntry>) -> ServiceFuture<'_, RoomList> {
+        Box::pin(async move { self.enter_room(room, entry, Join::Resume).await })
     }
 
     fn set_room_state(&self, room: &RoomId, state: Meta) -> BoxFuture<'static, Result<(), ServiceError>> {
@@ -427,13 +436,15 @@ impl Connection for LiveConnection {
         })
     }
 
-    async fn leave_room(&mut self, room: &RoomId) {
-        if let Some(stream) = &self.stream
-            && stream.is_replaced().await
-        {
-            return;
-        }
-        self.node.rooms.leave_room(self.at.number, self.session.as_ref(), room).await;
+    fn leave_room<'a>(&'a mut self, room: &'a RoomId) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            if let Some(stream) = &self.stream
+                && stream.is_replaced().await
+            {
+                return;
+            }
+            self.node.rooms.leave_room(self.at.number, self.session.as_ref(), room).await;
+        })
     }
 
     fn rooms(&self) -> Vec<RoomId> {
@@ -448,21 +459,25 @@ impl Connection for LiveConnection {
         }
     }
 
-    async fn follow_group(&mut self, group: GroupId) -> Result<RosterList, ServiceError> {
-        self.node.admit_growth(self.is_restoring())?;
-        self.groups.follow(&self.node.rosters, &self.outbox, group).await
+    fn follow_group(&mut self, group: GroupId) -> ServiceFuture<'_, RosterList> {
+        Box::pin(async move {
+            self.node.admit_growth(self.is_restoring())?;
+            self.groups.follow(&self.node.rosters, &self.outbox, group).await
+        })
     }
 
     fn unfollow_group(&mut self, group: &GroupId) {
         self.groups.unfollow(&self.node.rosters, &self.outbox, group);
     }
 
-    async fn set_group_scope(&mut self, scope: GroupScope) {
-        change_group_scope(&self.node.rosters, &self.outbox, scope).await;
+    fn set_group_scope(&mut self, scope: GroupScope) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            change_group_scope(&self.node.rosters, &self.outbox, scope).await;
+        })
     }
 
-    async fn groups(&mut self) -> Result<Arc<[GroupId]>, ServiceError> {
-        ConnectionGroups::of_user(&self.node.rosters, &self.outbox).await
+    fn groups(&mut self) -> ServiceFuture<'_, Arc<[GroupId]>> {
+        Box::pin(async move { ConnectionGroups::of_user(&self.node.rosters, &self.outbox).await })
     }
 
     fn record_contact(&mut self, _: UnixMs) {
@@ -492,14 +507,16 @@ impl Connection for LiveConnection {
         }
     }
 
-    async fn close(mut self: Box<Self>, ending: Disconnect) {
-        let ending = match ending {
-            Disconnect::Lost { .. } => Disconnect::Lost { last_contact: self.last_contact },
-            closed => closed,
-        };
-        if let Some(ends) = self.clean_up(ending) {
-            let _ = ends.await; // the task is canceled only when the process ends
-        }
+    fn close(mut self: Box<Self>, ending: Disconnect) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let ending = match ending {
+                Disconnect::Lost { .. } => Disconnect::Lost { last_contact: self.last_contact },
+                closed => closed,
+            };
+            if let Some(ends) = self.clean_up(ending) {
+                let _ = ends.await; // the task is canceled only when the process ends
+            }
+        })
     }
 }
 

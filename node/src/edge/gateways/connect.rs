@@ -18,7 +18,7 @@ use crate::{
     },
     wire::{call, stats::GatewayReport},
 };
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use futures::{FutureExt as _, future::join_all};
 use parking_lot::Mutex;
 use rollcall_api::service::{
@@ -126,7 +126,6 @@ struct Leases {
     available: mpsc::Receiver<Vec<(i64, UserId)>>,
 }
 
-#[async_trait]
 impl GatewayLease for Leases {
     fn poll_goodbye(&mut self, cx: &mut Context<'_>) -> Poll<(GoodbyeReason, u64)> {
         match self.keepers.poll_join_next(cx) {
@@ -143,20 +142,22 @@ impl GatewayLease for Leases {
         self.held.lock().iter_mut().for_each(|lease| lease.record_contact(at));
     }
 
-    async fn close(self: Box<Self>, ending: Disconnect) {
-        let (held, link, socket) = (std::mem::take(&mut *self.held.lock()), self.link.clone(), self.socket.clone());
-        let (homes, gateway) = (link.node.homes.clone(), link.gateway);
-        drop(self);
-        // In a task of its own, because the caller does not wait long.
-        let _ = spawn_boxed(release(link, socket, held, ending)).await;
-        if ending == Disconnect::Closed && majority::lease(&homes, gateway).await == Ok(None) {
-            for home in homes.partitions() {
-                let streams = || homes.request_partition(home.id(), call::streams(gateway, i64::MIN));
-                while streams().await.is_ok_and(|left| !left.is_empty()) {
-                    sleep(Duration::from_millis(HOME_POLL_MS)).await;
+    fn close(self: Box<Self>, ending: Disconnect) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let (held, link, socket) = (std::mem::take(&mut *self.held.lock()), self.link.clone(), self.socket.clone());
+            let (homes, gateway) = (link.node.homes.clone(), link.gateway);
+            drop(self);
+            // In a task of its own, because the caller does not wait long.
+            let _ = spawn_boxed(release(link, socket, held, ending)).await;
+            if ending == Disconnect::Closed && majority::lease(&homes, gateway).await == Ok(None) {
+                for home in homes.partitions() {
+                    let streams = || homes.request_partition(home.id(), call::streams(gateway, i64::MIN));
+                    while streams().await.is_ok_and(|left| !left.is_empty()) {
+                        sleep(Duration::from_millis(HOME_POLL_MS)).await;
+                    }
                 }
             }
-        }
+        })
     }
 }
 

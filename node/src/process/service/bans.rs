@@ -2,27 +2,32 @@
 
 use super::NodeService;
 use crate::{edge::reads::presences::Reads, wire::call};
-use async_trait::async_trait;
-use rollcall_api::service::{BanService, Caller, Page, ServiceError};
+use rollcall_api::service::{BanService, Caller, Page, ServiceFuture};
 use rollcall_presence::{UnixMs, UserId, restrictions::UserToken};
 
-#[async_trait]
 impl BanService for NodeService {
-    async fn banned_until(&self, user: &UserId) -> Result<Option<UnixMs>, ServiceError> {
-        let call = || call::restrictions(vec![user.clone()]);
-        let (all, _) = Reads::of(&self.node, &Caller::EXEMPT).request_fresh(user, call, |(_, stale)| *stale).await?;
-        Ok(all.first().and_then(|restrictions| restrictions.at(self.node.clock.unix_ms()).banned_until))
+    fn banned_until<'a>(&'a self, user: &'a UserId) -> ServiceFuture<'a, Option<UnixMs>> {
+        Box::pin(async move {
+            let call = || call::restrictions(vec![user.clone()]);
+            let (all, _) =
+                Reads::of(&self.node, &Caller::EXEMPT).request_fresh(user, call, |(_, stale)| *stale).await?;
+            Ok(all.first().and_then(|restrictions| restrictions.at(self.node.clock.unix_ms()).banned_until))
+        })
     }
 
-    async fn bans(&self, after: Option<UserId>, limit: usize) -> Result<Page<(UserId, UnixMs), UserId>, ServiceError> {
-        self.node.admission.admit_request()?;
-        self.node.homes.bans(after, limit).await
+    fn bans(&self, after: Option<UserId>, limit: usize) -> ServiceFuture<'_, Page<(UserId, UnixMs), UserId>> {
+        Box::pin(async move {
+            self.node.admission.admit_request()?;
+            self.node.homes.bans(after, limit).await
+        })
     }
 
-    async fn check_token(&self, token: UserToken) -> Result<(), ServiceError> {
-        // The request reads nothing: it only carries the token.
-        let user = token.user.clone();
-        self.node.homes.request_as(&Caller::new(Some(token)), &user, call::restrictions(Vec::new())).await?;
-        Ok(())
+    fn check_token(&self, token: UserToken) -> ServiceFuture<'_, ()> {
+        Box::pin(async move {
+            // The request reads nothing: it only carries the token.
+            let user = token.user.clone();
+            self.node.homes.request_as(&Caller::new(Some(token)), &user, call::restrictions(Vec::new())).await?;
+            Ok(())
+        })
     }
 }

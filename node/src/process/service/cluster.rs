@@ -5,27 +5,26 @@ use crate::{
     admin::{cluster_top, rebalance, recent_stats},
     base::limits::RETRY_AFTER_MS,
 };
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use rollcall_api::{
     repair::RepairStatus,
-    service::{ClusterService, ServiceError},
+    service::{ClusterService, ServiceError, ServiceFuture},
     top::ClusterTop,
     wire::{ClusterEvents, ClusterFigures, ClusterStatus, Located},
 };
 use rollcall_presence::{NodeName, UserId};
 
-#[async_trait]
 impl ClusterService for NodeService {
-    async fn cluster_status(&self) -> ClusterStatus {
-        self.view.status(&self.node).await
+    fn cluster_status(&self) -> BoxFuture<'_, ClusterStatus> {
+        Box::pin(async move { self.view.status(&self.node).await })
     }
 
-    async fn cluster_stats(&self) -> ClusterFigures {
-        recent_stats::of_cluster(&self.view.reporter).await
+    fn cluster_stats(&self) -> BoxFuture<'_, ClusterFigures> {
+        Box::pin(async move { recent_stats::of_cluster(&self.view.reporter).await })
     }
 
-    async fn cluster_top(&self) -> Result<ClusterTop, ServiceError> {
-        cluster_top::collect(&self.view.reporter).await
+    fn cluster_top(&self) -> ServiceFuture<'_, ClusterTop> {
+        Box::pin(async move { cluster_top::collect(&self.view.reporter).await })
     }
 
     fn cluster_events(&self, limit: usize) -> Result<ClusterEvents, ServiceError> {
@@ -40,41 +39,43 @@ impl ClusterService for NodeService {
         self.node.homes.peers().protocol_version()
     }
 
-    async fn locate(&self, user: &UserId) -> Located {
-        self.view.locate(&self.node, user).await
+    fn locate<'a>(&'a self, user: &'a UserId) -> BoxFuture<'a, Located> {
+        Box::pin(async move { self.view.locate(&self.node, user).await })
     }
 
-    async fn drain(&self, node: &NodeName) -> Result<(), ServiceError> {
-        Ok(self.admin.drain(node).await?)
+    fn drain<'a>(&'a self, node: &'a NodeName) -> ServiceFuture<'a, ()> {
+        Box::pin(async move { Ok(self.admin.drain(node).await?) })
     }
 
-    async fn undrain(&self, node: &NodeName) -> Result<(), ServiceError> {
-        Ok(self.admin.undrain(node).await?)
+    fn undrain<'a>(&'a self, node: &'a NodeName) -> ServiceFuture<'a, ()> {
+        Box::pin(async move { Ok(self.admin.undrain(node).await?) })
     }
 
-    async fn set_replication(&self, replication: u8) -> Result<(), ServiceError> {
-        Ok(self.admin.set_replication(replication).await?)
+    fn set_replication(&self, replication: u8) -> ServiceFuture<'_, ()> {
+        Box::pin(async move { Ok(self.admin.set_replication(replication).await?) })
     }
 
-    async fn rebalance(&self) -> Result<u64, ServiceError> {
-        rebalance::start(&self.view.reporter, &self.cluster_status().await).await
+    fn rebalance(&self) -> ServiceFuture<'_, u64> {
+        Box::pin(async move { rebalance::start(&self.view.reporter, &self.cluster_status().await).await })
     }
 
-    async fn finalize(&self) -> Result<u16, ServiceError> {
-        Ok(self.admin.finalize().await?)
+    fn finalize(&self) -> ServiceFuture<'_, u16> {
+        Box::pin(async move { Ok(self.admin.finalize().await?) })
     }
 
-    async fn remove(&self, node: &NodeName) -> Result<(), ServiceError> {
-        Ok(self.admin.remove(node).await?)
+    fn remove<'a>(&'a self, node: &'a NodeName) -> ServiceFuture<'a, ()> {
+        Box::pin(async move { Ok(self.admin.remove(node).await?) })
     }
 
-    async fn repair(&self, lost: &[NodeName], dry_run: bool) -> Result<RepairStatus, ServiceError> {
-        let mut repair = self.admin.repair(lost, dry_run);
-        // It restarts a Raft group, whose tasks must not end up in the runtime of the clients.
-        let repair = std::future::poll_fn(|cx| {
-            let _in_runtime = self.node.runtime.enter();
-            repair.as_mut().poll(cx)
-        });
-        Ok(repair.await?)
+    fn repair<'a>(&'a self, lost: &'a [NodeName], dry_run: bool) -> ServiceFuture<'a, RepairStatus> {
+        Box::pin(async move {
+            let mut repair = self.admin.repair(lost, dry_run);
+            // It restarts a Raft group, whose tasks must not end up in the runtime of the clients.
+            let repair = std::future::poll_fn(|cx| {
+                let _in_runtime = self.node.runtime.enter();
+                repair.as_mut().poll(cx)
+            });
+            Ok(repair.await?)
+        })
     }
 }

@@ -2,29 +2,30 @@
 
 use super::NodeService;
 use crate::edge::{connections::opening, gateways};
-use async_trait::async_trait;
 use rollcall_api::{
     admission::gate::Priority,
-    service::{ConnectRequest, ConnectService, ConnectedGateway, Connection, GatewayRequest, ServiceError, Welcome},
+    service::{
+        ConnectRequest, ConnectService, ConnectedGateway, Connection, GatewayRequest, ServiceError, ServiceFuture,
+        Welcome,
+    },
 };
 use std::time::Duration;
 
-#[async_trait]
 impl ConnectService for NodeService {
-    async fn connect(&self, request: ConnectRequest) -> Result<(Welcome, Box<dyn Connection>), ServiceError> {
-        opening::connect(&self.node, request, Duration::ZERO).await
+    fn connect(&self, request: ConnectRequest) -> ServiceFuture<'_, (Welcome, Box<dyn Connection>)> {
+        Box::pin(opening::connect(&self.node, request, Duration::ZERO))
     }
 
-    async fn connect_after(
+    fn connect_after(
         &self,
         request: ConnectRequest,
         queued: Duration,
-    ) -> Result<(Welcome, Box<dyn Connection>), ServiceError> {
-        opening::connect(&self.node, request, queued).await
+    ) -> ServiceFuture<'_, (Welcome, Box<dyn Connection>)> {
+        Box::pin(opening::connect(&self.node, request, queued))
     }
 
-    async fn connect_gateway(&self, request: GatewayRequest) -> Result<ConnectedGateway, ServiceError> {
-        gateways::connect(&self.node, request).await
+    fn connect_gateway(&self, request: GatewayRequest) -> ServiceFuture<'_, ConnectedGateway> {
+        Box::pin(gateways::connect(&self.node, request))
     }
 
     fn has_resume_backlog(&self) -> bool {

@@ -2,7 +2,7 @@
 
 use super::NodeService;
 use crate::admin::backups::awaited_restore;
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use rollcall_api::{
     SocketMemory,
     service::{HealthService, ServiceError},
@@ -11,47 +11,52 @@ use rollcall_api::{
 use rollcall_cluster::{Pressure, Role};
 use rollcall_presence::MemberState;
 
-#[async_trait]
 impl HealthService for NodeService {
     fn admit_client(&self) -> Result<(), ServiceError> {
         awaited_restore::admit_client(&self.node)
     }
 
-    async fn stats(&self) -> NodeStats {
-        NodeStats {
-            webhooks: self.webhooks.stats(&self.node.homes, self.node.clock.unix_ms()),
-            certificate_expiry_s: self.certificates.expiry_s(),
-            ..self.view.stats(&self.node).await
-        }
-    }
-
-    async fn ready(&self) -> Result<(), &'static str> {
-        self.node.admission.set_probed();
-        self.node.admission.admit_request().map_err(|_| "this node is starting")?;
-        let homes = &self.node.homes;
-        if homes.peers().links().is_removed() {
-            return Err("this node was removed from the cluster");
-        }
-        if !*homes.peers().links().reaches_majority().borrow() {
-            return Err("this node cannot reach a majority of the cluster");
-        }
-        let placement = homes.peers().placement();
-        match placement.members.get(homes.peers().this().node.as_str()).map(|member| member.state) {
-            Some(MemberState::Up) => {}
-            None if placement.members.is_empty() => {}
-            Some(MemberState::Draining | MemberState::Drained | MemberState::Removing) => {
-                return Err("this node is draining");
+    fn stats(&self) -> BoxFuture<'_, NodeStats> {
+        Box::pin(async move {
+            NodeStats {
+                webhooks: self.webhooks.stats(&self.node.homes, self.node.clock.unix_ms()),
+                certificate_expiry_s: self.certificates.expiry_s(),
+                ..self.view.stats(&self.node).await
             }
-            Some(MemberState::Joining | MemberState::Down(_)) | None => return Err("this node is joining the cluster"),
-        }
-        // Partitions without a home do not count here: the other nodes find no home for them either, so sending clients there would not
-        // help.
-        let led = homes.partitions().iter().any(|p| !matches!(p.role(), Role::Follower { leader: None }));
-        if led { Ok(()) } else { Err("no partition has a leader") }
+        })
     }
 
-    async fn has_caught_up(&self) -> bool {
-        self.view.has_caught_up(&self.node).await
+    fn ready(&self) -> BoxFuture<'_, Result<(), &'static str>> {
+        Box::pin(async move {
+            self.node.admission.set_probed();
+            self.node.admission.admit_request().map_err(|_| "this node is starting")?;
+            let homes = &self.node.homes;
+            if homes.peers().links().is_removed() {
+                return Err("this node was removed from the cluster");
+            }
+            if !*homes.peers().links().reaches_majority().borrow() {
+                return Err("this node cannot reach a majority of the cluster");
+            }
+            let placement = homes.peers().placement();
+            match placement.members.get(homes.peers().this().node.as_str()).map(|member| member.state) {
+                Some(MemberState::Up) => {}
+                None if placement.members.is_empty() => {}
+                Some(MemberState::Draining | MemberState::Drained | MemberState::Removing) => {
+                    return Err("this node is draining");
+                }
+                Some(MemberState::Joining | MemberState::Down(_)) | None => {
+                    return Err("this node is joining the cluster");
+                }
+            }
+            // Partitions without a home do not count here: the other nodes find no home for them either, so sending clients there would not
+            // help.
+            let led = homes.partitions().iter().any(|p| !matches!(p.role(), Role::Follower { leader: None }));
+            if led { Ok(()) } else { Err("no partition has a leader") }
+        })
+    }
+
+    fn has_caught_up(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async move { self.view.has_caught_up(&self.node).await })
     }
 
     fn socket_memory(&self) -> SocketMemory {
