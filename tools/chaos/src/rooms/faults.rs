@@ -21,7 +21,6 @@ const CALM: Duration = Duration::from_secs(5);
 /// How long a link is cut.
 const CUT_FOR: Duration = Duration::from_secs(20);
 const PATIENCE: Duration = Duration::from_secs(60);
-const FILES: usize = 20_000;
 
 /// Which node is killed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
