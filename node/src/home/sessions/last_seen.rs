@@ -2,7 +2,7 @@
 //!
 //! All of it is in memory only. Homes update their replicas every few seconds, so `last_seen` loses at most that time when a home dies.
 //! What a home sends before a planned transfer is also exact enough for deadlines. If all nodes lose their memory at once, there is
-//! still the time until which the partition was alive, which nodes write to disk (`lifecycle/alive.rs`).
+//! still the time until which the partition was alive, which nodes write to disk (`process/alive.rs`).
 
 use crate::{
     base::limits::{CLOCK_SET_FROM_MS, LAST_SEEN_MAX, TRANSFER_AGE_MAX_MS},

@@ -162,7 +162,10 @@ async fn a_room_is_stale_while_a_member_that_died_with_its_home_can_resume() {
 
 #[tokio::test(start_paused = true)]
 async fn a_room_stays_stale_if_a_late_announcement_lacks_a_session_that_has_yet_to_rejoin() {
-    let (stage, room) = stage(LONG_GRACE_MS, 2).await;
+    const GRACE_MS: u64 = 60_000;
+    let (stage, room) = stage(GRACE_MS, 2).await;
+    // After a start, rooms are stale for a grace period. The clock is paused.
+    tokio::time::sleep(Duration::from_millis(GRACE_MS)).await;
     let (alice, bob) = (Stage::user_at(0, 0), Stage::user_at(0, 1));
     let (old, _stays) = (member(&stage, 2, &alice, &room, true).await, member(&stage, 2, &bob, &room, true).await);
     until(&stage, &room, "fresh", |page| !page.stale).await;
