@@ -71,11 +71,11 @@ class Times(unittest.TestCase):
             Running tests/main.rs (target/debug/deps/nodes-41d8)
             test a::skipped ... ignored, slow
             test a::quick ... ok <0.010s>
-            Running tests/main.rs (target/debug/deps/parts-bca6)
+            Running tests/main.rs (target/debug/deps/in_process-bca6)
             test b::slow ... listening
             FAILED <12.500s>
         """
-        assert times(log) == [(12.5, "parts", "b::slow"), (0.01, "nodes", "a::quick")]
+        assert times(log) == [(12.5, "in_process", "b::slow"), (0.01, "nodes", "a::quick")]
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 //! Support for the tests of several crates: an in-memory cluster and network, virtual time, TCP proxies, a faulty disk, seeded random
 //! numbers, and skip reports.
 //!
-//! The deterministic simulation in `tests/simulation/` is built on these.
+//! The deterministic simulation in `tools/simulation/` is built on these.
 
 pub mod bottleneck;
 pub mod cluster;

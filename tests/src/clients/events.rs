@@ -11,7 +11,7 @@ use tokio::time::timeout;
 pub struct ServerEvent {
     /// The `event:` line.
     pub event: String,
-    /// The `id:` line; empty if there is none, which only streams of everybody may lack.
+    /// The `id:` line; empty if there is none, which only the change feed may omit.
     pub id: String,
     /// The `data:` line as JSON.
     pub data: Value,
@@ -22,7 +22,7 @@ pub struct ServerEvent {
 pub struct Events {
     response: reqwest::Response,
     pending: Vec<u8>,
-    /// Whether it follows everybody.
+    /// Whether it is the change feed.
     is_of_all: bool,
 }
 

@@ -25,7 +25,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 pub struct RoomPlan {
     /// How long a lost member stays, as the nodes are configured.
     pub grace: Duration,
-    /// How much later than that everybody must have been told.
+    /// How much later than that every user must have been told.
     pub late: Duration,
     /// How often a member sends a ping.
     pub ping_every: Duration,
@@ -89,7 +89,7 @@ impl RoomCrowd {
         self.members.len() - 1
     }
 
-    /// Waits until everybody alive holds as many members as are alive in the room.
+    /// Waits until every user alive holds as many members as are alive in the room.
     ///
     /// # Panics
     /// If this does not happen within `deadline`.
@@ -130,7 +130,7 @@ impl RoomCrowd {
         delays
     }
 
-    /// Waits until everybody has the same list as the room's home, or until `patience` is over, and ends all connections. `service` reads
+    /// Waits until every user has the same list as the room's home, or until `patience` is over, and ends all connections. `service` reads
     /// the homes' lists.
     pub async fn settle(self, service: &Client, patience: Duration) -> RoomHistory {
         let until = Instant::now() + patience;

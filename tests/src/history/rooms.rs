@@ -59,7 +59,7 @@ pub struct RoomView {
 pub struct RoomHistory {
     /// How long a lost member stays.
     pub grace_us: Micros,
-    /// How much later than that everybody must have been told.
+    /// How much later than that every user must have been told.
     pub late_us: Micros,
     /// What each of them was shown.
     pub views: Vec<RoomView>,

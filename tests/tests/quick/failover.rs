@@ -36,7 +36,7 @@ async fn a_node_killed_under_load_causes_no_lost_write_and_no_false_offline() {
     load.more(100).await;
     let verdict = load.settle().await;
     verdict.must_be_faultless();
-    assert_eq!(verdict.not_resumed, 0, "everybody came back within the grace, to the same session");
+    assert_eq!(verdict.not_resumed, 0, "every user came back within the grace, to the same session");
     assert!(verdict.reconnects > 0, "somebody was connected to the killed node");
     assert_eq!(verdict.first_sent_after(killed).len(), verdict.users, "every user writes again");
 }

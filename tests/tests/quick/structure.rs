@@ -77,7 +77,7 @@ const RULES: [Rule; 9] = [
     Rule {
         folder: "testkit",
         package: TESTKIT,
-        ours: &["rollcall-presence", "rollcall-config", "rollcall-cluster", "rollcall-api", "rollcall-node"],
+        ours: &["rollcall-presence", "rollcall-cluster"],
         never: &["axum", "ractor", "sled"],
     },
     Rule {
@@ -162,9 +162,11 @@ fn names(line: &str, name: &str) -> bool {
         || [";", " as "].iter().any(|end| code.contains(&format!("use {name}{end}")))
 }
 
+const TOOLS: [&str; 3] = ["tools/benchmarks", "tools/chaos", "tools/simulation"];
+
 /// The manifests of the workspace and of all crates.
 fn manifests() -> Vec<PathBuf> {
-    let folders = [""].into_iter().chain(RULES.iter().map(|rule| rule.folder));
+    let folders = [""].into_iter().chain(RULES.iter().map(|rule| rule.folder)).chain(TOOLS);
     folders.map(|folder| root().join(folder).join("Cargo.toml")).collect()
 }
 
@@ -235,7 +237,7 @@ fn the_presence_crate_is_no_std_and_depends_only_on_pure_crates() {
 
 #[test]
 fn dependency_versions_are_declared_only_in_the_root_manifest() {
-    for Rule { folder, .. } in &RULES {
+    for folder in RULES.iter().map(|rule| rule.folder).chain(TOOLS) {
         let manifest: toml::Table = toml::from_str(&read(root().join(folder).join("Cargo.toml"))).unwrap();
         for table in ["dependencies", "build-dependencies", "dev-dependencies"] {
             for (name, value) in manifest.get(table).and_then(toml::Value::as_table).into_iter().flatten() {
@@ -283,14 +285,18 @@ fn the_extended_tests_are_those_that_cargo_test_leaves_out() {
         let manifest: toml::Table = toml::from_str(&read(manifest)).unwrap();
         for target in manifest.get("test").and_then(toml::Value::as_array).into_iter().flatten() {
             if target.get("test") == Some(&toml::Value::Boolean(false)) {
-                left_out.insert(target["name"].as_str().unwrap().to_owned());
+                left_out.insert(format!("--test={}", target["name"].as_str().unwrap()));
             }
         }
     }
+    for folder in TOOLS {
+        let manifest: toml::Table = toml::from_str(&read(root().join(folder).join("Cargo.toml"))).unwrap();
+        left_out.insert(format!("--bin={}", manifest["bin"][0]["name"].as_str().unwrap()));
+    }
     let config: toml::Table = toml::from_str(&read(root().join(".cargo/config.toml"))).unwrap();
-    let arguments = config["alias"]["test-extended"].as_array().unwrap().iter();
-    let selected = arguments.filter_map(|argument| argument.as_str()?.strip_prefix("--test=").map(str::to_owned));
-    assert_eq!(selected.collect::<BTreeSet<_>>(), left_out);
+    let arguments = config["alias"]["test-extended"].as_array().unwrap().iter().filter_map(toml::Value::as_str);
+    let selected = arguments.filter(|argument| argument.starts_with("--test=") || argument.starts_with("--bin="));
+    assert_eq!(selected.map(str::to_owned).collect::<BTreeSet<_>>(), left_out);
 }
 
 #[test]

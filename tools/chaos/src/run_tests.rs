@@ -11,7 +11,8 @@ use std::{env, process, time::Duration};
 /// The last three kinds need root and are not run without it. The others need only processes.
 const KINDS: &str = "kill,kill-all,pause-lease,rolling-restart,wiped,slow-readers,cut-minority,full-disk,power-cut-all";
 
-/// This guarantee cannot be checked if every process was restarted, since there are no earlier samples to compare with. `checked.rs` tests it.
+/// This guarantee cannot be checked if every process was restarted, since there are no earlier samples to compare with.
+/// `tests/tests/end_to_end/invariants/under_faults.rs` tests it.
 const RESOURCES: &str = "memory, file descriptors and actors are released";
 
 /// Performs a run and prints its report. Every guarantee must hold, and each except those in `untried` must have been tested. Up to `beyond`

@@ -1,6 +1,6 @@
 //! Disconnected members leave a room in time, exactly once.
 //!
-//! If a user loses the last connection for good, whether it closed or its node died, everybody in the room is shown once that the member
+//! If a user loses the last connection for good, whether it closed or its node died, every user in the room is shown once that the member
 //! left. This happens after the grace, and within a bound after that.
 
 use crate::{

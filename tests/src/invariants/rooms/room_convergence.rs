@@ -1,6 +1,6 @@
 //! Room frames converge to the actual members.
 //!
-//! No frame contradicts an earlier one, and at the end everybody holds the same members, states and total as the room's home.
+//! No frame contradicts an earlier one, and at the end every user holds the same members, states and total as the room's home.
 
 use crate::{
     history::{RoomHistory, RoomList},

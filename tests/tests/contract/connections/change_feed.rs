@@ -1,4 +1,4 @@
-//! `GET /v1/events?watch=all`: everybody's changes for backends. Users of other tests are told of, too.
+//! `GET /v1/events?watch=all`: the change feed for backends. It also reports the users of other tests.
 
 use super::usual as server;
 use futures::future::join_all;

@@ -25,7 +25,7 @@ async fn next(follower: &mut Follower) -> Event {
 }
 
 /// Reads until the follower is told of a presence with this status.
-async fn told(follower: &mut Follower, status: Status) -> Presence<'static> {
+async fn await_status(follower: &mut Follower, status: Status) -> Presence<'static> {
     loop {
         if let Event::Presence(update) = next(follower).await
             && update.presence.status == status
@@ -49,22 +49,22 @@ async fn a_friend_connects_sets_a_status_and_disconnects() {
         async move { Ok::<_, TokenError>(token) }
     };
     let mut bobs = Follower::start(Following::contacts(server(), fetched)).await.expect("a connection");
-    told(&mut bobs, Status::Offline).await;
+    await_status(&mut bobs, Status::Offline).await;
     let online = Following::contacts(server(), alice.token.clone()).online_on("desktop");
     let alices = Follower::start(online).await.expect("a connection");
-    assert_eq!(told(&mut bobs, Status::Online).await.devices, ["desktop"]);
+    assert_eq!(await_status(&mut bobs, Status::Online).await.devices, ["desktop"]);
 
     let lunch = Setting { text: Some("lunch"), ..Choice::Away.into() };
     let set = of_alice.set_status("me", &lunch).await.expect("a status");
     assert_eq!((set.status, set.text.as_deref()), (Status::Away, Some("lunch")));
-    assert_eq!(told(&mut bobs, Status::Away).await, set);
+    assert_eq!(await_status(&mut bobs, Status::Away).await, set);
     let read = of_bob.presences(&[&alice.id, "a-stranger"]).await.expect("presences");
     assert_eq!((&read[0], read[1].version), (&set, 0));
     let cleared = of_alice.clear_status("me").await.expect("no status");
-    assert_eq!(told(&mut bobs, Status::Online).await, cleared);
+    assert_eq!(await_status(&mut bobs, Status::Online).await, cleared);
 
     alices.leave().await;
-    told(&mut bobs, Status::Offline).await;
+    await_status(&mut bobs, Status::Offline).await;
 }
 
 #[tokio::test]
@@ -209,9 +209,9 @@ async fn a_backend_fills_pages_through_and_deletes_a_group() {
 async fn a_backend_resumes_from_its_cursor() {
     let [gus] = node().people(["gus"]);
     let backend = Client::new(server(), node().client("backend", "service").token).expect("a client");
-    async fn told(everybody: &mut Everybody, user: &str, status: Status) {
+    async fn await_status(feed: &mut Everybody, user: &str, status: Status) {
         loop {
-            let event = timeout(DEADLINE, everybody.recv()).await.expect("an event within the deadline");
+            let event = timeout(DEADLINE, feed.recv()).await.expect("an event within the deadline");
             if let EverybodyEvent::Presence(update) = event.expect("an open stream")
                 && (&*update.presence.user, update.presence.status) == (user, status)
             {
@@ -219,15 +219,15 @@ async fn a_backend_resumes_from_its_cursor() {
             }
         }
     }
-    let mut everybody = Everybody::from_now(backend.clone()).await.expect("a stream");
+    let mut feed = Everybody::from_now(backend.clone()).await.expect("a stream");
     gus.open("web", "active").await;
-    told(&mut everybody, &gus.id, Status::Online).await;
-    let cursor = everybody.cursor().expect("a cursor").to_owned();
-    drop(everybody);
+    await_status(&mut feed, &gus.id, Status::Online).await;
+    let cursor = feed.cursor().expect("a cursor").to_owned();
+    drop(feed);
     let of_gus = backend.with_tokens(gus.token.clone());
     of_gus.set_status("me", &Choice::Dnd.into()).await.expect("a status");
     let mut later = Everybody::after(backend, cursor).await.expect("a stream");
-    told(&mut later, &gus.id, Status::Dnd).await;
+    await_status(&mut later, &gus.id, Status::Dnd).await;
 
     let refused = Everybody::from_start(of_gus).await.err().expect("a refusal");
     assert!(matches!(refused, ClientError::Refused { status: 403, .. }), "{refused}");

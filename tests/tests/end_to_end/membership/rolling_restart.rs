@@ -21,6 +21,6 @@ async fn a_rolling_restart_under_load_is_invisible_to_watchers() {
     let verdict = load.settle().await;
     verdict.must_be_faultless();
     assert_eq!(verdict.not_resumed, 0, "sessions are resumed elsewhere");
-    assert!(verdict.reconnects >= verdict.users, "everybody was told to go at least once");
+    assert!(verdict.reconnects >= verdict.users, "every user was told to go at least once");
     assert!(verdict.longest_failing() < FAILING_MAX, "{:?}", verdict.longest_failing());
 }

@@ -16,5 +16,5 @@ async fn a_single_node_killed_under_load_loses_no_write_or_session() {
     let verdict = load.settle().await;
     verdict.must_be_faultless();
     assert_eq!(verdict.not_resumed, 0);
-    assert!(verdict.reconnects >= 2 * verdict.users, "each of the kills was felt by everybody");
+    assert!(verdict.reconnects >= 2 * verdict.users, "each of the kills was felt by every user");
 }

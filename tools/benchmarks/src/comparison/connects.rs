@@ -1,4 +1,4 @@
-//! Everybody connects at once: how fast, and what memory a connected user takes.
+//! Every user connects at once: how fast, and what memory a connected user takes.
 //!
 //! At Rollcall a connection is authenticated, opens a session on disk, and watches all friends. At Redis it subscribes to their channels, and
 //! the user has a second one for commands.

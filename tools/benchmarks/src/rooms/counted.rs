@@ -22,7 +22,7 @@ const AGAIN: Duration = Duration::from_secs(1);
 /// How many members join at once, and the pause after that.
 const JOIN_AT_ONCE: usize = 100;
 const PAUSE: Duration = Duration::from_millis(50);
-/// How long it may take until the room has counted everybody.
+/// How long it may take until the room has counted every user.
 const PATIENCE: Duration = Duration::from_secs(300);
 /// No socket answers pings, so none may be sent.
 const PING_MS: u64 = 3_600_000;
@@ -119,7 +119,7 @@ async fn listed(cluster: &ProcessCluster, places: &[usize]) -> RoomCrowd {
     crowd
 }
 
-/// Runs the whole measurement, with as many nodes as `wanted` connections need beside the home. Returns whether everybody was counted, and
+/// Runs the whole measurement, with as many nodes as `wanted` connections need beside the home. Returns whether every user was counted, and
 /// the listed members ended with the same list.
 pub(crate) async fn run(program: &Path, wanted: usize) -> bool {
     let most = (allow_files(SOCKETS_MAX + FILES_BESIDE) - FILES_BESIDE).min(SOCKETS_MAX);

@@ -89,7 +89,7 @@ async fn changes(crowd: &RoomCrowd, count: usize, pause: Duration) {
     sleep(SETTLING).await;
 }
 
-/// Fills a room on all nodes. Returns whether everybody ended with the same list, and nobody was shown anything wrong.
+/// Fills a room on all nodes. Returns whether every user ended with the same list, and nobody was shown anything wrong.
 async fn many(cluster: &ProcessCluster, meter: &Meter, members: usize, slow: usize, seconds: u64) -> bool {
     let mut crowd = RoomCrowd::new(&Endpoints::of(cluster), plan());
     let (speed, slow_speed) = watch::channel(Speed::Full);

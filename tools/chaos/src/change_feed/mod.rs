@@ -1,5 +1,5 @@
 //! Kills nodes of a cluster while users change, are deleted and return. A receiver of webhooks that fails half of the time and a reader of
-//! everybody's changes must both end with what the homes hold.
+//! the change feed must both end with what the homes hold.
 //!
 //! `just chaos change-feed`
 //!

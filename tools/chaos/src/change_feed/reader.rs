@@ -1,4 +1,4 @@
-//! A backend that follows everybody with `GET /v1/events?watch=all`, and comes back to the next node when its stream ends.
+//! A backend that reads the change feed with `GET /v1/events?watch=all`, and comes back to the next node when its stream ends.
 
 use super::received::Received;
 use rollcall_tests::{Client, Endpoints};
@@ -49,7 +49,7 @@ impl Drop for Reader {
 async fn follow(nodes: Vec<Client>, told: Arc<Mutex<Received>>, openings: Arc<AtomicUsize>) {
     let mut last: Option<String> = None;
     for node in nodes.iter().cycle() {
-        // Without an id, everybody comes first.
+        // Without an id, all users are listed first.
         if let Some(mut events) = node.events_if_served("watch=all&from=start", last.as_deref()).await {
             openings.fetch_add(1, Ordering::Relaxed);
             while let Some(event) = events.next_if_any().await {

@@ -1,4 +1,4 @@
-//! What somebody who follows everybody was told, and what of it differs from what the homes hold.
+//! The presences that a consumer of all changes received, and how they differ from the homes' state.
 
 use serde_json::Value;
 use std::collections::BTreeMap;

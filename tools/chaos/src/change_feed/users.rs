@@ -54,7 +54,7 @@ impl People {
         Self { names, done, living }
     }
 
-    /// Lets everybody stay as they are from now on.
+    /// Lets every user stay as they are from now on.
     pub(crate) fn rest(&self) {
         self.done.is_at_rest.store(true, Ordering::Relaxed);
     }

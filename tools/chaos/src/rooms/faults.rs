@@ -73,7 +73,7 @@ impl Load {
         }
     }
 
-    /// Checks what everybody was shown, and prints it. Returns whether every guarantee was kept.
+    /// Checks what every user was shown, and prints it. Returns whether every guarantee was kept.
     async fn ends(self, name: &str, service: &Client) -> bool {
         let (living, mortal, changes) = (self.living.len(), self.mortal.len(), self.changes);
         let history = self.crowd.settle(service, PATIENCE).await;

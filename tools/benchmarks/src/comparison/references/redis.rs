@@ -45,7 +45,7 @@ impl Redis {
         self.server.memory_kib()
     }
 
-    /// Connects everybody, and subscribes them to their friends.
+    /// Connects every user, and subscribes them to their friends.
     pub(crate) async fn gather(&self, crowd: &FriendGraph) -> Audience {
         let started = Instant::now();
         let subscribing = crowd.friends.iter().map(|friends| self.subscribe(friends));

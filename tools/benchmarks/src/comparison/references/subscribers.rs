@@ -16,7 +16,7 @@ pub(crate) struct Heard {
     times: Mutex<Times>,
 }
 
-/// Everybody's connection.
+/// Every user's connection.
 pub(crate) struct Audience {
     pub(crate) heard: Arc<Heard>,
     pub(crate) connected_per_s: f64,
