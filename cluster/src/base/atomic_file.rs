@@ -3,16 +3,20 @@
 //! It is written next to its final place, readable only by its owner. An existing file of that name stays unchanged until
 //! the new one is complete. Dropping an unfinished file deletes it.
 
+use super::limits::BYTES_PER_SYNC;
 use std::{
     ffi::OsString,
     fs::{self, File, OpenOptions},
     io::{self, Write as _},
     os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
+    time::{Duration, Instant},
 };
 
 /// Only the owner can read and write.
 const OWNER_ONLY: u32 = 0o600;
+/// A sync that takes longer doubles the distance to the next one. A mounted object store may upload the whole file each time.
+const SLOW_SYNC: Duration = Duration::from_millis(100);
 
 /// Replaces or creates one of a node's own files.
 ///
@@ -39,7 +43,14 @@ pub fn temp_path(name: &Path) -> PathBuf {
 fn write_whole(name: &Path, content: &[u8], overwrite: bool) -> io::Result<()> {
     let temp_path = temp_path(name);
     let file = OpenOptions::new().write(true).create(true).truncate(true).mode(OWNER_ONLY).open(&temp_path)?;
-    let mut file = AtomicFile { name: name.to_owned(), temp_path, file, overwrite };
+    let mut file = AtomicFile {
+        name: name.to_owned(),
+        temp_path,
+        file,
+        overwrite,
+        unsynced_bytes: 0,
+        bytes_per_sync: BYTES_PER_SYNC,
+    };
     file.write(content)?;
     file.commit()
 }
@@ -51,6 +62,8 @@ pub struct AtomicFile {
     temp_path: PathBuf,
     file: File,
     overwrite: bool,
+    unsynced_bytes: u64,
+    bytes_per_sync: u64,
 }
 
 impl AtomicFile {
@@ -68,15 +81,30 @@ impl AtomicFile {
         temp_path.push(format!(".{}.partial", std::process::id()));
         let temp_path = parent_dir(name).join(temp_path);
         let file = OpenOptions::new().write(true).create_new(true).mode(OWNER_ONLY).open(&temp_path)?;
-        Ok(Self { name: name.to_owned(), temp_path, file, overwrite })
+        Ok(Self {
+            name: name.to_owned(),
+            temp_path,
+            file,
+            overwrite,
+            unsynced_bytes: 0,
+            bytes_per_sync: BYTES_PER_SYNC,
+        })
     }
 
-    /// Appends `bytes`.
+    /// Appends `bytes`. A large file is synced as it grows, so that a node on the same disk does not wait behind one long sync.
     ///
     /// # Errors
-    /// If the write fails.
+    /// If the write or a sync fails.
     pub fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.file.write_all(bytes)
+        self.file.write_all(bytes)?;
+        self.unsynced_bytes += bytes.len() as u64;
+        if self.unsynced_bytes >= self.bytes_per_sync {
+            let began = Instant::now();
+            self.file.sync_data()?;
+            self.unsynced_bytes = 0;
+            self.bytes_per_sync *= if began.elapsed() > SLOW_SYNC { 2 } else { 1 };
+        }
+        Ok(())
     }
 
     /// Syncs the file to disk and gives it its name.
@@ -130,6 +158,16 @@ mod tests {
         assert_eq!(names(dir.path()), ["b"]);
         assert_eq!(fs::metadata(&name).unwrap().permissions().mode() & 0o777, 0o600);
         assert_eq!(fs::read(&name).unwrap(), b"abc");
+    }
+
+    #[test]
+    fn a_large_file_is_synced_as_it_grows() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut partial = AtomicFile::create(&dir.path().join("b"), false).unwrap();
+        // This device accepts writes, and rejects syncs.
+        partial.file = OpenOptions::new().write(true).open("/dev/null").unwrap();
+        partial.write(&vec![0; BYTES_PER_SYNC as usize - 1]).unwrap();
+        assert!(partial.write(&[0]).is_err());
     }
 
     #[test]

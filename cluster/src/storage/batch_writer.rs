@@ -5,6 +5,7 @@
 use super::{
     batch_clock::BatchClock,
     checkpoint_row::CheckpointRow,
+    delete_pacer::DeletePacer,
     disk::{Batch, Disk},
     inbox::{BatchWork, BulkTurn},
     key,
@@ -17,7 +18,7 @@ use super::{
 use crate::{
     base::{
         injected::{self, InjectedClusterBug},
-        limits::{BATCH_SPACING_MS, VALUE_MAX_BYTES},
+        limits::{BATCH_SPACING_MS, PURGE_AT_STOP_MS, VALUE_MAX_BYTES},
     },
     protocol::wire::StoredLogId,
 };
@@ -53,6 +54,7 @@ pub(super) struct BatchWriter {
     /// Up to which entry each log is to be purged.
     purges: BTreeMap<PartitionId, StoredLogId>,
     range_deletes: RangeDeletes,
+    pacer: DeletePacer,
 }
 
 /// A batch that is being put together.
@@ -81,7 +83,8 @@ impl PendingBatch {
 
 impl BatchWriter {
     pub(super) fn new(disk: Arc<dyn Disk>, watermark: WatermarkWriter, position: WriterState) -> Self {
-        Self { disk, watermark, position, purges: BTreeMap::new(), range_deletes: RangeDeletes::default() }
+        let (purges, range_deletes, pacer) = Default::default();
+        Self { disk, watermark, position, purges, range_deletes, pacer }
     }
 
     pub(super) fn run(&mut self, queue: &WorkQueue, clock: &BatchClock) -> io::Result<()> {
@@ -97,13 +100,33 @@ impl BatchWriter {
             clock.end();
             pending.acknowledge();
         }
+        // No commit waits anymore, and a compaction after the stop would copy the rows that are left.
+        let deadline = Instant::now() + Duration::from_millis(PURGE_AT_STOP_MS);
+        while self.has_deletions() && !queue.is_dead() && Instant::now() < deadline {
+            self.pacer.hurry();
+            let mut pending = self.collect(BatchWork::default())?;
+            self.write(&mut pending, clock)?;
+            pending.acknowledge();
+        }
         Ok(())
     }
 
     /// Whether the next batch may include bulk work, and whether some is unfinished.
     pub(super) fn bulk_turn(&self) -> BulkTurn {
-        let may_purge = self.purges.iter().any(|(p, upto)| self.may_purge(*p, *upto));
-        BulkTurn::new(self.disk.admits_bulk(), may_purge || !self.range_deletes.is_empty())
+        let is_unfinished = self.has_deletions();
+        BulkTurn::new(self.disk.admits_bulk() && (!is_unfinished || self.may_delete()), is_unfinished)
+    }
+
+    fn has_deletions(&self) -> bool {
+        self.next_purge().is_some() || !self.range_deletes.is_empty()
+    }
+
+    fn may_delete(&self) -> bool {
+        self.pacer.allows_step(self.disk.is_checkpointing())
+    }
+
+    fn next_purge(&self) -> Option<(PartitionId, StoredLogId)> {
+        self.purges.iter().map(|(p, upto)| (*p, *upto)).find(|(p, upto)| self.may_purge(*p, *upto))
     }
 
     fn may_purge(&self, partition: PartitionId, upto: StoredLogId) -> bool {
@@ -126,6 +149,9 @@ impl BatchWriter {
         }
         if !taken.defers_bulk {
             self.bulk(&mut pending, taken.bulk)?;
+        }
+        if !self.has_deletions() {
+            self.pacer.reset();
         }
         for partition in std::mem::take(&mut pending.touched) {
             let sealed = self.position.logs.entry(partition).or_default().sealed();
@@ -280,6 +306,7 @@ impl BatchWriter {
             for (piece, value) in (0..).zip(entry.sealed.chunks(VALUE_MAX_BYTES)) {
                 let key = key::log(partition, entry.id.index, piece);
                 log.digest.add(&key, value);
+                self.pacer.record_append(key.len() + value.len());
                 pending.batch.push((key.into(), Some(value.into())));
             }
             log.last = Some(entry.id);
@@ -322,21 +349,33 @@ impl BatchWriter {
         if let Some(BulkWork::DeleteRange(from, to, done)) = work {
             self.range_deletes.push(from, to, done);
         }
-        let next = self.purges.iter().find(|(p, upto)| self.may_purge(**p, **upto)).map(|(p, upto)| (*p, *upto));
-        match next {
-            Some((partition, upto)) => self.purge(pending, partition, upto),
-            None => self.range_deletes.step(&*self.disk, &mut pending.batch).map(|done| pending.done.extend(done)),
+        // The turn was decided before the writer waited for this batch.
+        if !self.has_deletions() || !self.may_delete() {
+            return Ok(());
         }
+        let max_bytes = self.pacer.take_step();
+        match self.next_purge() {
+            Some((partition, upto)) => self.purge(pending, partition, upto, max_bytes)?,
+            None => pending.done.extend(self.range_deletes.step(&*self.disk, &mut pending.batch, max_bytes)?),
+        }
+        Ok(())
     }
 
-    /// Removes as many rows as one batch allows, and continues in the next batch.
-    fn purge(&mut self, pending: &mut PendingBatch, partition: PartitionId, upto: StoredLogId) -> io::Result<()> {
+    /// Removes rows of about `max_bytes`, and continues in the next batch.
+    fn purge(
+        &mut self,
+        pending: &mut PendingBatch,
+        partition: PartitionId,
+        upto: StoredLogId,
+        max_bytes: usize,
+    ) -> io::Result<()> {
         let log = self.position.logs.entry(partition).or_default();
         log.purged = log.purged.max(Some(upto));
         log.last = log.last.max(log.purged);
         let (from, to) = (key::log(partition, log.first, 0), key::log(partition, upto.index + 1, 0));
         let mut digest = log.digest;
-        let next = remove(&*self.disk, &mut pending.batch, &from, &to, |key, value| digest.remove(key, value))?;
+        let next =
+            remove(&*self.disk, &mut pending.batch, &from, &to, max_bytes, |key, value| digest.remove(key, value))?;
         log.digest = digest;
         match next.as_deref().and_then(key::log_index) {
             Some(index) => log.first = index,

@@ -14,7 +14,10 @@ use super::{
     range_deletes::RangeDeletes,
     work::{BulkWork, Done, LogWork, completion},
 };
-use crate::base::injected::{self, InjectedClusterBug};
+use crate::base::{
+    injected::{self, InjectedClusterBug},
+    limits::BATCH_BULK_MAX_BYTES,
+};
 use rollcall_presence::PartitionId;
 use std::{collections::BTreeMap, io, sync::Arc, time::Instant};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -90,7 +93,7 @@ impl Checkpointer {
             None => {}
         }
         if !taken.defers_bulk && pending.is_empty() {
-            pending.done.extend(self.range_deletes.step(&*self.disk, &mut pending.batch)?);
+            pending.done.extend(self.range_deletes.step(&*self.disk, &mut pending.batch, BATCH_BULK_MAX_BYTES)?);
         }
         for step in taken.work.steps {
             step.rows.into_iter().for_each(|row| pending.batch.push(row));

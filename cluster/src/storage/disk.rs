@@ -117,6 +117,11 @@ pub trait Disk: Send + Sync + 'static {
         true
     }
 
+    /// Whether a checkpoint is running, for which a read may have to wait.
+    fn is_checkpointing(&self) -> bool {
+        false
+    }
+
     /// Deletes obsolete files, and returns how much space must stay free. Blocks.
     fn reclaim(&self) -> Headroom {
         Headroom::default()

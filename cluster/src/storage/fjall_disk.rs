@@ -7,6 +7,7 @@ use super::{
     disk::{Batch, Bytes, Disk, Headroom, Row, Scan, catch_panic, closed, guarded_scan},
     merge_size::Levels,
     space::{FileSystemSpace, allocated_bytes},
+    writeback::{SYNC_TABLE, SyncFile, Writeback},
 };
 use crate::base::limits::{
     STATE_CHURN_BYTES, STATE_FLUSH_SPARE_BYTES, STATE_MEMTABLE_BYTES, STATE_MEMTABLE_MAX_BYTES,
@@ -22,7 +23,10 @@ use std::{
     fs::{self, File},
     io,
     path::Path,
-    sync::atomic::{AtomicU64, Ordering::Relaxed},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
 };
 
 /// A fjall database.
@@ -33,6 +37,7 @@ pub struct FjallDisk {
 }
 
 struct OpenDatabase {
+    writeback: Writeback,
     rows: Keyspace,
     db: Database,
 }
@@ -114,23 +119,36 @@ impl FjallDisk {
     /// # Errors
     /// When it cannot be read, or another process has it open.
     pub fn open(path: &Path, cache_bytes: u64) -> io::Result<Self> {
+        Self::open_with(path, cache_bytes, SYNC_TABLE)
+    }
+
+    /// Like [`open`](Self::open), with the function that syncs growing tables.
+    pub(super) fn open_with(path: &Path, cache_bytes: u64, sync: SyncFile) -> io::Result<Self> {
         // fjall creates this empty file only with a new database, and backup tools often skip it.
         fs::create_dir_all(path)?;
         File::options().append(true).create(true).open(path.join("lock"))?;
         catch_panic(|| {
+            let writeback = Writeback::start(sync)?;
+            let filter = writeback.merge_filter();
             // With several workers, the first one spins while the others compact.
             let builder = Database::builder(path).worker_threads(1).manual_journal_persist(true);
+            let builder = builder.with_compaction_filter_factories(Arc::new(move |_| Some(Arc::clone(&filter))));
             let db =
                 builder.cache_size(cache_bytes).max_cached_files(Some(STATE_OPEN_FILES)).open().map_err(io_error)?;
             let rows = db.keyspace("rows", options).map_err(io_error)?;
             let memtable_bytes = db.write_buffer_size().into();
-            Ok(Self { open: RwLock::new(Some(OpenDatabase { rows, db })), memtable_bytes })
+            writeback.set_directory(rows.path().join("tables"));
+            Ok(Self { open: RwLock::new(Some(OpenDatabase { writeback, rows, db })), memtable_bytes })
         })
     }
 
     fn with<T>(&self, work: impl FnOnce(&OpenDatabase) -> fjall::Result<T>) -> io::Result<T> {
         let open = self.open.read();
         catch_panic(|| work(open.as_ref().ok_or_else(closed)?).map_err(io_error))
+    }
+
+    fn check_writeback(&self) -> io::Result<()> {
+        self.open.read().as_ref().ok_or_else(closed)?.writeback.check()
     }
 
     /// Writes sorted rows straight into table files. They become durable together, or not at all.
@@ -163,6 +181,7 @@ impl Disk for FjallDisk {
     }
 
     fn apply(&self, batch: Batch) -> io::Result<()> {
+        self.check_writeback()?;
         self.with(|open| {
             let (mut changes, mut bytes) = (open.db.batch(), self.memtable_bytes.load(Relaxed));
             // All rows of a batch get the same sequence number, so each key may appear only once.
@@ -175,10 +194,12 @@ impl Disk for FjallDisk {
             }
             changes.commit()?;
             // A merge cannot be stopped, and one that runs out of space is fatal. But only a flush starts one.
-            if bytes >= STATE_MEMTABLE_BYTES && !open.lacks(open.flush_bytes()) {
+            let is_flushed = bytes >= STATE_MEMTABLE_BYTES && !open.lacks(open.flush_bytes());
+            if is_flushed {
                 open.rows.rotate_memtable()?;
                 bytes = 0;
             }
+            open.writeback.set_waiting_memtables(open.rows.sealed_memtable_count().max(is_flushed.into()));
             self.memtable_bytes.store(bytes, Relaxed);
             Ok(())
         })
@@ -189,6 +210,7 @@ impl Disk for FjallDisk {
     }
 
     fn sync(&self) -> io::Result<()> {
+        self.check_writeback()?;
         self.with(|open| open.db.persist(PersistMode::SyncData))
     }
 

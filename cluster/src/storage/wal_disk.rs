@@ -427,6 +427,11 @@ impl<F: WalFile> Disk for WalDisk<F> {
         !checkpoints.is_due || checkpoints.failed.is_some() || self.shared.budget(&checkpoints).admits_bulk()
     }
 
+    fn is_checkpointing(&self) -> bool {
+        let checkpoints = self.shared.checkpoints.lock();
+        checkpoints.is_due && checkpoints.failed.is_none()
+    }
+
     fn checkpoint_waits(&self) -> (u64, Duration) {
         self.shared.checkpoints.lock().waits
     }

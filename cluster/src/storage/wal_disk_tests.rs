@@ -313,7 +313,9 @@ fn writes_continue_at_the_pace_of_a_slow_checkpoint() {
     let disk = Arc::new(open_with(&new_machine(), Thresholds { rotate: 10_000, ..SMALL }).unwrap());
     let write = |disk: &WalDisk<SimFile>, n: u64| write_numbered(disk, n, vec![(vec![1, n as u8], Some(vec![7; 950]))]);
     write(&disk, 1);
+    assert!(!disk.is_checkpointing());
     disk.shared.rotate_if_synced();
+    assert!(disk.is_checkpointing());
     // The test plays the checkpoint thread.
     *disk.thread.lock() = Some(std::thread::spawn(|| {}));
     assert!(disk.admits_bulk());

@@ -77,6 +77,10 @@ impl Disk for WatchedDisk {
         self.disk.admits_bulk()
     }
 
+    fn is_checkpointing(&self) -> bool {
+        self.disk.is_checkpointing()
+    }
+
     fn reclaim(&self) -> Headroom {
         self.disk.reclaim()
     }

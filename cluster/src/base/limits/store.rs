@@ -7,6 +7,16 @@ pub(crate) const VALUE_MAX_BYTES: usize = 4_096;
 pub(crate) const BATCH_APPEND_MAX_BYTES: usize = 1_024 * 1_024;
 /// Maximum bytes of bulk work (snapshots, purges) in one batch. It must not delay writes noticeably.
 pub(crate) const BATCH_BULK_MAX_BYTES: usize = 256 * 1_024;
+/// Bytes of log entries that a batch purges while the purge keeps up: about a millisecond of reading.
+pub(crate) const PURGE_STEP_BYTES: usize = 32 * 1_024;
+/// How long a stop continues to purge, ms: enough for tens of megabytes. A later purge removes the rest.
+pub(crate) const PURGE_AT_STOP_MS: u64 = 1_000;
+/// Growth after which a table or a backup is synced, bytes. A sync of the WAL may wait behind that much: a few milliseconds.
+pub(crate) const BYTES_PER_SYNC: u64 = 1_024 * 1_024;
+/// How often a growing table is checked, ms: about the time in which fjall writes [`BYTES_PER_SYNC`].
+pub(crate) const WRITEBACK_POLL_MS: u64 = 2;
+/// How long the checks continue after the last sign of a flush, ms. Under load, every checkpoint gives such a sign.
+pub(crate) const WRITEBACK_LINGER_MS: u64 = 2 * STATE_CHECKPOINT_MS;
 /// How often deferred bulk work is retried while nothing else is written, ms: about the time of one sled batch of a checkpoint.
 pub(crate) const BULK_RETRY_MS: u64 = 5;
 /// Maximum bytes of log entries that wait for the writer, over all groups. Further appends wait for room.
