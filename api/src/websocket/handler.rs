@@ -1,7 +1,7 @@
 //! Serves one WebSocket connection: sends what the service delivers and executes what the client requests.
 //!
-//! While the client is silent, a [socket writer](crate::context::socket_writer) sends it changed presences. Everything else is done by the
-//! connection's own task. Nothing queues up here. A frame is built when the socket can take it, and the client's next frame
+//! While the client is silent, a [socket writer](crate::context::socket_writer) sends it the changes of presences and rooms. Its
+//! own task does the rest. Nothing queues up here. A frame is built when the socket can take it, and the client's next frame
 //! is read after the response to the last one. A status write and a new token run alongside the deliveries; other requests block
 //! them until they complete. Only [room states](super::room_states) block neither the deliveries nor the next frame.
 

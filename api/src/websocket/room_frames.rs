@@ -49,6 +49,10 @@ fn state_size(member: &std::sync::Arc<EncodedMember>) -> usize {
     member.member.len() + member.state.as_json().len() + r#"{"member":"","state":}"#.len()
 }
 
+fn id_size(member: &MemberId) -> usize {
+    member.len() + 2
+}
+
 /// The frame of a room's list that begins with the member number `from`, and where the next one begins.
 pub(crate) fn members(id: Option<i64>, list: &RoomList, from: usize) -> (Frame, Option<usize>) {
     let mut left = FRAME_MAX_BYTES - OVERHEAD_MAX_BYTES;
@@ -83,6 +87,14 @@ pub(crate) struct Sent {
     left: usize,
 }
 
+/// Whether the first frame of [`changes`] is also the last.
+pub(crate) fn fit_one_frame(changes: &RoomChanges) -> bool {
+    let mut left = FRAME_MAX_BYTES - OVERHEAD_MAX_BYTES;
+    fit_count(&changes.joined, &mut left, member_size) == changes.joined.len()
+        && fit_count(&changes.changed, &mut left, state_size) == changes.changed.len()
+        && fit_count(&changes.left, &mut left, id_size) == changes.left.len()
+}
+
 /// Builds the next frame of a room's changes, after the part in `sent`. Also returns the new position, or `None` after the last frame.
 pub(crate) fn changes(changes: &RoomChanges, sent: Sent) -> (Frame, Option<Sent>) {
     let mut left = FRAME_MAX_BYTES - OVERHEAD_MAX_BYTES;
@@ -91,7 +103,7 @@ pub(crate) fn changes(changes: &RoomChanges, sent: Sent) -> (Frame, Option<Sent>
     let changed = &changes.changed[sent.changed..];
     let changed = &changed[..fit_count(changed, &mut left, state_size)];
     let gone = &changes.left[sent.left..];
-    let gone = &gone[..fit_count(gone, &mut left, |member: &MemberId| member.len() + 2)];
+    let gone = &gone[..fit_count(gone, &mut left, id_size)];
     let now = Sent {
         joined: sent.joined + joined.len(),
         changed: sent.changed + changed.len(),
@@ -179,6 +191,14 @@ mod tests {
             sent = next;
         }
         assert_eq!(counts, [400; 3]);
+        let mut verdicts = std::collections::BTreeSet::new();
+        for count in 100..140 {
+            let (joined, changed) = (all.joined[..count].to_vec(), all.changed[..count].to_vec());
+            let some = RoomChanges { room: all.room.clone(), joined, changed, left: all.left.clone(), total: 9 };
+            assert_eq!(fit_one_frame(&some), changes(&some, Sent::default()).1.is_none(), "{count}");
+            verdicts.insert(fit_one_frame(&some));
+        }
+        assert_eq!(verdicts.len(), 2);
     }
 
     #[test]

@@ -44,14 +44,16 @@ mod tests {
         process::{reload::SettingsSource, serve::start_from},
         time::grace_clock::Holder,
     };
+    use futures::{SinkExt as _, StreamExt as _};
     use parking_lot::Mutex;
     use rollcall_api::service::Caller;
-    use rollcall_api::{mint, service::prelude::*};
+    use rollcall_api::{mint, mint_for_rooms, service::prelude::*};
     use rollcall_cluster::Environment;
     use rollcall_config::{Scope, Settings};
-    use rollcall_presence::{Intent, ManualStatus, Meta, UserId};
+    use rollcall_presence::{Intent, ManualStatus, Meta, RoomId, UserId};
     use std::sync::{Arc, Barrier, mpsc};
     use tokio::time::{sleep, timeout};
+    use tokio_tungstenite::{connect_async, tungstenite::client::IntoClientRequest as _};
 
     const DEADLINE: Duration = Duration::from_secs(60);
     const TTL_MS: u64 = 5_000;
@@ -95,6 +97,40 @@ mod tests {
             assert!(grace.elapsed(since, Holder::Current, clock.monotonic_ms()) < TTL_MS);
             drop(stalled);
             assert_eq!(heartbeat.await.unwrap().unwrap().status(), 204);
+            node.stop().await;
+        });
+    }
+
+    #[test]
+    fn changes_of_a_room_are_sent_without_the_task_of_the_connection() {
+        let (folder, mut settings) = (tempfile::tempdir().unwrap(), Settings::default());
+        (settings.node.data_dir, settings.cluster.partitions) = (folder.path().join("data"), 1);
+        (settings.http.listen, settings.peer.listen) = ("127.0.0.1:0".into(), "127.0.0.1:0".into());
+        Runtimes::new().unwrap().run(async |clients| {
+            let source = SettingsSource::fixed(settings.clone());
+            let node = start_from(settings, source, Environment::default(), clients.clone()).await.unwrap();
+            let (key, room) = (std::fs::read(folder.path().join("data/auth.key")).unwrap(), RoomId::new("r").unwrap());
+            let mut sockets = Vec::new();
+            for user in ["bob", "alice"] {
+                let now = node.node().clock.unix_ms();
+                let token = mint_for_rooms(&key, user, &[Scope::User], &["r".into()], now, DEADLINE).unwrap();
+                let mut request = format!("ws://{}/v1/connect?watch=none", node.http()).into_client_request().unwrap();
+                request.headers_mut().insert("authorization", format!("Bearer {token}").parse().unwrap());
+                let (mut socket, _) = connect_async(request).await.unwrap();
+                socket.send(r#"{"type":"join","id":1,"room":"r"}"#.into()).await.unwrap();
+                let joined = async {
+                    while !socket.next().await.unwrap().unwrap().to_string().contains(r#""type":"members""#) {}
+                };
+                timeout(DEADLINE, joined).await.unwrap();
+                sockets.push(socket);
+            }
+
+            let stalled = stall(&clients);
+            node.service().remove_from_room(&room, &UserId::new("bob").unwrap()).await.unwrap();
+            let left =
+                async { while !sockets[1].next().await.unwrap().unwrap().to_string().contains(r#""left":[""#) {} };
+            timeout(DEADLINE, left).await.expect("alice must learn that bob has left");
+            drop((stalled, sockets));
             node.stop().await;
         });
     }

@@ -1,7 +1,13 @@
-//! Lets a socket writer send changed presences while the connection's task is idle.
+//! Lets a socket writer send the changes of presences and rooms while the connection's task is idle.
 
 use super::{ConnectionHandler, Unsent};
-use crate::{service::Delivery, websocket::outbound};
+use crate::{
+    service::Delivery,
+    websocket::{
+        outbound::{self, Frame},
+        room_frames::{self, Sent},
+    },
+};
 use std::task::{Context, Poll};
 use tokio::time::Instant;
 
@@ -11,7 +17,7 @@ impl ConnectionHandler {
         self.timers.next_flush_at()
     }
 
-    /// Sends the pending presences if the socket accepts them without blocking. Returns `false` if the connection's task has to take
+    /// Sends the pending changes if the socket accepts them without blocking. Returns `false` if the connection's task has to take
     /// over, with the rest of a frame or another kind of delivery. `cx` is that task's context.
     pub(in crate::websocket) fn try_send(&mut self, cx: &mut Context<'_>) -> bool {
         if self.unsent.is_some() {
@@ -19,17 +25,15 @@ impl ConnectionHandler {
         }
         let Some(connection) = &mut self.client.connection else { return false };
         let mut writer_cx = Context::from_waker(&self.writer_waker);
-        let changed = match connection.poll_delivery(&mut writer_cx) {
-            Poll::Pending => return true,
-            Poll::Ready(Delivery::Presences(changed)) if outbound::fit_count(&changed) == changed.len() => changed,
-            Poll::Ready(other) => {
-                self.unsent = Some(Unsent::Delivery(other));
-                return false;
-            }
+        let Poll::Ready(delivery) = connection.poll_delivery(&mut writer_cx) else { return true };
+        let Some(mut frame) = single_frame(&delivery) else {
+            self.unsent = Some(Unsent::Delivery(delivery));
+            return false;
         };
-        let (mut frame, _) = outbound::presences(&changed);
         self.client.api.metrics().frames_out.inc();
-        self.client.api.metrics().delivered.inc_by(changed.len() as u64);
+        if let Delivery::Presences(changed) = &delivery {
+            self.client.api.metrics().delivered.inc_by(changed.len() as u64);
+        }
         if !matches!(self.client.sink.poll_send(cx, &mut frame), Poll::Ready(Ok(()))) {
             // The connection's task retries and handles the error.
             self.unsent = Some(Unsent::Frame(frame));
@@ -40,5 +44,18 @@ impl ConnectionHandler {
             self.writer_waker.wake_by_ref();
         }
         true
+    }
+}
+
+/// The frame of a delivery that fans out to many connections, if it fits into one.
+fn single_frame(delivery: &Delivery) -> Option<Frame> {
+    match delivery {
+        Delivery::Presences(changed) if outbound::fit_count(changed) == changed.len() => {
+            Some(outbound::presences(changed).0)
+        }
+        Delivery::RoomChanges(changes) if room_frames::fit_one_frame(changes) => {
+            Some(room_frames::changes(changes, Sent::default()).0)
+        }
+        _ => None,
     }
 }
