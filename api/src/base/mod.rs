@@ -1,5 +1,6 @@
 //! Clocks, counters and the release number. They know nothing about requests.
 
+pub(crate) mod backlog;
 pub(crate) mod clock;
 pub(crate) mod latency;
 pub(crate) mod rejection_log;

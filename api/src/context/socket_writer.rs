@@ -1,4 +1,4 @@
-//! Sends changed presences on many connections, from a few tasks.
+//! Sends the changes of presences and rooms on many connections, from a few tasks.
 //!
 //! A change fans out to all watchers of a user at once. Waking a task for each of them, with its timers and its read, costs as much as
 //! the write itself. So an idle connection is parked, and a socket writer writes to its socket. The connection's own
@@ -8,6 +8,7 @@
 //! [pause](super::backpressure) after each frame.
 
 use super::backpressure::Backpressure;
+use crate::base::backlog::BacklogDetector;
 use parking_lot::Mutex;
 use std::{
     cmp::Ordering,
@@ -110,7 +111,7 @@ impl WriteQueue {
     async fn run(self: Arc<Self>) {
         let mut connections = Vec::new();
         let mut delayed = BinaryHeap::<DelayedConnection>::new();
-        let (mut served, mut delayed_at) = (0, None);
+        let (mut served, mut backlog) = (0, BacklogDetector::default());
         loop {
             match delayed.peek() {
                 Some(first) => drop(timeout_at(first.until, self.notify.notified()).await),
@@ -123,7 +124,7 @@ impl WriteQueue {
             };
             let now = Instant::now();
             let since = delayed.peek().map_or(now, |first| first.until).min(queued_at.unwrap_or(now));
-            self.backpressure.record(since, &mut delayed_at);
+            self.backpressure.set_behind(backlog.is_behind(since));
             while delayed.peek().is_some_and(|first| first.until <= now) {
                 connections.extend(delayed.pop().map(|due| due.connection));
             }
@@ -131,7 +132,7 @@ impl WriteQueue {
                 served += 1;
                 if served % YIELD_EVERY == 0 {
                     yield_now().await;
-                    self.backpressure.record(since, &mut delayed_at);
+                    self.backpressure.set_behind(backlog.is_behind(since));
                 }
                 if let Some(until) = connection.flush() {
                     delayed.push(DelayedConnection { until, connection });

@@ -1,7 +1,8 @@
 //! Sends the batches of all partitions to other nodes, and coalesces them under load.
 //!
-//! A frame costs both nodes a wake-up and a system call, whatever it holds. A busy node therefore holds presences back, and then queues them
-//! together, which the link sends as one frame. All nodes do that at the same wall-clock times, so that a receiver also wakes only once.
+//! A frame costs both nodes a wake-up and a system call, whatever it holds. A node that sends many therefore queues presences together once
+//! its other runnable tasks have had their turn, and the link sends them as one frame. While that turn comes late, it also holds them until
+//! the end of a period. All nodes use the same wall-clock times, so that a receiver also wakes only once.
 
 use crate::{
     base::limits::{COALESCE_ABOVE_BATCHES, COALESCE_MAX_MS, COALESCE_MAX_UPDATES, COALESCE_WINDOW_MS},
@@ -10,9 +11,14 @@ use crate::{
     wire::{peer::PeerMessage, request::Update},
 };
 use parking_lot::Mutex;
+use rollcall_api::BacklogDetector;
 use rollcall_presence::NodeName;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
-use tokio::{sync::Notify, time::sleep};
+use tokio::{
+    sync::Notify,
+    task::yield_now,
+    time::{Instant, sleep},
+};
 
 /// The number of batches in the current window of time, and in the one before.
 #[derive(Default)]
@@ -45,6 +51,8 @@ struct Held {
 struct State {
     rate: Rate,
     held: BTreeMap<NodeName, Held>,
+    /// When the first message since the last flush was held.
+    since: Option<Instant>,
 }
 
 /// The number of updates in `message`, if it may wait. Permissions, rooms and the ends of sessions never do.
@@ -73,14 +81,15 @@ impl Coalescer {
     }
 
     pub(super) fn send(&self, to: &NodeName, message: PeerMessage) {
-        let State { rate, held } = &mut *self.state.lock();
+        let State { rate, held, since } = &mut *self.state.lock();
         let deferred =
             deferrable_updates(&message).filter(|_| self.period_ms > 0 && rate.count(self.clock.monotonic_ms()));
         let waiting = held.get(to).map_or(0, |held| held.updates);
         let Some(updates) = deferred.filter(|updates| waiting + updates <= COALESCE_MAX_UPDATES) else {
             return self.transmit(to, held.remove(to).unwrap_or_default().messages.iter().chain([&message]));
         };
-        if held.is_empty() {
+        if since.is_none() {
+            *since = Some(Instant::now());
             self.has_held.notify_one();
         }
         let held = held.entry(to.clone()).or_default();
@@ -90,10 +99,16 @@ impl Coalescer {
 
     /// Sends the held messages when they are due, forever.
     pub(super) async fn run(self: Arc<Self>) {
+        let mut backlog = BacklogDetector::default();
         loop {
             self.has_held.notified().await;
-            sleep(Duration::from_millis(self.period_ms - self.clock.unix_ms() % self.period_ms)).await;
+            yield_now().await;
+            let since = self.state.lock().since;
+            if since.is_some_and(|since| backlog.is_behind(since)) {
+                sleep(Duration::from_millis(self.period_ms - self.clock.unix_ms() % self.period_ms)).await;
+            }
             let mut state = self.state.lock();
+            state.since = None;
             for (to, held) in std::mem::take(&mut state.held) {
                 self.transmit(&to, held.messages.iter());
             }

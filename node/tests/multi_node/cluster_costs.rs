@@ -16,7 +16,8 @@ use rollcall_node::{
     },
 };
 use rollcall_presence::{GroupId, NodeInstance, PartitionId, PublicPresence, UserId, partition_of};
-use std::{cell::Cell, future::poll_fn, sync::atomic::Ordering};
+use std::{cell::Cell, future::poll_fn, sync::atomic::Ordering, time::Duration};
+use tokio::{task::yield_now, time};
 
 /// The node of the follower.
 const HERE: usize = 2;
@@ -41,7 +42,7 @@ async fn until_roster_has(client: &mut Client, text: &str) {
             if presences.iter().any(|presence| presence.json.contains(text)) {
                 return;
             }
-            tokio::task::yield_now().await;
+            yield_now().await;
         }
     };
     assert!(tokio::time::timeout(DEADLINE, found).await.is_ok(), "the roster never had {text}");
@@ -119,6 +120,19 @@ async fn presences_wait_only_under_load_and_nothing_overtakes_them() {
     }
     hold_three();
     stage.until("the held batches are sent", || held() == 0).await;
+    // With the clock paused, only a batch that waits for no timer is sent.
+    time::pause();
+    time::advance(Duration::from_millis(200)).await;
+    for (delay_ms, is_held) in [(0, false), (20, true)] {
+        hold_three();
+        time::advance(Duration::from_millis(delay_ms)).await;
+        for _ in 0..100 {
+            yield_now().await;
+        }
+        assert_eq!(held() > 0, is_held, "the runtime was {delay_ms} ms late");
+    }
+    time::resume();
+    stage.until("the period ends", || held() == 0).await;
     node.clock.missed_ms.fetch_add(2 * COALESCE_WINDOW_MS, Ordering::Relaxed);
     assert_eq!(send(vec![presence.clone()]), 0, "the load has ended");
     stage.end().await;

@@ -1,8 +1,9 @@
 //! The task of a gateway connection: its socket, its timers and its token. It never waits for a stream.
 
 use super::{
+    coalescing::Coalescing,
     inbound::{self, GatewayFrame},
-    limits::{COALESCE, DRAIN_MAX, FRAME_MAX_BYTES, OVERFLOW_MAX_BYTES, READ_BUFFER_BYTES},
+    limits::{DRAIN_MAX, FRAME_MAX_BYTES, OVERFLOW_MAX_BYTES, READ_BUFFER_BYTES},
     operation::Executor,
     streams::Streams,
 };
@@ -26,15 +27,12 @@ use hyper::upgrade::OnUpgrade;
 use serde_json::json;
 use std::{
     future::poll_fn,
-    pin::{Pin, pin},
+    pin::pin,
     sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
-use tokio::{
-    task::yield_now,
-    time::{Sleep, sleep, timeout},
-};
+use tokio::{task::yield_now, time::timeout};
 use tokio_tungstenite::tungstenite::{
     Message,
     protocol::frame::{
@@ -60,9 +58,8 @@ struct GatewayHandler {
     /// The bytes that reading has added to the output since that became full.
     overflow: usize,
     renewal: Option<(Option<i64>, Renewal)>,
-    /// Runs while changes are collected.
-    coalescing: Option<Pin<Box<Sleep>>>,
-    /// How many of the woken streams have waited for that.
+    coalescing: Coalescing,
+    /// How many streams of the current round are not served yet.
     due: usize,
 }
 
@@ -90,6 +87,7 @@ pub(super) async fn serve(
         "now": now_ms(), "protocol": api.service().protocol_version(),
     })));
     streams.expire_unnamed(); // a gateway in a crash loop never lasts until its first ping
+    let coalescing = Coalescing::new(Duration::from_millis(api.options().presence.flush_ms));
     let mut handler = GatewayHandler {
         api,
         socket,
@@ -102,7 +100,7 @@ pub(super) async fn serve(
         is_silent: false,
         overflow: 0,
         renewal: None,
-        coalescing: None,
+        coalescing,
         due: 0,
     };
     let end = poll_fn(|cx| handler.poll_turn(cx).err().map_or(Poll::Pending, Poll::Ready)).await;
@@ -187,14 +185,8 @@ impl GatewayHandler {
 
     fn poll_deliveries(&mut self, cx: &mut Context<'_>) -> bool {
         if self.due == 0 {
-            let (woken, pause) = (
-                self.streams.wakeups.poll_count(cx),
-                COALESCE.min(Duration::from_millis(self.api.options().presence.flush_ms)),
-            );
-            if woken == 0 || self.coalescing.get_or_insert_with(|| Box::pin(sleep(pause))).poll_unpin(cx).is_pending() {
-                return false;
-            }
-            (self.due, self.coalescing) = (woken, None);
+            let Poll::Ready(woken) = self.coalescing.poll_round(&self.streams.wakeups, cx) else { return false };
+            self.due = woken;
         }
         self.due -= self.streams.deliver(self.due);
         true

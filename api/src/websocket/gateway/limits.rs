@@ -32,7 +32,9 @@ pub(super) const OUTPUT_MAX_BYTES: usize = 8 << 20;
 pub(super) const OVERFLOW_MAX_BYTES: usize = 1 << 20;
 /// How long a gateway that keeps sending may accept no data. Its output is limited, and closing it would take all its users offline.
 pub(super) const STALL_LIMIT: StallLimit = StallLimit(Duration::from_secs(3_600));
-/// How long changes are collected, so that one entry names all streams that get the same change, and one write carries several changes.
+/// The minimum interval between two rounds of deliveries. Without it, a change could take a write for each stream that it wakes.
+pub(super) const ROUND_SPACING: Duration = Duration::from_millis(1);
+/// How long changes are collected while the gateway's task is behind. At 1,000 changes/s, a write then carries about five.
 pub(super) const COALESCE: Duration = Duration::from_millis(5);
 /// Streams that are served before the socket and other tasks get a turn: about a millisecond.
 pub(super) const STREAMS_PER_TURN: usize = 1_024;

@@ -1,5 +1,6 @@
 //! `GET /v1/gateway`: one WebSocket that carries the streams of many users. See docs/reference/gateway.md.
 
+mod coalescing;
 mod deliveries;
 mod handler;
 pub(crate) mod inbound;

@@ -8,13 +8,15 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
-    task::{Context, Wake, Waker},
+    task::{Context, Poll, Wake, Waker},
 };
+use tokio::time::Instant;
 
 /// The woken streams of one gateway, each at most once.
 #[derive(Default)]
 pub(super) struct Wakeups {
-    queue: Mutex<VecDeque<Arc<StreamWaker>>>,
+    /// Each with the time of its wake-up.
+    queue: Mutex<VecDeque<(Arc<StreamWaker>, Instant)>>,
     task: AtomicWaker,
 }
 
@@ -29,14 +31,15 @@ impl Wakeups {
         Arc::new(StreamWaker { number, is_queued: AtomicBool::new(false), wakeups: Arc::downgrade(self) }).into()
     }
 
-    /// The number of woken streams. If there is none, the next one wakes the task.
-    pub(super) fn poll_count(&self, cx: &Context<'_>) -> usize {
+    /// The number of woken streams, and since when the first has waited. If there is none, the next one wakes the task.
+    pub(super) fn poll_woken(&self, cx: &Context<'_>) -> Poll<(usize, Instant)> {
         self.task.register(cx.waker());
-        self.queue.lock().len()
+        let queue = self.queue.lock();
+        queue.front().map_or(Poll::Pending, |(_, since)| Poll::Ready((queue.len(), *since)))
     }
 
     pub(super) fn pop(&self) -> Option<i64> {
-        let waker = self.queue.lock().pop_front()?;
+        let (waker, _) = self.queue.lock().pop_front()?;
         waker.is_queued.swap(false, Ordering::AcqRel);
         Some(waker.number)
     }
@@ -48,7 +51,7 @@ impl Wake for StreamWaker {
             && let Some(wakeups) = self.wakeups.upgrade()
         {
             let mut queue = wakeups.queue.lock();
-            queue.push_back(self);
+            queue.push_back((self, Instant::now()));
             if queue.len() == 1 {
                 wakeups.task.wake();
             }
