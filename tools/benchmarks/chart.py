@@ -1,99 +1,141 @@
 #!/usr/bin/env python3
-"""Draws the chart in docs/performance.md from the output of `just compare deliveries`.
+"""Draws the charts in docs/performance.md.
 
-Usage: chart.py < docs/fan-out.txt > docs/fan-out.svg
+Usage: chart.py load docs/latency.txt > docs/latency.svg       from the output of `just compare deliveries room-updates`
+       chart.py timeline docs/timeline.tsv > docs/timeline.svg   from the file of `just compare gateways --timeline`
 """
 
+import csv
+import math
 import re
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from pathlib import Path
 from typing import NamedTuple
 
-# The measurement's name in the benchmark's output, the panel's title, and which direction is better.
-PANELS = (
-    ("delivery throughput", "Deliveries per second", "higher"),
-    ("p99 delivery latency", "p99 latency, ms", "lower"),
-    ("CPU time per delivery", "CPU time per delivery, µs", "lower"),
-)
-SERIES = (("Rollcall, each change synced to disk", "#2563eb"), ("Redis, without persistence", "#9ca3af"))
-MARGIN, LEFT, TOP, PANEL_WIDTH, ROW_HEIGHT, BAR_WIDTH, BAR_HEIGHT = 16, 140, 112, 250, 76, 125, 30
-# A result with its unit, and with its range if there were several rounds.
-CELL = r"([\d,.]+) \S+(?: \(([\d,.]+) to ([\d,.]+), n=(\d+)\))?"
+COLORS = {"Rollcall": "#2563eb", "Centrifugo": "#d97706", "Redis": "#6b7280"}
+WIDTH, HEIGHT, MARGIN, LEFT, TOP, BOTTOM, GAP = 900, 370, 16, 56, 90, 320, 24
+# A median with its unit, and with its range if there were several rounds.
+CELL = r"([\d,.]+) ms(?: \(([\d,.]+) to ([\d,.]+), n=\d+\))?"
+ROW = rf"\| p99 latency, (\w+, \d+ nodes?), (\d+) changes/s \| {CELL} \| (\w+): {CELL} \|"
 
 
 class Result(NamedTuple):
-    """Numbers as printed. A single run has only the first."""
+    median: float
+    lowest: float
+    highest: float
 
-    median: str
-    lowest: str
-    highest: str
-    rounds: str
-
-
-def read(output: str, measurement: str) -> dict[str, list[Result]]:
-    """The results of Rollcall and Redis at each load."""
-    rows = re.findall(rf"\| {measurement}, ([\w/ ]+) \| {CELL} \| Redis: {CELL} \|", output)
-    if not rows or "Redis: not measured" in output:
-        sys.exit(f"the input lacks results for {measurement}: install redis-server and run `just compare deliveries`")
-    return {load: [Result(*values[:4]), Result(*values[4:])] for load, *values in rows}
+    @classmethod
+    def parse(cls, cell: Sequence[str]) -> "Result":
+        return cls(*(float((value or cell[0]).replace(",", "")) for value in cell))
 
 
-def number(value: str) -> float:
-    return float(value.replace(",", ""))
+class Axis(NamedTuple):
+    """A logarithmic latency axis, between two powers of ten."""
+
+    low: int
+    high: int
+
+    @classmethod
+    def covering(cls, values: Sequence[float]) -> "Axis":
+        low = math.floor(math.log10(min(values)))
+        return cls(low, max(low + 1, math.ceil(math.log10(max(values)))))
+
+    def y(self, ms: float) -> float:
+        return BOTTOM - (BOTTOM - TOP) * (math.log10(ms) - self.low) / (self.high - self.low)
+
+    def grid(self) -> Iterator[str]:
+        for ms in [step * 10.0**power for power in range(self.low, self.high) for step in (1, 3)] + [10.0**self.high]:
+            yield line([(LEFT, self.y(ms)), (WIDTH - MARGIN, self.y(ms))], "#e5e7eb", 1)
+            yield text(LEFT - 8, self.y(ms) + 4, f"{ms:,g}", "end")
 
 
-def text(x: float, y: float, content: str, weight: str = "normal", size: int = 13) -> str:
-    return f'<text x="{x:.0f}" y="{y:.0f}" font-weight="{weight}" font-size="{size}">{content}</text>'
+def text(x: float, y: float, content: str, anchor: str = "start", weight: str = "normal") -> str:
+    return f'<text x="{x:.0f}" y="{y:.0f}" text-anchor="{anchor}" font-weight="{weight}">{content}</text>'
 
 
-def rect(x: float, y: float, width: float, height: float, color: str) -> str:
-    return f'<rect x="{x}" y="{y}" width="{width:.1f}" height="{height}" fill="{color}"/>'
+def line(points: Sequence[tuple[float, float]], color: str, width: float = 2) -> str:
+    path = " ".join(f"{x:.1f},{y:.1f}" for x, y in points)
+    return f'<polyline points="{path}" fill="none" stroke="{color}" stroke-width="{width}"/>'
 
 
-def bar(x: int, y: int, result: Result, scale: float, color: str) -> Iterator[str]:
-    yield rect(x, y, scale * number(result.median), BAR_HEIGHT - 4, color)
-    end = x + scale * number(result.highest or result.median)
-    yield text(end + 6, y + (12 if result.rounds else 18), result.median)
-    if result.rounds:
-        start = x + scale * number(result.lowest)
-        yield f'<path d="M{start:.1f} {y + 9}v8m0 -4H{end:.1f}m0 -4v8" stroke="#111827" fill="none"/>'
-        yield text(end + 6, y + 24, f"{result.lowest} to {result.highest}", size=10)
-
-
-def bars(x: int, rows: list[list[Result]]) -> Iterator[str]:
-    """The bars of one panel, on a linear scale from zero."""
-    largest = max(number(result.highest or result.median) for results in rows for result in results) or 1
-    for row, results in enumerate(rows):
-        for series, result in enumerate(results):
-            y = TOP + row * ROW_HEIGHT + series * BAR_HEIGHT
-            yield from bar(x, y, result, BAR_WIDTH / largest, SERIES[series][1])
-
-
-def chart(output: str) -> Iterator[str]:
-    loads = read(output, PANELS[0][0])
-    rounds = next(iter(loads.values()))[0].rounds
-    method = f"median and range of {rounds} runs" if rounds else "a single run"
-    width, height = LEFT + len(PANELS) * PANEL_WIDTH, TOP + len(loads) * ROW_HEIGHT
-    size = f'width="{width}" height="{height}" viewBox="0 0 {width} {height}"'
-    yield f'<svg xmlns="http://www.w3.org/2000/svg" {size} font-family="sans-serif" fill="#1f2937">'
+def frame(title: str, legend: dict[str, str], body: Iterator[str]) -> Iterator[str]:
+    size = f'width="{WIDTH}" height="{HEIGHT}" viewBox="0 0 {WIDTH} {HEIGHT}"'
+    yield f'<svg xmlns="http://www.w3.org/2000/svg" {size} font-family="sans-serif" font-size="13" fill="#1f2937">'
     # An opaque background keeps the text readable on dark pages.
-    yield rect(0, 0, width, height, "white")
-    yield text(MARGIN, 24, f"Fan-out on one node: {method}", "bold")
-    for series, (name, color) in enumerate(SERIES):
-        x = MARGIN + series * 300
-        yield rect(x, 37, 12, 12, color)
-        yield text(x + 18, 48, name)
-    for row, load in enumerate(loads):
-        yield text(MARGIN, TOP + row * ROW_HEIGHT + BAR_HEIGHT + 4, load)
-    for panel, (measurement, title, better) in enumerate(PANELS):
-        x, results = LEFT + panel * PANEL_WIDTH, read(output, measurement)
-        yield text(x, TOP - 28, title, "bold")
-        yield text(x, TOP - 11, f"{better} is better")
-        yield from bars(x, [results[load] for load in loads])
+    yield f'<rect width="{WIDTH}" height="{HEIGHT}" fill="white"/>'
+    yield text(MARGIN, 24, title, weight="bold")
+    for n, (name, color) in enumerate(legend.items()):
+        yield line([(MARGIN + n * 170, 44), (MARGIN + n * 170 + 16, 44)], color, 6)
+        yield text(MARGIN + n * 170 + 22, 48, name)
+    yield from body
     yield "</svg>"
 
 
+def load_panels(output: str) -> Iterator[str]:
+    panels: dict[str, dict[str, dict[int, Result]]] = {}
+    for title, rate, *cells in re.findall(ROW, output):
+        for system, cell in (("Rollcall", cells[:3]), (cells[3], cells[4:])):
+            panels.setdefault(title, {}).setdefault(system, {})[int(rate)] = Result.parse(cell)
+    if not panels:
+        sys.exit("the input has no latency beside a reference: install one, and run `just compare deliveries`")
+    results = [result for panel in panels.values() for series in panel.values() for result in series.values()]
+    axis, width = Axis.covering([ms for result in results for ms in result]), (WIDTH - MARGIN - LEFT) / len(panels)
+    yield from axis.grid()
+    for n, (title, panel) in enumerate(panels.items()):
+        left, rates = LEFT + n * width, sorted(panel["Rollcall"])
+        xs = {rate: left + (width - GAP) * (at + 0.5) / len(rates) for at, rate in enumerate(rates)}
+        yield line([(left + width - GAP / 2, TOP - 2), (left + width - GAP / 2, BOTTOM + 2)], "white", GAP)
+        yield text(left + (width - GAP) / 2, TOP - 12, title.capitalize(), "middle", "bold")
+        yield text(left + (width - GAP) / 2, BOTTOM + 38, "changes/s", "middle")
+        yield from (text(x, BOTTOM + 20, f"{rate:,}", "middle") for rate, x in xs.items())
+        for at, (system, series) in enumerate(panel.items()):
+            # Side by side, so that overlapping ranges stay visible.
+            points = [(xs[rate] + 5 * (at - 1), result) for rate, result in sorted(series.items())]
+            yield line([(x, axis.y(result.median)) for x, result in points], COLORS[system])
+            for x, result in points:
+                yield line([(x, axis.y(result.lowest)), (x, axis.y(result.highest))], COLORS[system], 1)
+                yield f'<circle cx="{x:.1f}" cy="{axis.y(result.median):.1f}" r="3" fill="{COLORS[system]}"/>'
+
+
+TIMELINE = {"p99": "#2563eb", "p50": "#93c5fd", "a merge ends": "#d97706", "logs are purged": "#6b7280"}
+
+
+def timeline(table: str) -> Iterator[str]:
+    rows = [
+        {name: float(value) for name, value in row.items()}
+        for row in csv.DictReader(table.splitlines(), dialect="excel-tab")
+    ]
+    axis = Axis.covering([row[name] for row in rows for name in ("p50_ms", "p99_ms")])
+    seconds = int(rows[-1]["seconds"])
+
+    def x(at: float) -> float:
+        return LEFT + (WIDTH - 2 * MARGIN - LEFT) * at / seconds
+
+    yield from axis.grid()
+    yield from (text(x(at), BOTTOM + 20, str(at // 60), "middle") for at in range(0, seconds + 1, 120))
+    yield text(x(seconds / 2), BOTTOM + 38, "minutes", "middle")
+    for name in ("p50", "p99"):
+        yield line([(x(row["seconds"]), axis.y(row[f"{name}_ms"])) for row in rows], TIMELINE[name])
+    for column, name, y in (
+        ("nodes_that_merged", "a merge ends", TOP - 26),
+        ("purged_logs", "logs are purged", TOP - 14),
+    ):
+        marks = (x(row["seconds"]) for row in rows if row[column])
+        yield from (line([(at, y), (at, y + 9)], TIMELINE[name], 3) for at in marks)
+
+
+def main() -> None:
+    match sys.argv[1:]:
+        case ["load", file]:
+            title = "p99 delivery latency in ms: median and range, on a logarithmic scale. Lower is better"
+            print("\n".join(frame(title, COLORS, load_panels(Path(file).read_text()))))
+        case ["timeline", file]:
+            title = "Delivery latency in ms, in windows of 10 s, on a logarithmic scale"
+            print("\n".join(frame(title, TIMELINE, timeline(Path(file).read_text()))))
+        case _:
+            sys.exit(__doc__)
+
+
 if __name__ == "__main__":
-    if len(sys.argv) > 1 or sys.stdin.isatty():
-        sys.exit(__doc__)
-    print("\n".join(chart(sys.stdin.read())))
+    main()

@@ -12,7 +12,7 @@ mod rooms;
 mod smoke_tests;
 mod timing;
 
-use clap::{Parser, Subcommand};
+use clap::{Parser, Subcommand, value_parser};
 use comparison::{FriendGraph, Plan, ScalePlan, Scenario, compare};
 use rollcall_node::admin::open_files;
 use rollcall_tests::{program_beside_tool, use_program};
@@ -52,9 +52,15 @@ struct Options {
     /// How long servers rest after a start or a load, before they are measured
     #[arg(long, default_value_t = 10)]
     settle_seconds: u64,
-    /// Changes per second of `deliveries`, one measurement for each; 0 saturates the server [default: 50,2000,0]
+    /// Nodes of `deliveries` and `room-updates`, one cluster for each [default: 1,3]
     #[arg(long, value_delimiter = ',')]
-    delivery_rates: Option<Vec<usize>>,
+    delivery_nodes: Option<Vec<usize>>,
+    /// Changes per second of `deliveries`, one measurement for each [default: 50,300,1000]
+    #[arg(long, value_delimiter = ',', value_parser = value_parser!(u32).range(1..))]
+    delivery_rates: Option<Vec<u32>>,
+    /// The same for `room-updates` [default: 200,2000]
+    #[arg(long, value_delimiter = ',', value_parser = value_parser!(u32).range(1..))]
+    room_rates: Option<Vec<u32>>,
     /// Connections of `writes`, one measurement for each [default: 64,256,1024]
     #[arg(long, value_delimiter = ',')]
     write_connections: Option<Vec<usize>>,
@@ -103,7 +109,9 @@ async fn main() -> ExitCode {
         rounds,
         seconds,
         settle_seconds,
+        delivery_nodes,
         delivery_rates,
+        room_rates,
         write_connections,
         write_users,
         write_history,
@@ -118,12 +126,14 @@ async fn main() -> ExitCode {
         Some(Command::Timing { samples, resident_bytes }) => return timing::run(samples, resident_bytes).await,
         None => {}
     }
-    // Each user has a connection, and with Redis two.
+    // Each user has a connection.
     open_files::raise();
     let crowd = graph.map_or_else(|| FriendGraph::ring(ring_users, ring_friends), |file| FriendGraph::read(&file));
     let mut plan =
         Plan { rounds, time: Duration::from_secs(seconds), kills, alone, connect_nodes, scale, ..Plan::of(crowd) };
-    (plan.settling, plan.bare_loop) = (Duration::from_secs(settle_seconds), !alone);
+    plan.settling = Duration::from_secs(settle_seconds);
+    plan.delivery_nodes = delivery_nodes.unwrap_or(plan.delivery_nodes);
+    plan.room_rates = room_rates.unwrap_or(plan.room_rates);
     plan.delivery_rates = delivery_rates.unwrap_or(plan.delivery_rates);
     plan.connections = write_connections.unwrap_or(plan.connections);
     plan.stored_users = write_users.unwrap_or(plan.stored_users);

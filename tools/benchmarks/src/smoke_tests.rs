@@ -13,6 +13,9 @@ async fn the_comparison_measures_every_row() {
         rounds: 1,
         time: Duration::from_secs(1),
         alone: true,
+        delivery_nodes: vec![1],
+        delivery_rates: vec![50],
+        room_rates: vec![50],
         connections: vec![4],
         stored_users: 50,
         people: 30,
@@ -30,15 +33,21 @@ async fn the_comparison_measures_every_row() {
     for row in &table.rows {
         let what = &row.figure.what;
         let value = row.value().expect("a value of Rollcall");
-        // Nothing may have been skipped, and twelve people may fit into memory that the node has already. They may also
-        // connect within one tick of the CPU clock.
-        let may_be_nothing = ["skipped", "elections", "disk reads", "memory", "CPU time per connection"]
-            .iter()
-            .any(|row| what.starts_with(row));
+        if what.starts_with("failed connections") {
+            assert!(value == 0.0, "{what}: {value}");
+            continue;
+        }
+        if what.starts_with("missing deliveries") {
+            // A busy machine conflates some changes.
+            assert!((0.0..100.0).contains(&value), "{what}: {value}");
+            continue;
+        }
+        // Twelve users may fit into memory that the node has already. They may also connect within one tick of the CPU clock.
+        let may_be_nothing =
+            ["elections", "disk reads", "memory", "CPU time per connection"].iter().any(|row| what.starts_with(row));
         assert!(value.is_finite() && (value > 0.0 || may_be_nothing), "{what}: {value}");
         assert!(printed.contains(what), "{printed}");
-        let has_floor = row.figure.beside == "a bare loop";
-        assert_eq!(row.reference().is_some(), has_floor, "{what}");
+        assert_eq!(row.reference(), None, "{what}");
     }
     assert!(table.rows.len() > 20, "{printed}");
 }
@@ -99,7 +108,7 @@ async fn the_gateway_scenario_loses_only_the_users_of_a_dead_gateway() {
         scale(Scenario::Gateways, &format!("{sizes} --phases changes,gateway-death,node-death,quorum-loss")).await;
     assert_positive(
         &results,
-        &["have their snapshot", "deliveries", "latency p99", "have resumed", "all watches are stale"],
+        &["have their snapshot", "deliveries", "latency p99", "10 s window", "have resumed", "all watches are stale"],
     );
     for (what, count) in [
         ("opening: watches", 240.0 * 44.0),

@@ -1,14 +1,15 @@
 //! Every user connects at once: how fast, and what memory a connected user takes.
 //!
-//! At Rollcall a connection is authenticated, opens a session on disk, and watches all friends. At Redis it subscribes to their channels, and
-//! the user has a second one for commands.
+//! At Rollcall a connection is authenticated, opens a session on disk, and watches all friends. At Redis it subscribes to their channels.
 
 use super::{
     Plan,
+    deliveries::workload::Workload,
     nodes::Nodes,
     references::redis::Redis,
     table::{Metric, Table},
 };
+use std::time::Instant;
 
 /// The highest rate of changes before memory is measured again. Two cores deliver it on the friend graph.
 const CHANGES_PER_S_MAX: usize = 2_000;
@@ -53,15 +54,9 @@ pub(super) async fn measure(plan: &Plan, table: &mut Table) {
         return;
     }
     let Some(redis) = Redis::start().await else { return };
-    let (used, before) = (redis.used(), redis.memory_kib());
-    let audience = redis.gather(&plan.crowd).await;
-    table.theirs(&rate, audience.connected_per_s);
-    table.theirs(&cost, (redis.used() - used).as_secs_f64() * 1e6 / people);
-    let mut commands = Vec::new();
-    for _ in 0..plan.crowd.people() {
-        commands.push(redis.connect().await.expect("a connection"));
-    }
-    // The server has taken all connections once it has answered on the last.
-    let _ = redis.publishers(1, &plan.crowd, &audience.heard).await;
-    table.theirs(&memory, redis.memory_kib().saturating_sub(before) as f64 / people);
+    let (begun, used, before) = (Instant::now(), redis.server.used(), redis.server.memory_kib());
+    let _subscribers = redis.subscribe_all(Workload::Friends(&plan.crowd)).await;
+    table.theirs(&rate, people / begun.elapsed().as_secs_f64());
+    table.theirs(&cost, (redis.server.used() - used).as_secs_f64() * 1e6 / people);
+    table.theirs(&memory, redis.server.memory_kib().saturating_sub(before) as f64 / people);
 }

@@ -32,8 +32,12 @@ pub(crate) enum Scenario {
     Changes,
     /// CPU and memory usage of idle nodes
     Idle,
-    /// Fan-out on one node, beside Redis, Centrifugo and a loop that only writes
+    /// Latency of friends' status changes against load, beside Centrifugo and Redis
     Deliveries,
+    /// Latency of state changes in rooms against load, beside Centrifugo
+    RoomUpdates,
+    /// The highest delivery throughput of one node, to compare two builds
+    Saturation,
     /// A connection storm and the memory per user, beside Redis
     Connects,
     /// Write failover time after a node is killed
@@ -87,10 +91,12 @@ pub(crate) struct Plan {
     pub(crate) load: PathBuf,
     /// Whether the references are left out.
     pub(crate) alone: bool,
-    /// Whether deliveries are compared with a loop that only writes to sockets.
-    pub(crate) bare_loop: bool,
-    /// Changes per second in `deliveries`, one measurement for each; 0 saturates the server.
-    pub(crate) delivery_rates: Vec<usize>,
+    /// The cluster sizes of `deliveries` and `room-updates`.
+    pub(crate) delivery_nodes: Vec<usize>,
+    /// Changes per second in `deliveries`, one measurement for each.
+    pub(crate) delivery_rates: Vec<u32>,
+    /// The same for `room-updates`.
+    pub(crate) room_rates: Vec<u32>,
     /// The friends in the scenarios with sockets.
     pub(crate) crowd: FriendGraph,
     /// The nodes that they connect to in the connection storm.
@@ -121,8 +127,9 @@ impl Plan {
             rounds: 3,
             time: Duration::from_secs(10),
             alone: false,
-            bare_loop: true,
-            delivery_rates: vec![50, 2_000, 0],
+            delivery_nodes: vec![1, 3],
+            delivery_rates: vec![50, 300, 1_000],
+            room_rates: vec![200, 2_000],
             crowd,
             connect_nodes: 1,
             connections: vec![64, 256, 1_024],
@@ -152,7 +159,9 @@ pub(crate) async fn compare(plan: &Plan, scenarios: &[Scenario]) -> Table {
                 Scenario::Writes => durable::writes(plan, &mut table).await,
                 Scenario::Changes => durable::changes(plan, &mut table).await,
                 Scenario::Idle => durable::idle(plan, &mut table).await,
-                Scenario::Deliveries => deliveries::measure(plan, &mut table).await,
+                Scenario::Deliveries => deliveries::friends(plan, &mut table).await,
+                Scenario::RoomUpdates => deliveries::rooms(plan, &mut table).await,
+                Scenario::Saturation => deliveries::saturation(plan, &mut table).await,
                 Scenario::Connects => connects::measure(plan, &mut table).await,
                 // Its kills are its rounds.
                 Scenario::Kills if round == 1 => kills::measure(plan, &mut table).await,

@@ -12,7 +12,7 @@ use std::{
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader},
     process::Command,
-    time::{Instant, sleep},
+    time::sleep,
 };
 
 /// The largest `presence.session_ttl_ms`, for populations that send no heartbeats.
@@ -28,14 +28,12 @@ pub(super) struct Nodes {
 /// What the nodes had used at a moment of a benchmark.
 #[derive(Debug, Clone, Copy)]
 struct Reading {
-    at: Instant,
     used: Duration,
 }
 
 /// What the nodes used in one phase of a benchmark.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Phase {
-    pub(super) time: Duration,
     pub(super) used: Duration,
 }
 
@@ -80,7 +78,7 @@ impl Nodes {
         reads
     }
 
-    fn processes(&self) -> Vec<u32> {
+    pub(super) fn processes(&self) -> Vec<u32> {
         self.cluster.running().iter().map(|at| self.cluster.node(*at).process()).collect()
     }
 
@@ -111,12 +109,12 @@ impl Nodes {
                 continue;
             }
             memory_kib.insert(line.clone(), self.memory_kib());
-            begun.push((line, Reading { at: Instant::now(), used: self.used() }));
+            begun.push((line, Reading { used: self.used() }));
         }
         let figures = figures(&mut running).await;
         let phases = begun.windows(2).map(|pair| {
             let [(name, from), (_, to)] = pair else { unreachable!("windows of two") };
-            (name.clone(), Phase { time: to.at - from.at, used: to.used.saturating_sub(from.used) })
+            (name.clone(), Phase { used: to.used.saturating_sub(from.used) })
         });
         let phases = phases.collect();
         assert!(!figures.is_null(), "the benchmark failed: {begun:?}");

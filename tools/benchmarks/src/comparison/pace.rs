@@ -19,7 +19,7 @@ pub(super) trait Changer: Send + 'static {
 }
 
 /// The times of answers, in microseconds.
-pub(super) struct Times {
+pub(crate) struct Times {
     times: Histogram<u64>,
 }
 

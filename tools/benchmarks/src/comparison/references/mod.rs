@@ -1,8 +1,6 @@
 //! The systems that Rollcall is compared with.
 
-pub(crate) mod bare_loop;
 pub(crate) mod centrifugo;
 pub(crate) mod etcd;
 pub(crate) mod redis;
 pub(crate) mod reference;
-pub(crate) mod subscribers;

@@ -4,18 +4,16 @@
 //! The few commands are written by hand (<https://redis.io/docs/latest/develop/reference/protocol-spec/>), since a client library would
 //! cost this program, which shares the processor with the server, several times as much for each message.
 
-use super::{
-    reference::{Reference, directory},
-    subscribers::{Audience, CONNECTING, Changes, Heard, channel},
+use super::reference::{Reference, directory};
+use crate::comparison::deliveries::{
+    generator::{Action, Connection, Received, connect_all},
+    workload::{Workload, name, presence},
 };
-use crate::comparison::{friend_graph::FriendGraph, pace::Changer};
-use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rollcall_tests::{eventually, free_address};
-use std::{io, sync::Arc, time::Duration};
+use std::io;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
     net::TcpStream,
-    time::Instant,
 };
 
 /// How many seconds a presence is kept without a further change.
@@ -23,7 +21,7 @@ const EXPIRY_S: &str = "90";
 
 pub(crate) struct Redis {
     pub(crate) server: Reference,
-    address: String,
+    pub(super) address: String,
 }
 
 impl Redis {
@@ -33,68 +31,27 @@ impl Redis {
         let port = address.rsplit(':').next().expect("a port");
         let options = ["--port", port, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no"];
         let server = Reference::start("redis-server", &directory, &options.map(ToOwned::to_owned))?;
-        eventually("Redis answers", async || TcpStream::connect(&address).await.ok()).await;
+        eventually("Redis responds", async || TcpStream::connect(&address).await.ok()).await;
         Some(Self { server, address })
     }
 
-    pub(crate) fn used(&self) -> Duration {
-        self.server.used()
-    }
-
-    pub(crate) fn memory_kib(&self) -> u64 {
-        self.server.memory_kib()
-    }
-
     /// Connects every user, and subscribes them to their friends.
-    pub(crate) async fn gather(&self, crowd: &FriendGraph) -> Audience {
-        let started = Instant::now();
-        let subscribing = crowd.friends.iter().map(|friends| self.subscribe(friends));
-        let connections = stream::iter(subscribing).buffer_unordered(CONNECTING).try_collect().await;
-        Audience::new(started, connections.expect("a subscription"), listen)
+    pub(crate) async fn subscribe_all(&self, workload: Workload<'_>) -> Vec<User> {
+        connect_all(workload.users(), async |user| self.connect(user, &workload.friends(user)).await).await
     }
 
-    async fn subscribe(&self, friends: &[usize]) -> io::Result<BufReader<TcpStream>> {
-        /// The lines of an answer for each channel.
-        const LINES: usize = 6;
-        let mut connection = self.connect().await?;
-        let channels: Vec<String> = friends.iter().map(|friend| channel(*friend)).collect();
-        let mut parts = vec!["SUBSCRIBE"];
-        parts.extend(channels.iter().map(String::as_str));
-        connection.get_mut().write_all(command(&parts).as_bytes()).await?;
-        let mut line = Vec::new();
-        for _ in 0..friends.len() * LINES {
-            line.clear();
-            connection.read_until(b'\n', &mut line).await?;
-        }
-        Ok(connection)
-    }
-
-    pub(crate) async fn connect(&self) -> io::Result<BufReader<TcpStream>> {
+    /// Uses RESP3, in which a subscriber can also send commands.
+    async fn connect(&self, user: usize, channels: &[String]) -> io::Result<User> {
         let stream = TcpStream::connect(&self.address).await?;
         stream.set_nodelay(true)?;
-        Ok(BufReader::with_capacity(1_024, stream))
-    }
-
-    pub(crate) async fn publishers(&self, count: usize, crowd: &FriendGraph, heard: &Heard) -> Vec<Publisher> {
-        let mut publishers = Vec::new();
-        for changes in Changes::split(count, crowd.people(), heard) {
-            publishers.push(Publisher { connection: self.connect().await.expect("a connection"), changes });
+        let mut user = User { stream: BufReader::with_capacity(2_048, stream), line: Vec::new(), name: name(user) };
+        let mut commands = command(&["HELLO", "3"]);
+        if !channels.is_empty() {
+            commands += &command(&Vec::from_iter(["SUBSCRIBE"].into_iter().chain(channels.iter().map(String::as_str))));
         }
-        publishers
-    }
-}
-
-/// Reads messages until the connection ends. Each has seven lines, and the last is the presence.
-async fn listen(mut connection: BufReader<TcpStream>, heard: Arc<Heard>) {
-    const LINES: usize = 7;
-    let mut line = Vec::new();
-    for number in 1_usize.. {
-        line.clear();
-        match connection.read_until(b'\n', &mut line).await {
-            Ok(0) | Err(_) => return,
-            Ok(_) if number.is_multiple_of(LINES) => heard.record(str::from_utf8(&line).expect("text")),
-            Ok(_) => {}
-        }
+        user.stream.write_all((commands + &command(&["PING"])).as_bytes()).await?;
+        while !user.read_line(|line| line.starts_with("+PONG")).await? {}
+        Ok(user)
     }
 }
 
@@ -107,26 +64,38 @@ fn command(parts: &[&str]) -> String {
     text
 }
 
-/// A connection of the app's backend.
-pub(crate) struct Publisher {
-    connection: BufReader<TcpStream>,
-    changes: Changes,
+pub(crate) struct User {
+    stream: BufReader<TcpStream>,
+    /// What has arrived of the next line.
+    line: Vec<u8>,
+    name: String,
 }
 
-impl Changer for Publisher {
-    async fn change(&mut self, due: Instant) -> io::Result<()> {
-        let (name, presence) = self.changes.next(due);
-        let mut text = command(&["SET", &name, &presence, "EX", EXPIRY_S]);
-        text.push_str(&command(&["PUBLISH", &name, &presence]));
-        self.connection.get_mut().write_all(text.as_bytes()).await?;
-        let mut line = String::new();
-        for first in ['+', ':'] {
-            line.clear();
-            self.connection.read_line(&mut line).await?;
-            if !line.starts_with(first) {
-                return Err(io::Error::other(line));
-            }
+impl User {
+    async fn read_line<T>(&mut self, read: impl FnOnce(&str) -> T) -> io::Result<T> {
+        let is_closed = self.stream.read_until(b'\n', &mut self.line).await? == 0;
+        let line = str::from_utf8(&self.line).map_err(io::Error::other)?;
+        if is_closed || line.starts_with('-') {
+            return Err(io::Error::other(format!("closed or rejected: {line}")));
         }
+        let result = read(line);
+        self.line.clear();
+        Ok(result)
+    }
+}
+
+impl Connection for User {
+    async fn send(&mut self, action: Action) -> io::Result<()> {
+        let Action::Change(stamp) = action else { return Ok(()) };
+        let presence = presence(&self.name, stamp);
+        let commands =
+            command(&["SET", &self.name, &presence, "EX", EXPIRY_S]) + &command(&["PUBLISH", &self.name, &presence]);
+        self.stream.write_all(commands.as_bytes()).await
+    }
+
+    async fn receive(&mut self, received: &Received) -> io::Result<()> {
+        // Of the seven lines of a message, the last is the presence.
+        while !self.read_line(|line| line.starts_with('{').then(|| received.record(line)).is_some()).await? {}
         Ok(())
     }
 }

@@ -39,6 +39,10 @@ impl Reference {
         }
     }
 
+    pub(crate) fn process(&self) -> u32 {
+        self.child.id()
+    }
+
     pub(crate) fn used(&self) -> Duration {
         cpu_time(self.child.id())
     }

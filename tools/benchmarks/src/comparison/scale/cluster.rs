@@ -29,8 +29,9 @@ use tokio::{
 pub(super) const NODES: usize = 3;
 /// The pause between two checks of a condition, and so the resolution of measured times.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// The default filter, and the module that logs planned leadership transfers. Neither the status nor a metric counts them.
-pub(super) const LOG_FILTER: &str = "warn,openraft=error,rollcall=info,rollcall_cluster::membership::reconciler=debug";
+/// The default filter, and the modules that log planned leadership transfers and purges. Neither the status nor a metric counts them.
+pub(super) const LOG_FILTER: &str = "warn,openraft=error,rollcall=info,rollcall_cluster::membership::reconciler=debug,\
+    openraft::engine::handler::log_handler=info";
 /// The log message of a planned transfer.
 const TRANSFER_MESSAGE: &str = "transferred leadership";
 /// A setup that is slower than this many requests per second is abandoned.

@@ -151,6 +151,9 @@ struct FriendOptions {
     /// Status changes per second in `gateways`, one measurement for each
     #[arg(long, value_delimiter = ',', default_value = "1000", value_parser = value_parser!(u32).range(1..))]
     gateway_changes_per_s: Vec<u32>,
+    /// Write the latency of those changes to this file, with a line for every 10 s. Of several rates, the last is kept
+    #[arg(long, value_name = "FILE")]
+    timeline: Option<PathBuf>,
     /// The partition count that `repartition` changes to
     #[arg(long, default_value_t = 64)]
     new_partitions: u16,

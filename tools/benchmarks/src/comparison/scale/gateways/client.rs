@@ -1,10 +1,13 @@
 //! A gateway that keeps state only for sampled watchers, so that it can hold millions of watches beside the nodes.
 
 use super::super::sockets::lock;
-use crate::comparison::scale::users::ids::{id, mix, user_of};
+use crate::comparison::{
+    deliveries::generator::{latency_of, stamp},
+    scale::users::ids::{id, mix, user_of},
+};
 use hdrhistogram::Histogram;
 use rollcall_client::{Frame, Presence, Server, Socket, SocketEvent, Status};
-use rollcall_tests::{Endpoints, now_ms};
+use rollcall_tests::Endpoints;
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
 use std::{
@@ -50,7 +53,7 @@ pub(super) struct Seen {
     pub(super) errors: AtomicUsize,
     pub(super) expects_online: AtomicBool,
     pub(super) shown_offline: AtomicUsize,
-    /// While it is measured: ms from the scheduled time of a change to each watcher.
+    /// While it is measured: µs from the scheduled time of a change to each watcher.
     pub(super) latency: Mutex<Option<Histogram<u64>>>,
 }
 
@@ -138,7 +141,7 @@ impl Gateway {
                 Some(due) = async { Some(ticks.as_mut()?.tick().await) } => {
                     random = mix(random);
                     self.seen.changes_sent.fetch_add(1, Relaxed);
-                    let text = (now_ms() - due.elapsed().as_millis() as u64).to_string();
+                    let text = stamp(due.into_std()).to_string();
                     let frame = json!({"type": "status", "status": "away", "text": text});
                     let stream = self.users.start + random as usize % self.users.len();
                     socket.send(json!({"type": "send", "frames": [{"stream": stream, "frame": frame}]}).to_string()).await.ok()?;
@@ -200,8 +203,8 @@ impl Gateway {
             let Presence { user, status, text, version, stale, .. } = Presence::read(raw).expect("a presence");
             let is_wrong = is_suspect && status == Status::Offline && user_of(&user) < self.seen.online;
             shown_offline.fetch_add(is_wrong.into(), Relaxed);
-            if let Some((latency, due)) = lock(latency).as_mut().zip(text.and_then(|text| text.parse().ok())) {
-                latency.record_n(now_ms().saturating_sub(due), to.len() as u64).expect("a resizable histogram");
+            if let Some((all, latency)) = lock(latency).as_mut().zip(text.and_then(|text| latency_of(&text))) {
+                all.record_n(latency.as_micros() as u64, to.len() as u64).expect("a resizable histogram");
             }
             for watcher in sampled() {
                 lock(samples).entry(*watcher).or_default().insert(user.to_string(), (!stale).then_some(version));

@@ -3,6 +3,7 @@
 mod client;
 mod quiet_hours;
 mod quorum;
+mod timeline;
 
 use super::{
     super::Plan,
@@ -23,14 +24,16 @@ use hdrhistogram::Histogram;
 use rollcall_tests::now_ms;
 use serde_json::json;
 use std::{
+    fs,
     ops::Range,
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
+use timeline::{Timeline, WINDOW, percentile_ms};
 use tokio::{
     sync::watch,
     task::{AbortHandle, JoinSet},
-    time::{Instant, sleep},
+    time::{Instant, sleep, sleep_until},
 };
 
 /// Rounded up, so that every node has the same number.
@@ -154,10 +157,18 @@ impl Run<'_> {
     async fn change(&mut self, per_s: u32) {
         let (name, seconds) = (format!("{per_s} changes/s"), self.cluster.plan.scale.sockets.steady_seconds);
         let (phase, usage) = (self.cluster.start_phase().await, self.cluster.usage());
-        *lock(&self.seen.latency) = Histogram::new(3).ok();
+        let mut timeline = Timeline::start(&self.cluster);
+        let mut latency = Histogram::<u64>::new(3).expect("a histogram");
+        *lock(&self.seen.latency) = Some(latency.clone());
         self.pace.send_replace(Some(Duration::from_secs(1) / per_s));
-        let p99 = || lock(&self.seen.latency).as_ref().map_or(0, |latency| latency.value_at_percentile(99.0));
-        with_progress(sleep(Duration::from_secs(seconds)), || format!("{name}, p99 latency {} ms", p99())).await;
+        let begun = Instant::now();
+        for window in 1..=seconds.div_ceil(WINDOW.as_secs()) {
+            let end = seconds.min(window * WINDOW.as_secs());
+            sleep_until(begun + Duration::from_secs(end)).await;
+            let window = lock(&self.seen.latency).replace(Histogram::new_from(&latency)).expect("a histogram");
+            timeline.add(&self.cluster, end, &window);
+            latency += window;
+        }
         self.pace.send_replace(None);
         let sent = self.seen.changes_sent.swap(0, Relaxed);
         let used: Vec<Duration> = self.cluster.usage().node_times_since(&usage).collect();
@@ -169,7 +180,11 @@ impl Run<'_> {
             self.results.add(format!("{name}: CPU time of {whose} per change"), each, "µs", Target::None);
         }
         self.check_samples(&name).await;
-        let latency = lock(&self.seen.latency).take().expect("a histogram");
+        latency += lock(&self.seen.latency).take().expect("a histogram");
+        timeline.report(&name, self.results);
+        if let Some(file) = &self.cluster.plan.scale.friends.timeline {
+            fs::write(file, &timeline.table).unwrap_or_else(|error| eprintln!("{}: {error}", file.display()));
+        }
         self.results.add(
             format!("{name}: deliveries"),
             Some(latency.len() as f64 / seconds as f64),
@@ -179,7 +194,7 @@ impl Run<'_> {
         for (percent, target) in [(50.0, Target::None), (99.0, AtMost(200.0)), (100.0, Target::None)] {
             self.results.add(
                 format!("{name}: latency p{percent}"),
-                Some(latency.value_at_percentile(percent) as f64),
+                Some(percentile_ms(&latency, percent)),
                 "ms",
                 target,
             );
