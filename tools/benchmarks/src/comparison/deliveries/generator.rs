@@ -85,7 +85,7 @@ impl Received {
 /// Opens a connection for each of `users`.
 pub(crate) async fn connect_all<C>(users: usize, connect: impl AsyncFn(usize) -> io::Result<C>) -> Vec<C> {
     let connect = async |user| (user, connect(user).await.expect("a connection"));
-    let connecting = stream::iter(0..users).map(|user| connect(user)).buffer_unordered(CONNECTING);
+    let connecting = stream::iter(0..users).map(connect).buffer_unordered(CONNECTING);
     connecting.collect::<BTreeMap<_, _>>().await.into_values().collect()
 }
 
