@@ -74,13 +74,17 @@ async fn a_session_ended_by_synced_was_last_seen_before_the_first_resume_that_it
     for _ in &users {
         open(&mut gateway, 1, &users[1], "web").await;
         let opened = heard().await;
-        let pinged = eventually("a ping is reported", async || {
-            gateway.ask(json!({"type": "ping"})).await;
-            Some(heard().await).filter(|at| *at > opened)
-        })
-        .await;
+        let mut report_after = async |earlier| {
+            eventually("a ping is reported", async || {
+                gateway.ask(json!({"type": "ping"})).await;
+                Some(heard().await).filter(|at| *at > earlier)
+            })
+            .await
+        };
+        let pinged = report_after(opened).await;
+        // A resume takes the median of the partitions, and each has its own schedule of reports. All have had a turn by the next one.
+        report_after(pinged).await;
         gateway = service.gateway(&format!("resume={}", gateway.resume())).await;
-        // Each partition notes the ping with a time of its own.
         expected.push(opened.midpoint(pinged)..=heard().await);
     }
     gateway.must(json!({"type": "synced"})).await;
