@@ -24,13 +24,13 @@ use crate::{
     groups::UserGroups,
     history::HistoryEntry,
     id::{GatewayId, SessionId, UserId},
-    idempotency::{KeyLookup, KeyTable},
+    idempotency::{KeyLookup, KeyTable, PROTOCOL_WITH_SESSION_TOMBSTONES},
     ledger::{Ledger, version_floor},
     limits::HISTORY_DROP_MAX,
     outcome::{ChangedRow, CommandReply, Outcome, Rejection},
     profile_claim::MissingClaims,
     public::{self, PublicPresence},
-    record::{Profile, SessionUpdate, StatusSetting, UserRecord},
+    record::{Profile, SessionKind, SessionUpdate, StatusSetting, UserRecord},
     restored::{RestorePart, RestoreProgress},
     restrictions::Restrictions,
     status::{ManualStatus, Status},
@@ -78,7 +78,7 @@ pub trait Relations {
 /// Applies `command`, committed in an entry of `term`, to its user.
 ///
 /// `record` is `None` for a user without stored data. `keys` must hold the user's idempotency keys if the
-/// command has a key or drops expired ones. `record`, `keys` and `ledger` are changed in place; the outcome says what
+/// command [reads them](Command::reads_keys). `record`, `keys` and `ledger` are changed in place; the outcome says what
 /// has to be stored.
 pub fn apply(
     ledger: &mut Ledger,
@@ -98,6 +98,7 @@ pub fn apply(
             KeyLookup::New => {}
             KeyLookup::Repeated(reply) => return Outcome { reply: *reply, ..no_change(ledger, command) },
             KeyLookup::Reused => return rejected(ledger, command, Rejection::KeyReused),
+            KeyLookup::Overtaken => return rejected(ledger, command, Rejection::Overtaken),
         }
     }
     let before = record.clone();
@@ -136,14 +137,47 @@ pub fn apply(
         ledger.advance_past(version, if has_floor { version_floor(command.at) } else { 0 }, latest);
     }
     let mut outcome = if matches!(intent, Intent::DeleteUser) {
-        *keys = KeyTable::default();
         *record = None;
         let is_stored = before.is_some() || relations.restoring().is_some();
-        Outcome { deleted: is_stored, rows: transaction.rows, ..deleted(ledger, command, before.as_ref()) }
+        if is_stored || command.key.is_some() {
+            keys.evict(0, now);
+        }
+        // A deletion removes all rows of the user, so it stores the rest again.
+        let keys_changed = is_stored && !keys.is_empty();
+        Outcome {
+            deleted: is_stored,
+            keys_changed,
+            rows: transaction.rows,
+            ..deleted(ledger, command, before.as_ref())
+        }
     } else {
         build_outcome(transaction, ledger, command, before.as_ref(), record, reply)
     };
-    let corrected = relations.ahead_until() > now && keys.clamp_future_times(now);
+    update_keys(keys, &mut outcome, before.as_ref(), relations, command, now);
+    if outcome.record_changed || outcome.keys_changed || outcome.deleted {
+        ledger.revision += 1;
+    }
+    outcome.revision = ledger.revision;
+    update_counts(ledger, before.as_ref(), record.as_ref());
+    outcome
+}
+
+/// Adds the tombstones and the key of a command, or drops what has expired.
+fn update_keys(
+    keys: &mut KeyTable,
+    outcome: &mut Outcome,
+    before: Option<&UserRecord>,
+    relations: &impl Relations,
+    command: &Command,
+    now: UnixMs,
+) {
+    if command.intent.revokes_sessions() && relations.protocol_version() >= PROTOCOL_WITH_SESSION_TOMBSTONES {
+        let connected = before.iter().flat_map(|was| &was.sessions).filter(|it| it.kind != SessionKind::Http);
+        let revoked = connected.map(|it| &it.id).filter(|id| outcome.ended.contains(id));
+        outcome.keys_changed |= keys.add_tombstones(revoked.cloned(), now);
+    }
+    let stores_keys = outcome.keys_changed || command.key.is_some() || command.intent.is_sweep();
+    let corrected = stores_keys && relations.ahead_until() > now && keys.clamp_future_times(now);
     if command.intent.is_sweep() {
         outcome.keys_changed = keys.drop_expired(now) || corrected;
     }
@@ -153,12 +187,6 @@ pub fn apply(
         keys.remember(key, now, outcome.reply.clone());
         outcome.keys_changed = true;
     }
-    if outcome.record_changed || outcome.keys_changed || outcome.deleted {
-        ledger.revision += 1;
-    }
-    outcome.revision = ledger.revision;
-    update_counts(ledger, before.as_ref(), record.as_ref());
-    outcome
 }
 
 fn no_change(ledger: &Ledger, command: &Command) -> Outcome {

@@ -19,6 +19,7 @@ use crate::{
     occupancy::OccupancyUpdate,
     profile_claim::{MissingClaims, PROTOCOL_WITH_MISSING_CLAIMS, ProfileClaim},
     record::{Activity, ConnectionRef, Privacy, Profile, SessionKind, SessionStatus, SessionUpdate},
+    request_key::RequestKey,
     restored::RestorePart,
     restrictions::{PROTOCOL_WITH_RESTRICTIONS, RestrictionChange},
     status::ManualStatus,
@@ -143,13 +144,12 @@ pub struct Command {
     pub intent: Intent,
 }
 
-/// The idempotency key of a request, with a digest of the request.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct RequestKey {
-    /// 1 to 64 visible ASCII characters.
-    pub key: Box<str>,
-    /// SHA-256 over method, path and body.
-    pub digest: [u8; 32],
+impl Command {
+    /// Whether applying it needs the user's [`KeyTable`](crate::KeyTable).
+    #[must_use]
+    pub fn reads_keys(&self) -> bool {
+        self.key.is_some() || self.intent.is_sweep() || self.intent.revokes_sessions()
+    }
 }
 
 /// One of a user's two lists.
@@ -391,6 +391,17 @@ impl Intent {
     #[must_use]
     pub fn is_sweep(&self) -> bool {
         matches!(self, Self::DropExpired | Self::DropRemains)
+    }
+
+    /// Whether this deletes a user or a session, or restricts a user. The clients of the sessions that it ends must not reconnect.
+    pub(crate) fn revokes_sessions(&self) -> bool {
+        matches!(
+            self,
+            Self::EndSession { attachment: None, cause: EndCause::Closed, .. }
+                | Self::Restrict(_)
+                | Self::DeleteUser
+                | Self::DeleteInactive { .. }
+        )
     }
 
     /// If this opens a session, lets it displace one of `sessions`.

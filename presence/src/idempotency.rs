@@ -1,20 +1,36 @@
-//! Idempotency keys: a repeated request takes effect once and gets the same response.
+//! What a home remembers of a user's latest writes for ten minutes, for those who have missed their outcome.
+//!
+//! - Idempotency keys: a repeated request takes effect once and gets the same response.
+//! - The highest evicted stamp of each node: a node's own retry has no effect even after its key is gone.
+//! - Tombstones: a node learns whether the session of a connection was revoked, or has expired.
 //!
 //! They are part of the replicated state, so that a new home gives the same response as the old one.
 
 use crate::{
     UnixMs,
-    command::RequestKey,
-    limits::{KEY_LIFETIME_MS, KEYS_MAX},
+    id::SessionId,
+    limits::{EVICTED_STAMPS_MAX, KEY_LIFETIME_MS, KEYS_MAX, SESSION_TOMBSTONES_MAX},
     outcome::{CommandReply, Rejection},
+    request_key::{RequestKey, WriteStamp},
 };
 use alloc::{boxed::Box, vec::Vec};
-use bincode::{Decode, Encode};
+use bincode::{
+    Decode, Encode,
+    de::Decoder,
+    enc::Encoder,
+    error::{DecodeError, EncodeError},
+};
+
+/// The first protocol version in which a revoked session leaves a tombstone.
+pub const PROTOCOL_WITH_SESSION_TOMBSTONES: u16 = 9;
+
+/// Replaces the number of replies in an encoded table that has the newer fields.
+const EXTENDED: u8 = 250;
+const _: () = assert!(KEYS_MAX < EXTENDED as usize);
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 struct StoredReply {
-    key: Box<str>,
-    digest: [u8; 32],
+    request: RequestKey,
     at: UnixMs,
     reply: Result<CommandReply, Rejection>,
 }
@@ -28,63 +44,136 @@ pub enum KeyLookup {
     Repeated(Box<Result<CommandReply, Rejection>>),
     /// The key was used for another request.
     Reused,
+    /// The key is unknown, but its stamp shows that it may have been evicted.
+    Overtaken,
 }
 
-/// The most recent keys of a user, oldest first.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
-pub struct KeyTable(Vec<StoredReply>);
+/// The latest keys, evicted stamps and tombstones of a user, oldest first. With only keys, its encoding is that of older protocol versions.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct KeyTable {
+    replies: Vec<StoredReply>,
+    evicted: Vec<(WriteStamp, UnixMs)>,
+    tombstones: Vec<(SessionId, UnixMs)>,
+}
+
+fn is_current(at: UnixMs, now: UnixMs) -> bool {
+    now < at.saturating_add(KEY_LIFETIME_MS)
+}
 
 impl KeyTable {
     /// Whether the table is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.times().next().is_none()
+    }
+
+    fn times(&self) -> impl Iterator<Item = UnixMs> {
+        let others = self.evicted.iter().map(|(_, at)| *at).chain(self.tombstones.iter().map(|(_, at)| *at));
+        self.replies.iter().map(|r| r.at).chain(others)
     }
 
     /// Looks `key` up at the time `now`.
     #[must_use]
     pub fn look_up(&self, key: &RequestKey, now: UnixMs) -> KeyLookup {
-        match self.0.iter().find(|r| r.key == key.key && now < r.at.saturating_add(KEY_LIFETIME_MS)) {
+        let is_overtaken = |stamp: WriteStamp| {
+            self.evicted.iter().any(|(highest, _)| highest.origin == stamp.origin && highest.sequence >= stamp.sequence)
+        };
+        match self.replies.iter().find(|r| r.request.key == key.key && is_current(r.at, now)) {
+            None if key.stamp.is_some_and(is_overtaken) => KeyLookup::Overtaken,
             None => KeyLookup::New,
-            Some(r) if r.digest == key.digest => KeyLookup::Repeated(Box::new(r.reply.clone())),
+            Some(r) if r.request.digest == key.digest => KeyLookup::Repeated(Box::new(r.reply.clone())),
             Some(_) => KeyLookup::Reused,
         }
     }
 
+    /// Whether `session` has a tombstone.
+    #[must_use]
+    pub fn is_revoked(&self, session: &SessionId) -> bool {
+        self.tombstones.iter().any(|(id, _)| id == session)
+    }
+
     /// Clamps future timestamps to `now`. Returns whether there were any.
     pub(crate) fn clamp_future_times(&mut self, now: UnixMs) -> bool {
-        let mut is_ahead = false;
-        for remembered in self.0.iter_mut().filter(|r| r.at > now) {
-            (remembered.at, is_ahead) = (now, true);
-        }
+        let is_ahead = self.is_ahead(now);
+        let others = self.evicted.iter_mut().map(|(_, at)| at).chain(self.tombstones.iter_mut().map(|(_, at)| at));
+        self.replies.iter_mut().map(|r| &mut r.at).chain(others).for_each(|at| *at = now.min(*at));
         is_ahead
     }
 
-    /// Whether any key has a time later than `now`.
+    /// Whether any entry has a time later than `now`.
     #[must_use]
     pub fn is_ahead(&self, now: UnixMs) -> bool {
-        self.0.iter().any(|r| r.at > now)
+        self.times().any(|at| at > now)
     }
 
-    /// Whether any key has expired at `now`.
+    /// Whether any entry has expired at `now`.
     #[must_use]
     pub fn has_expired(&self, now: UnixMs) -> bool {
-        self.0.iter().any(|r| now >= r.at.saturating_add(KEY_LIFETIME_MS))
+        self.times().any(|at| !is_current(at, now))
     }
 
-    /// Drops expired keys. Returns whether there were any.
+    /// Drops expired entries. Returns whether there were any.
     pub fn drop_expired(&mut self, now: UnixMs) -> bool {
-        let before = self.0.len();
-        self.0.retain(|r| now < r.at.saturating_add(KEY_LIFETIME_MS));
-        self.0.len() != before
+        let has_expired = self.has_expired(now);
+        self.replies.retain(|r| is_current(r.at, now));
+        self.evicted.retain(|(_, at)| is_current(*at, now));
+        self.tombstones.retain(|(_, at)| is_current(*at, now));
+        has_expired
     }
 
-    /// Stores the response for `key`. Drops expired keys, and the oldest ones if there are too many.
+    /// Stores the response for `key`. Drops expired entries, and evicts the oldest keys if there are too many.
     pub fn remember(&mut self, key: &RequestKey, now: UnixMs, reply: Result<CommandReply, Rejection>) {
-        self.0.retain(|r| r.key != key.key && now < r.at.saturating_add(KEY_LIFETIME_MS));
-        if self.0.len() >= KEYS_MAX {
-            self.0.drain(..=self.0.len() - KEYS_MAX);
+        self.replies.retain(|r| r.request.key != key.key);
+        self.evict(KEYS_MAX - 1, now);
+        self.replies.push(StoredReply { request: key.clone(), at: now, reply });
+    }
+
+    /// Drops expired entries, and all keys but the latest `kept`.
+    pub(crate) fn evict(&mut self, kept: usize, now: UnixMs) {
+        self.drop_expired(now);
+        for StoredReply { request, at, .. } in self.replies.drain(..self.replies.len().saturating_sub(kept)) {
+            let Some(mut stamp) = request.stamp else { continue };
+            if let Some(index) = self.evicted.iter().position(|(known, _)| known.origin == stamp.origin) {
+                stamp.sequence = stamp.sequence.max(self.evicted.remove(index).0.sequence);
+            }
+            self.evicted.push((stamp, at));
         }
-        self.0.push(StoredReply { key: key.key.clone(), digest: key.digest, at: now, reply });
+        self.evicted.drain(..self.evicted.len().saturating_sub(EVICTED_STAMPS_MAX));
+    }
+
+    /// Adds tombstones. Returns whether there were any sessions.
+    pub(crate) fn add_tombstones(&mut self, sessions: impl Iterator<Item = SessionId>, now: UnixMs) -> bool {
+        let earlier = self.tombstones.len();
+        self.tombstones.extend(sessions.map(|id| (id, now)));
+        let count = self.tombstones.len();
+        if count > earlier {
+            self.tombstones.drain(..earlier.min(count.saturating_sub(SESSION_TOMBSTONES_MAX)));
+        }
+        count > earlier
     }
 }
+
+impl Encode for KeyTable {
+    fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
+        if !self.evicted.is_empty() || !self.tombstones.is_empty() {
+            (EXTENDED, &self.evicted, &self.tombstones).encode(encoder)?;
+        }
+        self.replies.encode(encoder)
+    }
+}
+
+impl<C> Decode<C> for KeyTable {
+    fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
+        let (evicted, tombstones, count) = match u8::decode(decoder)? {
+            EXTENDED => Decode::decode(decoder)?,
+            count => (Vec::new(), Vec::new(), count),
+        };
+        if count >= EXTENDED {
+            return Err(DecodeError::Other("keys"));
+        }
+        let replies = (0..count).map(|_| Decode::decode(decoder)).collect::<Result<_, _>>()?;
+        Ok(Self { replies, evicted, tombstones })
+    }
+}
+
+bincode::impl_borrow_decode!(KeyTable);

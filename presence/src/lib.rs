@@ -30,6 +30,7 @@ pub mod profile_claim;
 pub mod public;
 pub mod record;
 pub mod release;
+pub mod request_key;
 pub mod restored;
 pub mod restrictions;
 pub mod ring;
@@ -38,7 +39,7 @@ pub mod visibility;
 pub mod webhook;
 
 pub use apply::{Relations, apply, gateway::apply_to_lease};
-pub use command::{Command, Correction, EndCause, Entry, Intent, ListChanges, ListKind, Policy, RequestKey};
+pub use command::{Command, Correction, EndCause, Entry, Intent, ListChanges, ListKind, Policy};
 pub use groups::{GroupMark, UserGroups};
 pub use history::{HistoryEntry, Reason};
 pub use id::{Device, GatewayId, GroupId, InvalidId, MemberId, NodeName, RoomId, SessionId, UserId, ZoneName};
@@ -58,6 +59,7 @@ pub use record::{
     SessionUpdate, StatusSetting, UserRecord,
 };
 pub use release::Release;
+pub use request_key::RequestKey;
 pub use restored::{BackupRecord, RestoreOutcome, RestorePart, RestoreProgress};
 pub use ring::{PartitionId, Ring, partition_of, partition_of_room};
 pub use status::{ManualStatus, SessionStatusKind, Status, TrueStatus};
@@ -74,8 +76,8 @@ pub type UnixMs = u64;
 /// stored webhook state, packed rows and groups, among others. 6: group memberships that expire, gateways, session metadata
 /// and profiles from claims. 7: gateway epochs that a majority of partitions grants, displaced sessions and fenced rooms, among others.
 /// 8: a sweep that trims history and erases the log, sessions that open as idle, guests that expire, resumed room memberships,
-/// do not disturb, and texts that stay while offline. 9: a version floor from the clock, resets when a webhook's users change, and
-/// fixed offsets as time zones. Each addition has a constant with the version that introduced it.
+/// do not disturb, and texts that stay while offline. 9: a version floor from the clock, resets when a webhook's users change,
+/// fixed offsets as time zones, write stamps and session tombstones. Each addition has a constant with the version that introduced it.
 pub const PROTOCOL_VERSION: u16 = 9;
 
 /// The protocol version of the previous release, the oldest that a peer may run. Older versions occur only in stored data.

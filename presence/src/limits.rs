@@ -79,6 +79,10 @@ pub const HISTORY_DROP_WITH_ENTRY: u64 = 4;
 pub const KEY_LIFETIME_MS: u64 = 600_000;
 /// How many idempotency keys a user has at once.
 pub const KEYS_MAX: usize = 16;
+/// For how many node processes a user's highest evicted write stamp is kept: every member, before and after a restart.
+pub const EVICTED_STAMPS_MAX: usize = 2 * MEMBERS_MAX;
+/// How many tombstones of sessions a user keeps, unless one command has revoked more. One is needed only until its connection is closed.
+pub const SESSION_TOMBSTONES_MAX: usize = 256;
 /// Longest idempotency key, bytes.
 pub const KEY_MAX_BYTES: usize = 64;
 /// Maximum partitions per cluster. Status responses and idle CPU time grow with them.

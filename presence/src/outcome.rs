@@ -78,6 +78,9 @@ pub enum Rejection {
     /// The user is banned, or the token of the request is revoked.
     #[error(transparent)]
     Denied(Denial),
+    /// The key of this write, or of a later one from the same node, was evicted. Another copy of it may have taken effect.
+    #[error("the write was overtaken by too many others of the same user")]
+    Overtaken,
 }
 
 /// What a limit counts.

@@ -176,7 +176,7 @@ fn apply_command(state: &mut State, term: u64, entry: &Entry, command: &Command)
         None => packs || conversion::has_begun(&state.rows)?,
     };
     let packed = is_packed.then(|| PackedUser::new(&state.rows, user, &before)).transpose()?.map(RefCell::new);
-    let (keys, keys_pieces) = match command.key.is_some() || command.intent.is_sweep() {
+    let (keys, keys_pieces) = match command.reads_keys() {
         true => state.rows.load_long::<KeyTable>(&keys_key)?,
         false => (None, Pieces::default()),
     };

@@ -14,8 +14,8 @@ use crate::{
     storage::key::{self, UserRowKind},
 };
 use rollcall_presence::{
-    GatewayId, GroupId, HistoryEntry, Ledger, ListKind, Profile, PublicPresence, UnixMs, UserGroups, UserId,
-    UserRecord,
+    GatewayId, GroupId, HistoryEntry, KeyTable, Ledger, ListKind, Profile, PublicPresence, SessionId, UnixMs,
+    UserGroups, UserId, UserRecord,
     gateway::Lease,
     occupancy::{Occupancy, Occupant, RoomEvent},
     restrictions::Restrictions,
@@ -79,6 +79,15 @@ impl<'a> View<'a> {
             Some(record) => Ok(Some(record)),
             None => Ok(self.state.rows.record(user)?.record),
         }
+    }
+
+    /// Whether a session of the user has a tombstone: it was revoked recently, and did not expire.
+    ///
+    /// # Errors
+    /// When that cannot be read.
+    pub fn is_revoked(&self, user: &UserId, session: &SessionId) -> Result<bool, ReadError> {
+        let keys: Option<KeyTable> = self.state.rows.get_long(&key::user_row(user, UserRowKind::Keys))?;
+        Ok(keys.is_some_and(|keys| keys.is_revoked(session)))
     }
 
     /// The first `limit` contacts of the user, in byte order.

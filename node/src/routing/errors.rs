@@ -21,7 +21,9 @@ impl From<HomeError> for ServiceError {
             HomeError::Rejected(Rejection::UnsupportedProtocol(_)) => Self::Internal,
             HomeError::Busy => unavailable("too many requests in flight"),
             HomeError::NoHome => unavailable("the partition leader for this user or room is unreachable"),
-            HomeError::OutcomeUnknown => unavailable("the outcome is unknown: the request may still take effect"),
+            HomeError::OutcomeUnknown | HomeError::Rejected(Rejection::Overtaken) => {
+                unavailable("the outcome is unknown: the request may still take effect")
+            }
             HomeError::Full => Self::Unavailable {
                 why: "the cluster is short of memory or disk space; `rollcall status` says which nodes need more",
                 after_ms: FULL_RETRY_AFTER_MS,

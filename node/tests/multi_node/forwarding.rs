@@ -160,7 +160,7 @@ async fn a_write_whose_response_is_lost_is_not_retried() {
 /// Sends a write with an idempotency key to node 2, and calls `meanwhile` after its first attempt has failed. Returns whether it was
 /// acknowledged, and how often it was relayed.
 async fn write_with_key(stage: &Stage, user: &UserId, meanwhile: impl FnOnce()) -> (bool, usize) {
-    let key = RequestKey { key: "once".into(), digest: [7; 32] };
+    let key = RequestKey { key: "once".into(), digest: [7; 32], stamp: None };
     let interrupting = async {
         tokio::time::sleep(Duration::from_millis(500)).await; // the clock is paused
         meanwhile();

@@ -1,11 +1,11 @@
-//! Only a group mark is left of a deleted user, and a user who returns starts anew with higher versions.
+//! Only a group mark and expiring tombstones are left of a deleted user, and a user who returns starts anew with higher versions.
 
 use crate::{
-    step::{Step, Wish, any_history, history_of, living, user},
+    step::{Step, Wish, any_history, history_of, key, living, user},
     world::{Stored, World},
 };
 use proptest::prelude::*;
-use rollcall_presence::{CommandReply, Intent, PublicPresence, limits::KEY_LIFETIME_MS};
+use rollcall_presence::{CommandReply, Intent, PublicPresence, idempotency::KeyLookup, limits::KEY_LIFETIME_MS};
 
 #[test]
 fn the_idempotency_key_of_a_deletion_is_dropped_once_it_has_expired() {
@@ -41,7 +41,12 @@ proptest! {
         let sessions: Vec<_> = stored.known().sessions.into_iter().map(|s| s.id).collect();
         prop_assert_eq!(done.outcome.ended, sessions);
         if stored.record.is_some() {
-            prop_assert_eq!(&world.users[who].without_mark(), &Stored::default());
+            let mut left = world.users[who].without_mark();
+            for name in 0..=u8::MAX {
+                prop_assert_eq!(left.keys.look_up(&key((name, 0)), done.outcome.at), KeyLookup::New);
+            }
+            left.keys.drop_expired(done.outcome.at + KEY_LIFETIME_MS);
+            prop_assert_eq!(&left, &Stored::default());
         }
         prop_assert_eq!(
             PublicPresence::of(&user(who), &world.users[who].known()),

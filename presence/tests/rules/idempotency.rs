@@ -1,14 +1,15 @@
 //! A repeated request with an idempotency key has one effect and one response. Another request with the same key has none.
 
 use crate::{
-    step::{Step, Wish, any_history, history_of, key, living, wish},
+    step::{Step, Wish, any_history, history_of, key, living, user, wish},
     world::{TERM, World},
 };
 use proptest::prelude::*;
 use rollcall_presence::{
-    Command, CommandReply, Intent, KeyTable, Rejection,
+    Command, CommandReply, Intent, KeyTable, Rejection, RequestKey, codec,
     idempotency::KeyLookup,
     limits::{KEY_LIFETIME_MS, KEYS_MAX},
+    request_key::WriteStamp,
 };
 
 /// A key that no random history uses.
@@ -104,4 +105,46 @@ fn a_deletion_retried_with_its_key_does_not_delete_the_recreated_user() {
     let again = world.take_in_term(TERM, 0, deletion.command);
     assert_eq!(again.outcome.reply, Ok(CommandReply::Done));
     assert!(!again.outcome.deleted && world.users[0].record.is_some());
+}
+
+fn stamped(name: u8, origin: u64, sequence: u64) -> RequestKey {
+    RequestKey { stamp: Some(WriteStamp { origin, sequence }), ..key((name, 1)) }
+}
+
+#[test]
+fn an_evicted_stamp_rejects_only_earlier_writes_of_the_same_node() {
+    let mut keys = KeyTable::default();
+    let others = (2..).take(KEYS_MAX).map(|name| stamped(name, 2, name.into()));
+    for key in [stamped(0, 1, 9), stamped(1, 1, 8)].into_iter().chain(others) {
+        keys.remember(&key, 0, Ok(CommandReply::Done));
+    }
+    assert_eq!(keys.look_up(&stamped(0, 1, 9), 0), KeyLookup::Overtaken);
+    assert_eq!(keys.look_up(&stamped(1, 1, 8), 0), KeyLookup::Overtaken);
+    assert_eq!(keys.look_up(&stamped(KEY, 1, 10), 0), KeyLookup::New);
+    assert_eq!(keys.look_up(&stamped(KEY, 2, 0), 0), KeyLookup::New);
+    assert!(keys.drop_expired(KEY_LIFETIME_MS) && keys.is_empty());
+}
+
+#[test]
+fn a_deletion_keeps_stamps_and_tombstones_with_pinned_bytes() {
+    let (mut world, session) = (World::new(), rollcall_presence::SessionId::new("s").unwrap());
+    world.clock = 5;
+    let intent = Intent::OpenSession {
+        session: session.clone(),
+        device: crate::step::device(0),
+        activity: rollcall_presence::Activity::Active,
+        kind: rollcall_presence::SessionKind::WebSocket,
+        held_by: None,
+        resume_hash: None,
+    };
+    let open = Command { user: user(0), term: TERM, at: 5, key: Some(stamped(1, 7, 9)), intent };
+    assert_eq!(codec::encode(&stamped(1, 7, 9)), [&[0, 7, 9][..], &codec::encode(&key((1, 1)))].concat());
+    assert_eq!(codec::decode(&codec::encode(&open)), Ok(open.clone()));
+    world.take(0, open.clone());
+    let keys = world.put(0, Intent::DeleteUser).after.keys;
+    assert!(keys.is_revoked(&session));
+    assert_eq!(codec::encode(&keys), [250, 1, 7, 9, 5, 1, 1, b's', 5, 0]);
+    assert_eq!(codec::decode(&codec::encode(&keys)), Ok(keys));
+    let retry = world.take(0, open);
+    assert_eq!((retry.outcome.reply, retry.after.record), (Err(Rejection::Overtaken), None));
 }

@@ -206,9 +206,7 @@ impl World {
     pub(crate) fn take_in_term(&mut self, term: u64, user: usize, command: Command) -> Done {
         let stored = &mut self.users[user];
         let before = stored.clone();
-        // As `apply` allows, the keys are only read for a command with a key, and to drop expired ones.
-        let reads_keys = command.key.is_some() || command.intent.is_sweep();
-        let mut keys = if reads_keys { stored.keys.clone() } else { KeyTable::default() };
+        let mut keys = if command.reads_keys() { stored.keys.clone() } else { KeyTable::default() };
         let given = keys.clone();
         let mut record = stored.record.clone();
         let lists = Lists(&before, self.ahead_until);

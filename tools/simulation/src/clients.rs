@@ -264,7 +264,7 @@ impl Client {
     }
 
     async fn propose(&self, home: &Home, user: &UserId, key: Option<&str>, intent: Intent) -> WriteOutcome {
-        let key = key.map(|key| RequestKey { key: key.into(), digest: [7; 32] });
+        let key = key.map(|key| RequestKey { key: key.into(), digest: [7; 32], stamp: None });
         let at = self.world.clock(home.node);
         let command = Command { user: user.clone(), term: home.term, at, key, intent };
         let answered = home.cluster.partition(home.id).propose(command).await;

@@ -10,6 +10,7 @@ mod replica;
 mod resident;
 mod restore;
 mod sweep;
+mod tombstones;
 
 pub(crate) use replica::Replica;
 

@@ -129,7 +129,7 @@ fn users(mut body: &[u8], overwrite: bool, now: UnixMs) -> Result<Vec<RestoredUs
 fn key_of_part(key: &RequestKey, part: &RestorePart) -> Option<RequestKey> {
     // No client's key contains a space.
     let name = format!("{} {} {}", key.key, part.part, u8::from(part.overwrite));
-    (part.part == 0 || part.last.is_some()).then(|| RequestKey { key: name.into(), digest: key.digest })
+    (part.part == 0 || part.last.is_some()).then(|| RequestKey { key: name.into(), digest: key.digest, stamp: None })
 }
 
 /// Restores the parts of a user. Returns the result of the last part, if it is among them.

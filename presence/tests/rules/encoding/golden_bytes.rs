@@ -296,6 +296,7 @@ fn a_rejection() {
     golden(&Rejection::LimitExceeded { what: Capacity::Sessions, max: 1 }, "030201");
     golden(&Rejection::Fenced { made: 1, applied: 2 }, "040102");
     golden(&Rejection::UnsupportedProtocol(9), "0509");
+    golden(&Rejection::Overtaken, "07");
 }
 
 #[test]

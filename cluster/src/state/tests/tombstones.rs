@@ -1,0 +1,31 @@
+//! Tests which ends of a session leave a tombstone.
+
+use super::{Replica, id, open};
+use rollcall_presence::{EndCause, Intent, SessionId, SessionKind, restrictions::RestrictionChange};
+
+#[test]
+fn only_a_revoked_connection_leaves_a_tombstone_and_only_from_version_9() {
+    let (user, session) = (id("alice"), SessionId::new("s").unwrap());
+    let has_tombstone = |version, of, end: &Intent| {
+        let (mut replica, mut opening) = (Replica::new(1 << 20), open("s"));
+        if let Intent::OpenSession { kind, .. } = &mut opening {
+            *kind = of;
+        }
+        replica.run(version, &user, opening);
+        replica.run(version, &user, end.clone());
+        replica.restart();
+        replica.state.read(|view| view.is_revoked(&user, &session)).unwrap()
+    };
+    let close = |attachment| Intent::EndSession {
+        session: session.clone(),
+        attachment,
+        cause: EndCause::Closed,
+        last_contact: 0,
+    };
+    for end in [close(None), Intent::Restrict(RestrictionChange::Ban(None)), Intent::DeleteUser] {
+        assert!(has_tombstone(9, SessionKind::WebSocket, &end));
+        assert!(!has_tombstone(8, SessionKind::WebSocket, &end), "an older replica would diverge");
+        assert!(!has_tombstone(9, SessionKind::Http, &end));
+    }
+    assert!(!has_tombstone(9, SessionKind::WebSocket, &close(Some(1))), "its own client has closed it");
+}

@@ -1,0 +1,52 @@
+//! What identifies a write that may be sent more than once: its client's idempotency key, and its node's stamp.
+
+use alloc::boxed::Box;
+use bincode::{
+    Decode, Encode,
+    de::Decoder,
+    enc::Encoder,
+    error::{DecodeError, EncodeError},
+};
+
+/// The first protocol version in which writes have a [`WriteStamp`].
+pub const PROTOCOL_WITH_WRITE_STAMPS: u16 = 9;
+
+/// Identifies all copies of a write that one node sends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct WriteStamp {
+    /// A random number that the node draws at its start. A replacement node may repeat its name and generation.
+    pub origin: u64,
+    /// Increases with each write of that origin.
+    pub sequence: u64,
+}
+
+/// The idempotency key of a request, with a digest of the request. Without a stamp, its encoding is that of older protocol versions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RequestKey {
+    /// 1 to 64 visible ASCII characters.
+    pub key: Box<str>,
+    /// SHA-256 over method, path and body.
+    pub digest: [u8; 32],
+    /// Set by the node that routes the request.
+    pub stamp: Option<WriteStamp>,
+}
+
+impl Encode for RequestKey {
+    fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
+        if let Some(stamp) = self.stamp {
+            ("", stamp).encode(encoder)?; // no key is empty
+        }
+        (&self.key, self.digest).encode(encoder)
+    }
+}
+
+impl<C> Decode<C> for RequestKey {
+    fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
+        let first: Box<str> = Decode::decode(decoder)?;
+        let (stamp, key) =
+            if first.is_empty() { (Some(Decode::decode(decoder)?), Decode::decode(decoder)?) } else { (None, first) };
+        Ok(Self { key, digest: Decode::decode(decoder)?, stamp })
+    }
+}
+
+bincode::impl_borrow_decode!(RequestKey);
