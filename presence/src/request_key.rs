@@ -14,7 +14,7 @@ pub const PROTOCOL_WITH_WRITE_STAMPS: u16 = 9;
 /// Identifies all copies of a write that one node sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct WriteStamp {
-    /// A random number that the node draws at its start. A replacement node may repeat its name and generation.
+    /// A random number that each process draws once. A replacement node may repeat its name and generation.
     pub origin: u64,
     /// Increases with each write of that origin.
     pub sequence: u64,

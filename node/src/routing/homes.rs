@@ -26,7 +26,10 @@ use crate::{
 use parking_lot::Mutex;
 use rollcall_api::{FailedRequest, NotifyHome, admission::bulk, record_failed_home, record_home_wait, service::Caller};
 use rollcall_cluster::Role;
-use rollcall_presence::{NodeName, PartitionId, Rejection, RoomId, UserId, partition_of, partition_of_room};
+use rollcall_presence::{
+    NodeName, PartitionId, Rejection, RoomId, UserId, partition_of, partition_of_room,
+    request_key::{PROTOCOL_WITH_WRITE_STAMPS, WriteStamp},
+};
 use std::{
     sync::{
         Arc,
@@ -46,6 +49,8 @@ pub struct Homes {
     backup_sections: BackupSections,
     leader_lookup: LeaderLookup,
     open_rounds: OpenRounds,
+    /// The stamp of the latest write.
+    stamp: Mutex<Option<WriteStamp>>,
     pub(super) subscribe_rounds: SubscribeRounds,
     /// Users that this node no longer watches, until their homes are notified.
     pub(super) unsubscribes: Mutex<Vec<(PartitionId, UserId)>>,
@@ -80,10 +85,30 @@ struct Attempts {
     began: Instant,
     /// Whether another node was used to relay the request. One try is enough to get around a broken link.
     relayed: bool,
+    is_stamped: bool,
+    /// Whether an attempt of a write got no response.
+    may_have_applied: bool,
     lost_writes: LostWrites,
 }
 
 impl Attempts {
+    fn may_send(&self, home: &NodeName, path: Path) -> bool {
+        self.is_stamped || self.lost_writes.allows(home, path)
+    }
+
+    /// The final result. A later attempt that failed says nothing about an earlier one.
+    fn conclude(&self, reply: Result<HomeReply, HomeError>) -> Result<HomeReply, HomeError> {
+        match reply {
+            Err(
+                HomeError::NoHome
+                | HomeError::Busy
+                | HomeError::Full
+                | HomeError::Rejected(Rejection::Fenced { .. } | Rejection::Overtaken),
+            ) if self.may_have_applied => Err(HomeError::OutcomeUnknown),
+            reply => reply,
+        }
+    }
+
     /// How long the next attempt may take.
     fn left(&self, request: &HomeRequest) -> Duration {
         let left = Duration::from_millis(HOME_DEADLINE_MS).saturating_sub(self.began.elapsed());
@@ -111,6 +136,7 @@ impl Homes {
             backup_sections: BackupSections::default(),
             leader_lookup,
             open_rounds: OpenRounds::default(),
+            stamp: Mutex::default(),
             subscribe_rounds: SubscribeRounds::default(),
             unsubscribes: Mutex::default(),
             queued: Mutex::default(),
@@ -277,13 +303,25 @@ impl Homes {
         })
     }
 
+    /// Gives a write with an idempotency key the next stamp, if the protocol version permits that. Returns whether it did.
+    fn stamp(&self, request: &mut HomeRequest) -> bool {
+        let key = request.key_mut().filter(|_| self.peers.protocol_version() >= PROTOCOL_WITH_WRITE_STAMPS);
+        let Some(key) = key else { return false };
+        let mut latest = self.stamp.lock();
+        latest.get_or_insert_with(|| WriteStamp { origin: rand::random(), sequence: 0 }).sequence += 1;
+        key.stamp = *latest;
+        true
+    }
+
     async fn request_with_retry(
         &self,
         partition: &Arc<HomePartition>,
-        request: HomeRequest,
+        mut request: HomeRequest,
         began: Instant,
     ) -> Result<HomeReply, HomeError> {
-        let mut tries = Attempts { began, relayed: false, lost_writes: LostWrites::default() };
+        let is_stamped = self.stamp(&mut request);
+        let mut tries =
+            Attempts { began, relayed: false, is_stamped, may_have_applied: false, lost_writes: LostWrites::default() };
         let wait_ms = self.wait_ms(&request);
         let mut role = partition.role_changes();
         loop {
@@ -300,15 +338,28 @@ impl Homes {
                 Attempt::Responded(Ok(
                     HomeReply::Presences { stale: true, .. } | HomeReply::Status { stale: true, .. },
                 )) if !is_overdue => {}
-                Attempt::Responded(reply) => return reply,
+                // No other copy exists, so it is safe to send it as a new write.
+                Attempt::Responded(Err(HomeError::Rejected(Rejection::Overtaken))) if !tries.may_have_applied => {
+                    if is_overdue {
+                        return Err(HomeError::Busy);
+                    }
+                    self.stamp(&mut request);
+                    continue;
+                }
+                Attempt::Responded(reply) => return tries.conclude(reply),
                 Attempt::NoResponse if !is_idempotent(&request) => return Err(HomeError::OutcomeUnknown),
-                Attempt::NoResponse | Attempt::NoLeader => {}
+                Attempt::NoResponse => tries.may_have_applied = request.is_write(),
+                Attempt::NoLeader => {}
             }
             if is_overdue {
-                return self.without_home(partition, request).await;
+                return tries.conclude(self.without_home(partition, request).await);
             }
             // Look again after a while: a way to the home may appear without a change of role.
             let _ = tokio::time::timeout(Duration::from_millis(HOME_POLL_MS), role.changed()).await;
+            // After a long pause of this process, the home may have forgotten both the key and the stamp.
+            if tries.may_have_applied && tries.left(&request).is_zero() {
+                return Err(HomeError::OutcomeUnknown);
+            }
         }
     }
 
@@ -330,7 +381,7 @@ impl Homes {
             let Some(node) = at.take().filter(|node| *node != self.peers.this().node) else {
                 return Attempt::NoLeader;
             };
-            if !tries.lost_writes.allows(&node, Path::Direct) {
+            if !tries.may_send(&node, Path::Direct) {
                 return Attempt::NoLeader;
             }
             match self.request_node(&node, partition.id(), request, tries).await {
@@ -348,7 +399,7 @@ impl Homes {
                     return Attempt::NoResponse;
                 }
                 Err(PeerError::Busy) => return Attempt::Responded(Err(HomeError::Busy)),
-                Err(PeerError::Unreachable) if !tries.lost_writes.allows(&node, Path::Relayed) => {
+                Err(PeerError::Unreachable) if !tries.may_send(&node, Path::Relayed) => {
                     return Attempt::NoLeader;
                 }
                 Err(PeerError::Unreachable) if std::mem::replace(&mut tries.relayed, true) => {

@@ -1,4 +1,4 @@
-//! Keeps the retry of a write from overtaking an earlier copy that is still in transit.
+//! Under protocol version 8, where writes have no stamp, keeps a retry from overtaking an earlier copy that is still in transit.
 //!
 //! A home remembers only a user's latest idempotency keys, so a copy that arrives after its retry and further writes would take effect again.
 //! The direct path to a home keeps the order: a lane is a stream, and a new lane ends the previous one. A relay does not.
@@ -20,14 +20,7 @@ pub(super) struct LostWrites(Vec<(NodeName, Path)>);
 impl LostWrites {
     /// Records that `request` got no response from `home`, if it is a write.
     pub(super) fn record(&mut self, request: &HomeRequest, home: NodeName, path: Path) {
-        let is_write = matches!(
-            request.inner(),
-            HomeRequest::Write { .. }
-                | HomeRequest::Heartbeat { activity: Some(_), .. }
-                | HomeRequest::HeartbeatWithStatus { .. }
-                | HomeRequest::HeartbeatWithMeta(..)
-        );
-        if is_write {
+        if request.is_write() {
             self.0.push((home, path));
         }
     }

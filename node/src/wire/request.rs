@@ -293,6 +293,29 @@ impl HomeRequest {
     pub fn inner(&self) -> &Self {
         if let Self::WithToken(with) = self { &with.request } else { self }
     }
+
+    /// Whether this is a write, or a heartbeat that carries state.
+    pub(crate) fn is_write(&self) -> bool {
+        matches!(
+            self.inner(),
+            Self::Write { .. }
+                | Self::Heartbeat { activity: Some(_), .. }
+                | Self::HeartbeatWithStatus { .. }
+                | Self::HeartbeatWithMeta(..)
+        )
+    }
+
+    /// The idempotency key of such a request.
+    pub(crate) fn key_mut(&mut self) -> Option<&mut RequestKey> {
+        match self {
+            Self::WithToken(with) => with.request.key_mut(),
+            Self::Write { key, .. }
+            | Self::Heartbeat { activity: Some(_), key, .. }
+            | Self::HeartbeatWithStatus { key, .. }
+            | Self::HeartbeatWithMeta(.., key) => key.as_mut(),
+            _ => None,
+        }
+    }
 }
 
 /// A request on behalf of a token, to the home of its user.

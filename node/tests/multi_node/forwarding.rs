@@ -13,7 +13,8 @@ use rollcall_node::{
     wire::{peer::PeerRequest, request::HomeRequest},
 };
 use rollcall_presence::{
-    Activity, Device, Intent, RequestKey, SessionId, SessionKind, SessionUpdate, UserId, Viewer, partition_of,
+    Activity, Device, Intent, RequestKey, SessionId, SessionKind, SessionUpdate, UserId, Viewer, limits::KEYS_MAX,
+    partition_of,
 };
 use std::{sync::atomic::Ordering, time::Duration};
 
@@ -191,8 +192,9 @@ async fn a_write_with_a_key_is_repeated_on_the_direct_path() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_write_that_may_be_in_transit_is_not_overtaken_through_a_relay() {
+async fn without_stamps_a_write_in_transit_is_not_overtaken_through_a_relay() {
     let stage = Stage::new().await;
+    stage.set_protocol(8);
     let user = Stage::user_at(0, 0);
     stage.net.lose_responses(&node_name(0), &node_name(2));
     assert_eq!(write_with_key(&stage, &user, || stage.net.cut(&node_name(2), &node_name(0))).await, (false, 0));
@@ -202,9 +204,10 @@ async fn a_write_that_may_be_in_transit_is_not_overtaken_through_a_relay() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_relayed_write_that_may_be_in_transit_is_repeated_only_at_a_new_home() {
+async fn without_stamps_a_relayed_write_in_transit_is_repeated_only_at_a_new_home() {
     for has_new_home in [false, true] {
         let stage = Stage::new().await;
+        stage.set_protocol(8);
         let user = Stage::user_at(0, 0);
         stage.net.cut(&node_name(2), &node_name(0));
         stage.net.lose_responses(&node_name(0), &node_name(1));
@@ -218,6 +221,70 @@ async fn a_relayed_write_that_may_be_in_transit_is_repeated_only_at_a_new_home()
         assert_eq!(stage.reasons(2, &user).await.len(), 1);
         stage.end().await;
     }
+}
+
+fn key(name: impl ToString) -> Option<RequestKey> {
+    Some(RequestKey { key: name.to_string().into(), digest: [7; 32], stamp: None })
+}
+
+/// Makes enough writes at node `at` to evict the key of the first.
+async fn evict_keys(stage: &Stage, at: usize, user: &UserId) {
+    for n in 0..=KEYS_MAX {
+        stage.service(at).write(&Caller::EXEMPT, user, status("later"), key(n)).await.unwrap();
+    }
+}
+
+fn is_unknown<T>(result: &Result<T, ServiceError>) -> bool {
+    matches!(result, Err(ServiceError::Unavailable { why, .. }) if why.contains("outcome is unknown"))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_nodes_retry_has_no_effect_after_its_key_was_evicted() {
+    // Version 8 is the control: there, the retries replace the later writes.
+    for (protocol, text, activity) in [(8, "first", Activity::Idle), (9, "later", Activity::Active)] {
+        let stage = Stage::new().await;
+        stage.set_protocol(protocol);
+        let ((user, session), caller) = (http_session(&stage).await, Caller::EXEMPT);
+        let heartbeat = |at, activity, key| {
+            let update = SessionUpdate { activity: Some(activity), ..Default::default() };
+            stage.service(at).heartbeat(&caller, &user, &session, update, key)
+        };
+        stage.net.lose_responses(&node_name(0), &node_name(2));
+        let write = stage.service(2).write(&caller, &user, status("first"), key("write"));
+        let mut both = Box::pin(futures::future::join(write, heartbeat(2, Activity::Idle, key("heartbeat"))));
+        assert!(tokio::time::timeout(Duration::from_millis(500), &mut both).await.is_err()); // the clock is paused
+        heartbeat(0, Activity::Active, None).await.unwrap();
+        evict_keys(&stage, 0, &user).await;
+        stage.make_home(partition_of(&user, PARTITIONS), 1);
+        let (written, beaten) = both.await;
+        assert_eq!([is_unknown(&written), is_unknown(&beaten)], [protocol == 9; 2], "{written:?} {beaten:?}");
+        assert_eq!(stage.service(0).status(&caller, &user).await.unwrap().0.text.as_deref(), Some(text));
+        assert_eq!(stage.service(0).sessions(&caller, &user).await.unwrap()[0].activity, activity);
+        stage.end().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_first_attempt_succeeds_although_many_writes_have_overtaken_it() {
+    let (stage, user, caller) = (Stage::new().await, Stage::user_at(0, 0), Caller::EXEMPT);
+    stage.no_home(partition_of(&user, PARTITIONS));
+    let mut write = stage.service(2).write(&caller, &user, status("slow"), key("slow"));
+    assert!(tokio::time::timeout(Duration::from_millis(75), &mut write).await.is_err()); // the clock is paused
+    stage.make_home(partition_of(&user, PARTITIONS), 0);
+    evict_keys(&stage, 2, &user).await;
+    write.await.unwrap();
+    assert_eq!(stage.service(0).status(&caller, &user).await.unwrap().0.text.as_deref(), Some("slow"));
+    stage.end().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_without_any_response_has_an_unknown_outcome_unless_a_relay_gets_one() {
+    let (stage, user) = (Stage::new().await, Stage::user_at(0, 0));
+    stage.net.lose_responses(&node_name(0), &node_name(2));
+    assert!(is_unknown(&stage.service(2).write(&Caller::EXEMPT, &user, status("once"), key("once")).await));
+    assert_eq!(write_with_key(&stage, &user, || stage.net.cut(&node_name(2), &node_name(0))).await, (true, 1));
+    assert_eq!(stage.reasons(0, &user).await.len(), 1);
+    stage.end().await;
 }
 
 #[tokio::test(start_paused = true)]
