@@ -38,21 +38,6 @@ export interface Node {
   pid: number;
 }
 
-interface Status {
-  moves: unknown[];
-  nodes: { uptime_s: number }[];
-  partitions: { leader: string | null }[];
-}
-
-/** For this long after its start, a node can close with `isolated` instead of `revoked` when a leader changes. */
-const STARTUP_S = 10;
-
-/** A new cluster first adds replicas, and then gives each node one of the three partitions, unless the node is slow. */
-function isSettled({ moves, nodes, partitions }: Status): boolean {
-  const isBalanced = nodes.length === new Set(partitions.flatMap(({ leader }) => leader ?? [])).size;
-  return !moves.length && (isBalanced || nodes.every(({ uptime_s }) => uptime_s > STARTUP_S));
-}
-
 export class Cluster {
   private constructor(
     readonly nodes: [Node, Node, Node],
@@ -90,9 +75,10 @@ export class Cluster {
     const key = readFileSync(join(directory, 'auth.key'), 'utf8').trimEnd();
     const cluster = new Cluster([one, two, three], directory, key);
     const monitor = cluster.token({ sub: 'suite', scope: 'monitor' });
+    // A new cluster first adds replicas.
     await until(async () => {
-      const status = await cluster.call<Status>('GET', '/cluster/status', undefined, monitor);
-      return isSettled(status) || status;
+      const status = await cluster.call<{ moves: unknown[] }>('GET', '/cluster/status', undefined, monitor);
+      return !status.moves.length || status;
     });
     return cluster;
   }

@@ -79,14 +79,18 @@ pub struct ConnectionCorrection {
 /// What the node must do about a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum ConnectionFix {
-    /// Close it: its session has ended.
-    Revoked,
+    /// Close it: its session has ended, and the home does not know why. Only under protocol version 8.
+    Ended,
     /// Close it: a newer connection has taken over its session.
     Replaced,
     /// Fetch its user's contacts again: those that it knows are outdated.
     Follow,
     /// Check again which users its user blocks.
     CheckBlocks,
+    /// Close it: its session was revoked.
+    Revoked,
+    /// Close it: its session has expired, so its client must reconnect.
+    Expired,
 }
 
 /// The correction of a watched user.

@@ -604,3 +604,10 @@ fn shared_opens_have_pinned_bytes_and_a_size_limit() {
     assert!(decode_request(&encode_request(&shared(OPENS_PER_REQUEST))).is_some());
     assert_eq!(decode_request(&encode_request(&shared(OPENS_PER_REQUEST + 1))), None);
 }
+
+#[test]
+fn the_tags_of_connection_fixes_are_pinned() {
+    use ConnectionFix::*;
+    let all = [Ended, Replaced, Follow, CheckBlocks, Revoked, Expired];
+    assert_eq!(rollcall_presence::codec::encode(&all), [0, 1, 2, 3, 4, 5]);
+}

@@ -126,14 +126,15 @@ impl Announcing<'_> {
     }
 
     async fn correct_connections(&mut self, corrections: Vec<ConnectionCorrection>) {
-        let has_ended = corrections.iter().any(|correction| correction.fix == ConnectionFix::Revoked);
+        let has_ended = corrections.iter().any(|correction| correction.fix == ConnectionFix::Ended);
         let ended = if has_ended { self.sync.ended().await } else { GoodbyeReason::Revoked };
         for correction in corrections {
+            let close = |reason| self.sync.registry.close_connection(correction.number, reason);
             match correction.fix {
-                ConnectionFix::Revoked => self.sync.registry.close_connection(correction.number, ended),
-                ConnectionFix::Replaced => {
-                    self.sync.registry.close_connection(correction.number, GoodbyeReason::Replaced);
-                }
+                ConnectionFix::Ended => close(ended),
+                ConnectionFix::Revoked => close(GoodbyeReason::Revoked),
+                ConnectionFix::Expired => close(GoodbyeReason::Isolated),
+                ConnectionFix::Replaced => close(GoodbyeReason::Replaced),
                 ConnectionFix::Follow | ConnectionFix::CheckBlocks => self.left.push(correction),
             }
         }
@@ -228,7 +229,7 @@ impl HomeSync {
                 // If a change has overtaken the response, the announcement is repeated.
                 outbox.follow_all(contacts, revision).then_some(()).ok_or(HomeLost)
             }
-            ConnectionFix::Revoked | ConnectionFix::Replaced => Ok(()),
+            ConnectionFix::Ended | ConnectionFix::Revoked | ConnectionFix::Expired | ConnectionFix::Replaced => Ok(()),
         }
     }
 

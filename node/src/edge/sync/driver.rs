@@ -275,8 +275,7 @@ impl HomeSync {
         }
         self.stale_marks.tick(&self.registry);
         // After a pause, this node first has to find out which links are gone.
-        let has_recovered = now.saturating_sub(self.resumed_at.load(Ordering::Relaxed)) >= PAUSE_RECOVERY_MS;
-        if self.was_isolated.load(Ordering::Acquire) && has_recovered && self.is_settled() {
+        if self.was_isolated.load(Ordering::Acquire) && !self.was_frozen() && self.is_settled() {
             self.was_isolated.store(false, Ordering::Release);
         }
         for unwatched_user in std::mem::take(&mut *self.unwatched_users.lock()) {
@@ -306,7 +305,7 @@ impl HomeSync {
 
     /// The reason to give to a connection whose session no longer exists. A client whose session was revoked must not reconnect. A client
     /// whose session ended because this node was declared dead must reconnect. This node may see the effects before it learns that it was
-    /// declared dead, so catch up with the placement first.
+    /// declared dead, so catch up with the placement first. Only protocol version 8 needs this guess, because it has no tombstones.
     pub(super) async fn ended(&self) -> GoodbyeReason {
         let was_isolated = || self.was_isolated.load(Ordering::Acquire);
         if !was_isolated() {

@@ -382,7 +382,7 @@ impl TermState {
             }
             Some(_) => Verdict::Close(ConnectionFix::Replaced),
             None if stale => Verdict::Keep,
-            None if record.is_some() => Verdict::Close(ConnectionFix::Revoked),
+            None if record.is_some() => Verdict::Close(ConnectionFix::Ended),
             None => {
                 // If the node only learned that the session has ended, it might treat it as lost: the client would reconnect, and create
                 // the user again.

@@ -22,7 +22,10 @@ use crate::{
     },
 };
 use rollcall_cluster::{ChangesSince, ReadError, Role, UserChange, View};
-use rollcall_presence::{ListKind, NodeInstance, UserId, UserRecord, Viewer, limits::CONTACTS_MAX};
+use rollcall_presence::{
+    ListKind, NodeInstance, UserId, UserRecord, Viewer, idempotency::PROTOCOL_WITH_SESSION_TOMBSTONES,
+    limits::CONTACTS_MAX,
+};
 use std::sync::Arc;
 
 /// Handles one step of the announcement of `instance`.
@@ -118,8 +121,14 @@ async fn register(
         let review = |entry: ConnectionEntry| {
             // Read in the actor: if the session ends after this, the entry that ends it is still to come.
             let record = read(&store, |view| view.record(&entry.user))?;
-            let (verdict, more) = state.announce_connection(&instance, &entry, record.as_ref(), stale, cx);
+            let (mut verdict, more) = state.announce_connection(&instance, &entry, record.as_ref(), stale, cx);
             effects.extend(more);
+            if let (Verdict::Close(fix @ ConnectionFix::Ended), Some(held)) = (&mut verdict, &entry.session)
+                && cx.nodes.protocol_version() >= PROTOCOL_WITH_SESSION_TOMBSTONES
+            {
+                let is_revoked = read(&store, |view| view.is_revoked(&entry.user, &held.id))?;
+                *fix = if is_revoked { ConnectionFix::Revoked } else { ConnectionFix::Expired };
+            }
             Some(ReviewedConnection { entry, verdict, record })
         };
         (Some(connections.into_iter().filter_map(review).collect()), effects)

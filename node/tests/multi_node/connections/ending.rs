@@ -17,6 +17,7 @@ use rollcall_node::{
 };
 use rollcall_presence::{
     Device, EndCause, Intent, ListKind, MemberPhase, MemberState, Reason, SessionId, SessionKind, UserId, partition_of,
+    restrictions::RestrictionChange,
 };
 use std::sync::atomic::Ordering;
 
@@ -136,6 +137,36 @@ async fn a_client_of_a_node_presumed_dead_must_reconnect_regardless_of_that_node
     online.until("instructed to reconnect", |c| c.goodbye == Some(GoodbyeReason::Isolated)).await;
     drop(online);
     stage.end().await;
+}
+
+/// The goodbye for a session that ends while its node is cut off from the home, and perhaps declared dead.
+async fn goodbye_after_cut(protocol: u16, was_dead: bool, end: impl FnOnce(SessionId) -> Intent) -> GoodbyeReason {
+    let (stage, alice) = (Stage::new().await, Stage::user_at(0, 0));
+    stage.set_protocol(protocol);
+    let mut online = Client::connect(&stage, 2, &alice).await;
+    stage.net.isolate(&stage.nodes[2].instance.node);
+    stage.write(0, &alice, end(online.welcome.session.clone().unwrap())).await.unwrap();
+    stage.put(0, &alice, "the user exists").await;
+    stage.make_home(partition_of(&alice, PARTITIONS), 1);
+    stage.nodes[2].links.deaths[0].store(was_dead.into(), Ordering::SeqCst);
+    stage.net.heal_all();
+    online.until("a goodbye", |c| c.goodbye.is_some()).await;
+    drop(online.connection);
+    stage.end().await;
+    online.goodbye.unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_home_knows_whether_a_session_was_revoked() {
+    use GoodbyeReason::{Isolated, Revoked};
+    let end = |cause| move |session| Intent::EndSession { session, attachment: None, cause, last_contact: 0 };
+    assert_eq!(goodbye_after_cut(9, true, end(EndCause::Closed)).await, Revoked);
+    assert_eq!(goodbye_after_cut(9, true, |_| Intent::Restrict(RestrictionChange::Ban(None))).await, Revoked);
+    assert_eq!(goodbye_after_cut(9, true, |_| Intent::DeleteUser).await, Revoked);
+    assert_eq!(goodbye_after_cut(9, false, end(EndCause::Expired)).await, Isolated);
+    // Without tombstones, the node guesses.
+    assert_eq!(goodbye_after_cut(8, true, end(EndCause::Closed)).await, Isolated);
+    assert_eq!(goodbye_after_cut(8, false, end(EndCause::Closed)).await, Revoked);
 }
 
 #[tokio::test(start_paused = true)]
