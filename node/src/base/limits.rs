@@ -85,6 +85,8 @@ pub const UNWATCH_BACKLOG_MAX: usize = 1_000_000;
 pub const CONTACTS_WITH_OPEN_MAX: usize = 200;
 /// Connections that are opened with one request. Its response fits a peer message, even with that many contacts each.
 pub const OPENS_PER_REQUEST: usize = 64;
+/// How often a node without a replica looks for the successor of a leader that does not serve, ms: less than an election takes.
+pub const SUCCESSOR_SEARCH_MS: u64 = 500;
 /// How many grace periods a pause outlasts its cause: 60 s by default, the longest backoff of a client.
 pub const GRACE_PAUSE_PERIODS: u64 = 4;
 /// How much overload can add to one grace period, ms. A node that stays overloaded must not keep dead clients online.

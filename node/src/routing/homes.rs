@@ -178,6 +178,13 @@ impl Homes {
         leader.or_else(|| self.leader_lookup.next(partition, &self.peers.placement(), &self.peers.this().node))
     }
 
+    /// Checks whether the known leader of a partition, which does not serve this node, was deposed.
+    pub(crate) fn search_successor(&self, partition: PartitionId) {
+        if let Some(home) = self.partition(partition) {
+            self.leader_lookup.search_successor(home, &self.peers);
+        }
+    }
+
     /// The leader that `node` named, if it is any help: neither `node` nor this node, since both are not the leader.
     fn other_than(&self, node: &NodeName, leader: Option<NodeName>) -> Option<NodeName> {
         leader.filter(|leader| leader != node && *leader != self.peers.this().node)
@@ -329,6 +336,9 @@ impl Homes {
             bulk::before_attempt(partition.id());
             let attempt = self.try_home(partition, &request, &mut tries).await;
             bulk::after_attempt(partition.id(), attempt.is_confirmed());
+            if !attempt.is_confirmed() {
+                self.search_successor(partition.id());
+            }
             if !matches!(attempt, Attempt::Responded(_)) {
                 self.missed.fetch_add(1, Ordering::Relaxed);
             }

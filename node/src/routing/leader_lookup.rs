@@ -2,11 +2,23 @@
 //!
 //! A node without a replica knows a leader only from what other nodes report, and a node that is queried during an election knows none
 //! either. Therefore all nodes with replicas get their turn, at a limited rate.
+//!
+//! A deposed leader that reaches no other replica never learns of its successor, and so cannot name it. A node that it fails to serve
+//! queries the other replicas too.
 
-use crate::base::limits::HOME_POLL_MS;
+use super::peers::PeerNodes;
+use crate::{
+    base::limits::{HOME_ATTEMPT_MS, HOME_POLL_MS, SUCCESSOR_SEARCH_MS},
+    home::partition::HomePartition,
+    wire::{
+        peer::{PeerReply, PeerRequest},
+        request::HomeRequest,
+    },
+};
 use parking_lot::Mutex;
+use rollcall_cluster::{Role, spawn_boxed};
 use rollcall_presence::{NodeName, PartitionId, Placement};
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 use tokio::time::Instant;
 
 /// For each partition, the node whose turn it is.
@@ -16,6 +28,7 @@ pub(crate) struct LeaderLookup(Vec<Mutex<Turn>>);
 struct Turn {
     next: usize,
     last: Option<Instant>,
+    last_search: Option<Instant>,
 }
 
 impl LeaderLookup {
@@ -34,8 +47,42 @@ impl LeaderLookup {
         }
         let others: Vec<&NodeName> = placement.replicas_of(partition).filter(|node| *node != this).collect();
         let next = (*others.get(turn.next % others.len().max(1))?).clone();
-        *turn = Turn { next: turn.next.wrapping_add(1), last: Some(now) };
+        (turn.next, turn.last) = (turn.next.wrapping_add(1), Some(now));
         Some(next)
+    }
+
+    /// Replaces the leader hint in the background, if another replica confirms its lease. The hint stays until then, because most leaders
+    /// that fail a request are only slow. A node with a replica learns of the successor through Raft.
+    pub(crate) fn search_successor(&self, home: &Arc<HomePartition>, peers: &Arc<PeerNodes>) {
+        let (partition, Role::Follower { leader: Some(known) }) = (home.id(), home.role()) else { return };
+        let (mut turn, placement) = (self.0[usize::from(partition.0)].lock(), peers.placement());
+        let this = &peers.this().node;
+        if placement.assignment(partition).is_none_or(|replicas| replicas.voters.contains(this))
+            || turn.last_search.is_some_and(|at| at.elapsed() < Duration::from_millis(SUCCESSOR_SEARCH_MS))
+        {
+            return;
+        }
+        turn.last_search = Some(Instant::now());
+        for node in placement.replicas_of(partition).filter(|node| **node != known && *node != this) {
+            spawn_boxed(probe(node.clone(), known.clone(), home.clone(), peers.clone()));
+        }
+    }
+}
+
+/// Makes `node` the hint if it confirms its lease. Or else the leader that it follows, which may be reachable only through it.
+async fn probe(mut node: NodeName, known: NodeName, home: Arc<HomePartition>, peers: Arc<PeerNodes>) {
+    // An empty read that needs the lease, and that every supported release serves.
+    let (partition, request) = (home.id(), HomeRequest::Activity(Vec::new()));
+    let deadline = Duration::from_millis(HOME_ATTEMPT_MS);
+    let mut reply = peers.request(&node, &PeerRequest::Home { partition, request: request.clone() }, deadline).await;
+    if let Ok(PeerReply::NotLeader { leader: Some(leader) }) = &reply
+        && *leader != known
+    {
+        let relay = std::mem::replace(&mut node, leader.clone());
+        reply = peers.request(&relay, &PeerRequest::Relay { to: node.clone(), partition, request }, deadline).await;
+    }
+    if matches!(reply, Ok(PeerReply::Home(Ok(_)))) && node != peers.this().node {
+        home.group().set_leader_hint(Some(node));
     }
 }
 

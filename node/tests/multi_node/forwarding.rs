@@ -2,7 +2,7 @@
 //! right.
 
 use super::{
-    client::{Services, status},
+    client::{Client, Services, status},
     links::Sent,
     stage::{PARTITIONS, Stage, node_name},
 };
@@ -13,10 +13,13 @@ use rollcall_node::{
     wire::{peer::PeerRequest, request::HomeRequest},
 };
 use rollcall_presence::{
-    Activity, Device, Intent, RequestKey, SessionId, SessionKind, SessionUpdate, UserId, Viewer, limits::KEYS_MAX,
-    partition_of,
+    Activity, Device, Intent, RequestKey, RoomId, SessionId, SessionKind, SessionUpdate, UserId, Viewer,
+    limits::KEYS_MAX, partition_of, partition_of_room,
 };
-use std::{sync::atomic::Ordering, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 /// A user with an active HTTP session.
 async fn http_session(stage: &Stage) -> (UserId, SessionId) {
@@ -88,6 +91,37 @@ async fn a_node_without_requests_still_finds_the_home_for_its_watchers() {
     stage.until("the home is found", || *group.role().borrow() == home).await;
     stage.until("it has heard everything", || stage.nodes[2].assembled.home_sync.is_settled()).await;
     stage.end().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_without_a_replica_leaves_a_deposed_leader_that_it_still_reaches() {
+    for has_watcher in [false, true] {
+        let (stage, user) = (Stage::new().await, Stage::user_at(1, 0));
+        let partition = partition_of(&user, PARTITIONS);
+        stage.group(2, &user).held.store(false, Ordering::Relaxed);
+        stage.placement.send_modify(|all| Arc::make_mut(all).partitions[usize::from(partition.0)].voters.truncate(2));
+        let mut watcher = Client::connect(&stage, if has_watcher { 2 } else { 1 }, &user).await;
+        watcher.watch(&[&user]).await;
+        // Node 0 leads without a quorum, and a change of the placement has made it the hint again.
+        stage.group(0, &user).confirms.store(false, Ordering::Relaxed);
+        stage.elect(partition, 0);
+        stage.until("it has begun", || stage.group_home(0, partition).leader_term().is_some()).await;
+        stage.elect(partition, 1);
+        tokio::time::sleep(Duration::from_secs(5)).await; // the clock is paused
+        stage.set_known_leader(partition, 2, Some(0));
+        if has_watcher {
+            let home = Role::Follower { leader: Some(node_name(1)) };
+            stage.until("the home is found", || *stage.group(2, &user).role().borrow() == home).await;
+        }
+        stage.service(2).sessions(&Caller::EXEMPT, &user).await.unwrap();
+        stage.put(2, &user, "found").await;
+        watcher.until("the text", |c| c.sees(&user, "text", "found") && c.sees(&user, "stale", false)).await;
+        let mut rooms = (0..).map(|n| RoomId::new(&format!("room{n}")).unwrap());
+        let room = rooms.find(|room| partition_of_room(room, PARTITIONS) == partition).unwrap();
+        watcher.connection.join_room(room, None).await.unwrap();
+        drop(watcher);
+        stage.end().await;
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -167,6 +167,8 @@ impl HomeSync {
     /// `sender` reports that it leads a partition without a read lease.
     pub(crate) fn lease_lapsed(self: &Arc<Self>, partition: PartitionId, sender: &NodeName) {
         self.on(partition, SyncEvent::LeaseLapsed(sender.clone()));
+        // Also without clients here, because the successor's rooms wait for this node's announcement.
+        self.homes.search_successor(partition);
     }
 
     /// Has this node's own home of `partition` check all watches here again.
@@ -272,6 +274,9 @@ impl HomeSync {
                 self.on(id, SyncEvent::Unconfirmed);
             }
             self.on(id, SyncEvent::Tick { in_use });
+            if self.is_cut_off(id) {
+                self.homes.search_successor(id);
+            }
         }
         self.stale_marks.tick(&self.registry);
         // After a pause, this node first has to find out which links are gone.
