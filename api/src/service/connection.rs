@@ -173,6 +173,15 @@ pub enum Disconnect {
     },
 }
 
+/// How a socket was dropped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DropKind {
+    /// Without a close frame from either side.
+    Broken,
+    /// With the code 1001, which both a stopping proxy and a closing browser tab send.
+    GoingAway,
+}
+
 /// A served connection. Dropping it without [`close`](Connection::close) counts as a connection lost now.
 pub trait Connection: Send + 'static {
     /// Returns what to send next. Only one task may poll it. The latest presence of a watched user replaces an older one that is
@@ -281,8 +290,8 @@ pub trait Connection: Send + 'static {
     /// Records contact with the client at `at`. This is cheap and never writes to disk.
     fn record_contact(&mut self, at: UnixMs);
 
-    /// Records that the socket broke without a close frame from either side. Many such drops at once pause the grace periods.
-    fn record_drop(&self) {}
+    /// Records an end of the socket that a proxy may have caused. Many such drops at once pause the grace periods.
+    fn record_drop(&self, _kind: DropKind) {}
 
     /// Ends the connection. If the session ends [now](Disconnect::Closed), this returns once it has ended. The session ends even if the
     /// caller does not wait.

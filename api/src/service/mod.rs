@@ -29,8 +29,8 @@ pub use caller::Caller;
 pub use cluster::ClusterService;
 pub use connect::ConnectService;
 pub use connection::{
-    ConnectRequest, Connection, Delivery, Disconnect, GoodbyeReason, NewSession, StreamRequest, WatchedContacts,
-    Welcome,
+    ConnectRequest, Connection, Delivery, Disconnect, DropKind, GoodbyeReason, NewSession, StreamRequest,
+    WatchedContacts, Welcome,
 };
 pub use dnd::DndState;
 pub use error::{ServiceError, ServiceFuture};

@@ -27,7 +27,7 @@ use crate::{
     base::clock::now_ms,
     context::{api::Api, backpressure::Backpressure},
     http::problem::Problem,
-    service::{Caller, ConnectRequest, Connection, Delivery, GoodbyeReason, ServiceError, Welcome},
+    service::{Caller, ConnectRequest, Connection, Delivery, DropKind, GoodbyeReason, ServiceError, Welcome},
 };
 use backlog::Backlog;
 use futures::{FutureExt as _, future::BoxFuture};
@@ -84,8 +84,8 @@ pub(crate) struct ConnectionHandler {
     timers: ConnectionTimers,
     last_contact: UnixMs,
     malformed: u8,
-    /// Whether the client has sent a close frame that keeps its session.
-    has_left: bool,
+    /// `None` once the client has closed the socket with a code that no proxy sends.
+    drop_kind: Option<DropKind>,
     /// Whether the client is polled before the service.
     poll_client_first: bool,
     pending_request: Option<(Option<i64>, PendingRequest)>,
@@ -118,7 +118,7 @@ impl ConnectionHandler {
             timers,
             last_contact: now_ms(),
             malformed: 0,
-            has_left: false,
+            drop_kind: Some(DropKind::Broken),
             poll_client_first: false,
             pending_request: None,
             backlog: None,
@@ -253,8 +253,8 @@ impl ConnectionHandler {
             Message::Close(frame) if frame.as_ref().is_none_or(|f| f.code == CloseCode::Normal) => {
                 Err(CloseCause::Closed)
             }
-            Message::Close(_) => {
-                self.has_left = true;
+            Message::Close(frame) => {
+                self.drop_kind = frame.filter(|f| f.code == CloseCode::Away).map(|_| DropKind::GoingAway);
                 self.client.sink.acknowledge().await;
                 Err(CloseCause::Gone)
             }

@@ -89,16 +89,22 @@ pub const OPENS_PER_REQUEST: usize = 64;
 pub const SUCCESSOR_SEARCH_MS: u64 = 500;
 /// How many grace periods a pause outlasts its cause: 60 s by default, the longest backoff of a client.
 pub const GRACE_PAUSE_PERIODS: u64 = 4;
-/// How much overload can add to one grace period, ms. A node that stays overloaded must not keep dead clients online.
+/// How much overload without progress can add to one grace period, ms. A node that stays overloaded must not keep dead clients online.
 pub const OVERLOAD_EXTENSION_MAX_MS: u64 = 300_000;
+/// How much overload can add in total, ms. A trickle of resumes must not keep dead clients online either.
+pub const STORM_EXTENSION_MAX_MS: u64 = 1_200_000;
+/// How long a storm counts as making progress after its backlog has reached a new low, ms: half of a client's longest backoff.
+pub const STORM_PROGRESS_MS: u64 = 30_000;
+/// How often that backlog is counted during an overload, ms. It takes a message to each partition's actor.
+pub const STORM_CHECK_MS: u64 = 1_000;
 /// How many grace periods the pauses after outages can add to one of them. Repeated outages must not keep dead clients online.
 pub const OUTAGE_EXTENSION_MAX_PERIODS: u64 = 20;
 /// The time without a majority that counts as an outage, ms. A client's first backoff covers a shorter one.
 pub const OUTAGE_MIN_MS: u64 = 5_000;
 /// How long a node takes at least to notice that it has lost the majority, ms.
 pub const MAJORITY_NOTICE_MS: u64 = 2_000;
-/// Past pauses that a node remembers: far more than one grace period can span.
-pub const GRACE_PAUSES_KEPT: usize = 256;
+/// Past pauses that a node remembers: more than the longest storm has, even if the process stalls every second.
+pub const GRACE_PAUSES_KEPT: usize = 4_096;
 /// How long a subscribe reads from the store before other tasks run, µs. With all turns taken, a worker polls its sockets every 10 ms.
 pub const SUBSCRIBE_SLICE_US: u64 = 500;
 /// An explicit watch of at most this many users needs no turn: it is cheap, and a user is probably waiting for it.

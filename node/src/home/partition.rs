@@ -221,6 +221,11 @@ impl HomePartition {
         self.mailbox.ask(|state, _| state.sessions.in_grace()).await.unwrap_or_default()
     }
 
+    /// The same, and how many sessions have lost their connection without a resume in this leader term.
+    pub(crate) async fn resume_backlog(&self) -> Option<(usize, usize)> {
+        self.mailbox.ask(|state, _| (state.sessions.in_grace(), state.sessions.unresumed())).await.ok()
+    }
+
     /// The listed members whose node is dead or unreachable. Only this home can apply changes of their users.
     /// `users` limits them to some users.
     pub(crate) async fn room_orphans(&self, users: Option<Arc<HashSet<UserId>>>) -> Vec<Orphan> {

@@ -19,6 +19,10 @@ const OVERLOADED: &str =
 
 /// Never returns.
 pub(super) async fn run(node: Arc<Node>) {
+    futures::join!(share(&node), super::storm_progress::run(&node));
+}
+
+async fn share(node: &Node) {
     let (peers, mut ready_at, mut warns_until) = (node.homes.peers(), None, 0);
     loop {
         aligned_sleep(Duration::from_millis(TICK_MS)).await;
@@ -30,13 +34,14 @@ pub(super) async fn run(node: Arc<Node>) {
             node.warnings.clear(WarningCode::Overloaded, "");
         }
         let sockets = (node.limits.connections as usize).saturating_sub(node.registry.free_sockets());
+        let nodes = peers.placement().members.len();
         // A mass drop shares the message and the limit of overload.
-        let must_pause = node.lost.mass_drops.lock().tick(sockets, node.presence.grace_ms, now) || is_overloaded;
+        let must_pause = node.lost.mass_drops.lock().tick(sockets, nodes, node.presence.grace_ms, now) || is_overloaded;
         let is_settled = node.grace.exchange(peers.this(), must_pause, now).is_settled;
         let is_back = !is_settled && *peers.links().reaches_majority().borrow();
         ready_at = (is_back && node.admission.admit_request().is_ok()).then(|| ready_at.unwrap_or(now));
         if must_pause || is_back {
-            let reports = request_reports(&node, must_pause).await;
+            let reports = request_reports(node, must_pause).await;
             // A majority that was absent leaves none that could have served clients.
             let is_majority = 2 * (reports.len() + 1) > peers.placement().members.len();
             let is_outage = ready_at.is_some_and(|at| is_majority || now >= at + OUTAGE_MIN_MS);

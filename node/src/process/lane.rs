@@ -130,6 +130,7 @@ impl PresenceLane for LaneServer {
                 parts.home_sync.term_started(partition, leader_term);
             }
             Some(PeerMessage::LeaseLapsed(partition)) => parts.home_sync.lease_lapsed(partition, &from.name),
+            Some(PeerMessage::StormProgress) => parts.node.grace.record_progress(parts.node.clock.monotonic_ms()),
             Some(PeerMessage::LastSeen { partition, last_seen }) => {
                 if let Some(home) = parts.homes.partition(partition) {
                     home.merge_last_seen(last_seen, false);

@@ -24,5 +24,6 @@ mod runtimes;
 pub mod serve;
 pub mod service;
 mod signals;
+mod storm_progress;
 mod upgrade;
 pub mod welcome;

@@ -9,7 +9,7 @@ use crate::{
         injected_bugs::{self, InjectedBug},
         limits::{
             GRACE_PAUSE_PERIODS, GRACE_PAUSES_KEPT, MAJORITY_NOTICE_MS, OUTAGE_EXTENSION_MAX_PERIODS, OUTAGE_MIN_MS,
-            OVERLOAD_EXTENSION_MAX_MS, TICK_MS,
+            OVERLOAD_EXTENSION_MAX_MS, STORM_EXTENSION_MAX_MS, STORM_PROGRESS_MS, TICK_MS,
         },
     },
     wire::grace::{PauseReport, Pauses},
@@ -41,6 +41,8 @@ struct Causes {
     start: bool,
     outage: bool,
     overload: bool,
+    /// Whether resumes shrink the backlog of that overload.
+    has_progress: bool,
     /// Whether the start or the outage itself lasts, and not only the pause after it.
     is_down: bool,
 }
@@ -52,6 +54,7 @@ struct State {
     history: VecDeque<(Range<u64>, Causes)>,
     /// When each kind of pause ends.
     until: Pauses,
+    progress_until: u64,
     /// Whether this node has started, or was absent, and does not know yet whether the whole cluster was.
     is_starting: bool,
     was_absent: bool,
@@ -70,6 +73,7 @@ impl State {
             start: self.is_starting || lasts(self.until.start),
             outage: self.was_absent || self.without_majority_since.is_some() || lasts(self.until.outage),
             overload: lasts(self.until.overload),
+            has_progress: self.now < self.progress_until.min(self.until.overload),
             is_down: self.is_starting || self.without_majority_since.is_some(),
         }
     }
@@ -157,6 +161,11 @@ impl GraceClock {
         self.at(now).are_clients_stalled = is;
     }
 
+    /// Notes that the sessions that wait for a resume have reached a new low, on any node.
+    pub(crate) fn record_progress(&self, now: u64) {
+        self.at(now).progress_until = now + STORM_PROGRESS_MS;
+    }
+
     /// Call it every [`TICK_MS`].
     pub(crate) fn tick(&self, has_majority: bool, now: u64) {
         let mut state = self.at(now);
@@ -173,7 +182,7 @@ impl GraceClock {
         self.elapsed_after_silence(since, since, holder, now)
     }
 
-    /// The same if the pauses after outages count toward their limit from `silent_since` on.
+    /// The same if the pauses after outages, and overload in total, count toward their limits from `silent_since` on.
     pub(crate) fn elapsed_after_silence(&self, silent_since: u64, since: u64, holder: Holder<'_>, now: u64) -> u64 {
         let state = self.at(now);
         let predates_start = match holder {
@@ -182,6 +191,7 @@ impl GraceClock {
             Holder::Unknown => true,
         };
         let (mut outage_ms, mut overload_ms, mut holds_left_ms) = (0, 0, self.holds_max_ms);
+        let (mut stalled_left_ms, mut storm_left_ms) = (OVERLOAD_EXTENSION_MAX_MS, STORM_EXTENSION_MAX_MS);
         let from = silent_since.min(since);
         for (pause, causes) in state.history.range(state.history.partition_point(|(pause, _)| pause.end <= from)..) {
             let (start, end) = (pause.start.max(from), pause.end.min(now));
@@ -195,10 +205,17 @@ impl GraceClock {
             }
             outage_ms += (start + paused_ms).saturating_sub(start.max(since));
             if causes.overload && !injected_bugs::is_active(InjectedBug::GraceDoesNotPause) {
-                overload_ms += end.saturating_sub((start + paused_ms).max(since));
+                storm_left_ms = storm_left_ms.saturating_sub(end.min(since).saturating_sub(start + paused_ms));
+                let mut added_ms = end.saturating_sub((start + paused_ms).max(since)).min(storm_left_ms);
+                if !causes.has_progress {
+                    added_ms = added_ms.min(stalled_left_ms);
+                    stalled_left_ms -= added_ms;
+                }
+                storm_left_ms -= added_ms;
+                overload_ms += added_ms;
             }
         }
-        now.saturating_sub(since + outage_ms + overload_ms.min(OVERLOAD_EXTENSION_MAX_MS))
+        now.saturating_sub(since + outage_ms + overload_ms)
     }
 
     /// Notes that `node` is running, and whether it is overloaded. Returns what this node knows.
@@ -326,5 +343,22 @@ mod tests {
             clock.elapsed(0, Holder::Current, *now) >= GRACE_MS
         };
         assert_eq!(ticks(0..1_000_000).find(has_ended), Some(300_000 + GRACE_MS));
+    }
+
+    #[test]
+    fn progress_suspends_the_five_minutes_and_overload_adds_at_most_twenty() {
+        let end = |last_progress, since| {
+            let clock = started(1);
+            ticks(0..2_000_000).find(|now| {
+                clock.exchange(&node("n2", 1), true, *now);
+                if *now <= last_progress {
+                    clock.record_progress(*now);
+                }
+                clock.elapsed_after_silence(0, since, Holder::Current, *now) >= GRACE_MS
+            })
+        };
+        assert_eq!(end(400_000, 0), Some(400_000 + STORM_PROGRESS_MS + 300_000 + GRACE_MS));
+        assert_eq!(end(u64::MAX, 0), Some(1_200_000 + GRACE_MS));
+        assert_eq!(end(u64::MAX, 600_000), Some(1_200_000 + GRACE_MS), "a new home does not renew the limit");
     }
 }

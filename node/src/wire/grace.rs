@@ -9,6 +9,9 @@ use bincode::{Decode, Encode};
 use rollcall_presence::{ConnectionRef, NodeInstance, NodeName, UnixMs, UserId};
 use std::collections::BTreeMap;
 
+/// The first protocol version in which nodes report the progress of a reconnect storm to each other.
+pub(crate) const PROTOCOL_WITH_STORM_PROGRESS: u16 = 9;
+
 /// A connection that was lost a grace period ago, and may have held a session.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct LostConnection {
@@ -113,6 +116,8 @@ mod tests {
         assert_eq!(reply(GraceReply::Superseded(vec![true])), [17, 3, 1, 1]);
         assert_eq!(encode(&RoomRequest::Missing(Vec::new())), [13, 0]);
         assert_eq!(encode(&RoomReply::Missing(vec![true])), [10, 1, 1]);
+
+        assert_eq!(encode(&PeerMessage::StormProgress), [8]);
 
         let (room, session) = (RoomId::new("r").unwrap(), HeldSession { id, attachment: 3 });
         assert_eq!(encode(&PeerMessage::SessionMoved { room, session }), [5, 1, b'r', 1, b's', 3]);

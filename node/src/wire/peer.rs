@@ -380,6 +380,8 @@ pub enum PeerMessage {
     Requests(Vec<PartitionRequest>),
     /// The sender leads a partition without a read lease. It may have been deposed, so this must not affect routing.
     LeaseLapsed(PartitionId),
+    /// During an overload, the sessions that wait for a resume at the sender's homes have reached a new low.
+    StormProgress,
 }
 
 /// All updates that one log entry, or one user's actor, has for one node.

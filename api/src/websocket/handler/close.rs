@@ -23,9 +23,9 @@ impl ConnectionHandler {
         let connection = self.client.connection.take();
         if let Some(connection) = &connection
             && matches!(end, CloseCause::Gone)
-            && !self.has_left
+            && let Some(kind) = self.drop_kind
         {
-            connection.record_drop();
+            connection.record_drop(kind);
         }
         let session_ends = async {
             if let Some(connection) = connection {

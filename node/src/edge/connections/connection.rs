@@ -36,7 +36,7 @@ use rollcall_api::{
     rooms::{RoomEntry, RoomList},
     roster::RosterList,
     service::{
-        Caller, Connection, Delivery, Disconnect, GroupScope, ServiceError, ServiceFuture, StreamRequest,
+        Caller, Connection, Delivery, Disconnect, DropKind, GroupScope, ServiceError, ServiceFuture, StreamRequest,
         WatchedContacts,
     },
     wire::EncodedPresence,
@@ -499,11 +499,11 @@ impl Connection for LiveConnection {
         }
     }
 
-    fn record_drop(&self) {
+    fn record_drop(&self, kind: DropKind) {
         let node = &self.node;
         // Clients that leave a frozen, isolated or draining node can resume on the others.
         if self.session.is_some() && node.admission.admit_connection().is_ok() && !node.sync.was_frozen() {
-            node.lost.mass_drops.lock().record_drop(self.user().clone(), node.clock.monotonic_ms());
+            node.lost.mass_drops.lock().record_drop(self.user().clone(), kind, node.clock.monotonic_ms());
         }
     }
 

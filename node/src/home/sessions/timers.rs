@@ -53,6 +53,8 @@ pub(crate) struct Sessions {
     table: SessionTable,
     timers: Deadlines<Slot>,
     graces: HashMap<Slot, Grace>,
+    /// How many sessions have ended in their grace period.
+    abandoned: usize,
     /// When manual statuses expire. This uses the wall clock, as the API guarantees, so a pause of this process does not delay them.
     expiries: Deadlines<UserId>,
     /// The same for do not disturb. Expiries must not queue behind the quiet hours of a whole time zone.
@@ -80,6 +82,7 @@ impl Sessions {
             reports: ReportSchedule::new(now.monotonic_ms),
             has_quorum: true,
             graces: HashMap::new(),
+            abandoned: 0,
             awaited: 0,
             awaited_until: 0,
             checked_against: None,
@@ -152,7 +155,7 @@ impl Sessions {
             }
         }
         self.timers.clear(&slot);
-        self.graces.remove(&slot);
+        self.abandoned += usize::from(self.graces.remove(&slot).is_some());
         self.awaited -= usize::from(self.table.remove(slot).is_some_and(|live| live.is_awaited));
     }
 
@@ -276,6 +279,11 @@ impl Sessions {
     /// How many sessions are in their grace period.
     pub(crate) fn in_grace(&self) -> usize {
         self.graces.len()
+    }
+
+    /// The same with those that have ended in it, so that only a resume lowers the number.
+    pub(crate) fn unresumed(&self) -> usize {
+        self.graces.len() + self.abandoned
     }
 
     /// Sets the timer again if pauses have left some of a session's grace period. Returns whether they have.

@@ -13,13 +13,16 @@ use rollcall_node::{
     base::limits::PAUSE_THRESHOLD_MS,
     home::partition::{HomePartition, Nodes},
     time::clock::Clock,
-    wire::{peer::SessionSeen, request::HomeRequest},
+    wire::{
+        peer::{PeerRequest, SessionSeen},
+        request::HomeRequest,
+    },
 };
 use rollcall_presence::{
     Device, EndCause, Intent, ListKind, MemberPhase, MemberState, Reason, SessionId, SessionKind, UserId, partition_of,
     restrictions::RestrictionChange,
 };
-use std::sync::atomic::Ordering;
+use std::{sync::atomic::Ordering, time::Duration};
 
 async fn watched(stage: &Stage, at: usize) -> (UserId, Client) {
     let (alice, bob) = (Stage::user_at(0, 0), Stage::user_at(1, 0));
@@ -290,7 +293,7 @@ async fn replicas_know_the_last_heartbeat_time_of_each_session() {
     let opened = stage.nodes[0].service.sessions(&Caller::EXEMPT, &alice).await.unwrap()[0].opened;
     let heard = async || stage.nodes[2].service.sessions(&Caller::EXEMPT, &alice).await.unwrap()[0].last_heartbeat;
     while heard().await <= opened {
-        tokio::time::sleep(std::time::Duration::from_millis(1)).await;
+        tokio::time::sleep(Duration::from_millis(1)).await;
         stage.nodes[2].service.heartbeat(&Caller::EXEMPT, &alice, &session, Default::default(), None).await.unwrap();
     }
     let last = heard().await;
@@ -302,11 +305,7 @@ async fn replicas_know_the_last_heartbeat_time_of_each_session() {
         .node
         .homes
         .peers()
-        .request(
-            &stage.nodes[1].instance.node,
-            &rollcall_node::wire::peer::PeerRequest::Report,
-            crate::multi_node::stage::DEADLINE,
-        )
+        .request(&stage.nodes[1].instance.node, &PeerRequest::Report, crate::multi_node::stage::DEADLINE)
         .await
         .unwrap();
     stage.make_home(partition, 1);
@@ -331,7 +330,7 @@ async fn a_report_of_last_seen_times_reaches_the_other_replicas() {
 async fn until_seen(home: &HomePartition, user: &UserId) {
     let known = async {
         while !home.last_seen(true).await.concat().iter().any(|seen| seen.user == *user) {
-            tokio::time::sleep(std::time::Duration::from_millis(1)).await;
+            tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };
     tokio::time::timeout(crate::multi_node::stage::DEADLINE, known).await.unwrap();
@@ -417,5 +416,27 @@ async fn the_actor_of_an_idle_user_stops_and_the_session_stays_open() {
     let sessions = stage.nodes[2].service.sessions(&Caller::EXEMPT, &alice).await.unwrap();
     assert_eq!(sessions.first().map(|live| &live.session), online.welcome.session.as_ref());
     drop(online);
+    stage.end().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_storm_of_six_minutes_loses_no_session_while_resumes_shrink_its_backlog() {
+    let (stage, mut waiting, mut resumed) =
+        (Stage::with(|it| it.presence.grace_ms = 15_000).await, Vec::new(), Vec::new());
+    // The home of the last user sees no progress of its own.
+    for user in (0..36).map(|nth| Stage::user_at(0, nth)).chain([Stage::user_at(1, 0)]) {
+        waiting.push((Client::connect(&stage, 2, &user).await.welcome.resume, user));
+    }
+    let (peers, overload) = (stage.nodes[2].assembled.node.homes.peers(), PeerRequest::Pauses { is_overloaded: true });
+    for (resume, user) in waiting {
+        for home in &stage.nodes[..2] {
+            peers.request(&home.instance.node, &overload, Duration::from_secs(1)).await.unwrap();
+        }
+        tokio::time::sleep(Duration::from_secs(10)).await; // the clock is paused
+        let client = Client::try_connect(&stage, 2, &user, resume).await.unwrap();
+        assert!(client.welcome.resumed, "after {} resumes", resumed.len());
+        resumed.push(client);
+    }
+    drop(resumed);
     stage.end().await;
 }
