@@ -27,6 +27,15 @@ pub(crate) struct DesiredGroup {
     pub unfit: BTreeSet<u64>,
 }
 
+impl DesiredGroup {
+    /// Whether a group with the desired voters also has a learner that is not desired. A step that timed out can add one after its move
+    /// was canceled.
+    pub(crate) fn has_stray_learner(&self, configs: &[BTreeSet<u64>], mut nodes: impl Iterator<Item = u64>) -> bool {
+        configs == std::slice::from_ref(&self.voters)
+            && nodes.any(|node| !self.voters.contains(&node) && !self.learners.contains(&node))
+    }
+}
+
 /// The state of a group, as its leader sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct ObservedGroup {
@@ -350,5 +359,17 @@ mod tests {
         assert_eq!(blocker(|at| at.configs = vec![set(&[1])]), Some(TransferBlocker::NotVoter));
         assert_eq!(blocker(|at| at.committed += RAFT_LAG_ENTRIES + 1), Some(TransferBlocker::Behind));
         assert_eq!(blocker(|at| at.matched.clear()), Some(TransferBlocker::Behind));
+    }
+
+    #[test]
+    fn a_stray_learner_is_removed_without_a_move_but_a_voter_is_not() {
+        let step = |at: ObservedGroup| {
+            let mut settled = desired(1, &[1], &[2]);
+            settled.changing = settled.has_stray_learner(&at.configs, at.nodes.iter().copied());
+            next_step(&settled, &at)
+        };
+        assert_eq!(step(observed(&[1], &[2, 3])), Step::Remove(set(&[3])));
+        assert_eq!(step(observed(&[1], &[2])), Step::Idle);
+        assert_eq!(step(observed(&[1, 2, 3], &[])), Step::Idle);
     }
 }

@@ -339,6 +339,9 @@ impl Reconciler {
             PLACEMENT => self.desired_placement_group(placement, &metrics.borrow_watched()),
             _ => (self.desired_partition(placement, id)?, placement.assignment(id)?.voters.clone()),
         };
+        let members = metrics.borrow_watched().membership_config.clone();
+        desired.changing |=
+            desired.has_stray_learner(members.membership().get_joint_config(), members.nodes().map(|(id, _)| *id));
         let voters = fitness_of(&self.node, &self.health, placement, id, &voters);
         desired.unfit =
             voters.iter().filter(|(_, fitness)| *fitness != Fitness::Fit).map(|(voter, _)| *voter).collect();
