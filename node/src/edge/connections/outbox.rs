@@ -11,7 +11,7 @@ use crate::{
         rosters::watches::GroupWatches,
         watches::{
             contact_changes::{ContactChange, LazyContacts},
-            latest::{NOTHING_SENT, WatcherProgress},
+            latest::WatcherProgress,
             slot::{
                 ALWAYS, CONTACT, DIRTY, Decision, EXPLICIT, LIVE, SENT_STALE, SUBJECT_ALLOWS, UNCONFIRMED, WatchReason,
                 WatchSlot,
@@ -563,8 +563,8 @@ impl OutboxState {
             held.put(DIRTY, false);
             let access = held.group_access(self.groups.as_deref_mut(), viewer);
             let Some(presence) = held.pending_presence(access).map(|presence| held.as_sent(presence)) else { continue };
-            let sent = Some(held.sent_version()).filter(|sent| *sent != NOTHING_SENT);
-            let is_outdated = self.groups.as_mut().is_some_and(|groups| groups.is_outdated(&presence, sent));
+            let progress = held.progress();
+            let is_outdated = self.groups.as_mut().is_some_and(|groups| groups.is_outdated(&presence, progress));
             if is_outdated || (presence.stale && held.was_sent_more_than(&presence)) {
                 continue;
             }

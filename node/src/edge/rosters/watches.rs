@@ -1,6 +1,7 @@
 //! The watches of one connection that the subjects' contacts do not permit, and whether a shared group does.
 
 use super::member::{Lease, Member, OwnMember};
+use crate::edge::watches::latest::{NOTHING_SENT, WatcherProgress};
 use rollcall_api::{service::GroupScope, wire::EncodedPresence};
 use rollcall_presence::{PublicPresence, UserId, Viewer};
 use std::{collections::BTreeMap, sync::Arc};
@@ -33,8 +34,10 @@ pub(super) struct GroupWatch {
     pub(super) awaits_lease: bool,
     /// The last presence that a group permitted, until a denial is confirmed.
     shown: Option<Arc<EncodedPresence>>,
-    /// The highest version that the client has had.
+    /// The highest version that the client was sent.
     highest: u64,
+    /// The version that it says it has, unless that has proved impossible.
+    claimed: u64,
 }
 
 /// What a denied watch shows until the viewer's groups are known.
@@ -74,12 +77,19 @@ impl GroupWatches {
         self.subjects.contains_key(user)
     }
 
-    /// Whether `presence` is older than one that the client has had, such as the version `sent`. The feed may be ahead of the home's
-    /// batches, or behind them.
-    pub(crate) fn is_outdated(&mut self, presence: &EncodedPresence, sent: Option<u64>) -> bool {
+    /// Whether `presence` is older than one that the client has had. The feed may be ahead of the home's batches, or behind them.
+    pub(crate) fn is_outdated(&mut self, presence: &EncodedPresence, progress: WatcherProgress) -> bool {
         let Some(watch) = self.subjects.get_mut(&presence.user) else { return false };
-        watch.highest = watch.highest.max(sent.unwrap_or(0));
-        (1..watch.highest).contains(&presence.version)
+        match progress.sent {
+            NOTHING_SENT => {}
+            claimed if progress.is_claimed => watch.claimed = claimed,
+            sent => watch.highest = watch.highest.max(sent),
+        }
+        // The home has decided after the claim, and no version was above its revision then.
+        if progress.followed && watch.claimed >= progress.decided {
+            watch.claimed = 0;
+        }
+        (1..watch.highest.max(watch.claimed)).contains(&presence.version)
     }
 
     /// What `viewer` may see of `user` now, if its home has reported no block. The client was last sent `sent_version`.
@@ -111,6 +121,26 @@ impl GroupWatches {
         match shown.as_ref().filter(|shown| shown.version == sent_version) {
             Some(shown) => GroupAccess::Shown(Arc::new(shown.with_stale(shown.stale || own.member.presence.stale))),
             None => GroupAccess::Withheld,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::edge::connections::outbox_tests::{Watch, allowed_at, presence, user};
+
+    #[test]
+    fn a_claimed_version_withholds_older_ones_until_the_home_disproves_it() {
+        for (claimed, is_possible) in [(10, true), (1 << 52, false)] {
+            let (watch, mut groups) = (Watch::of(&["alice"]), GroupWatches::default());
+            groups.subjects.insert(user("alice"), GroupWatch::default());
+            let older = EncodedPresence::new(&presence("alice", 5), false);
+            watch.outbox.granted(&user("alice"), allowed_at(1), allowed_at(5), true);
+            watch.outbox.snapshot(&[(user("alice"), Some(claimed))]);
+            assert!(groups.is_outdated(&older, watch.outbox.progress(0).unwrap()), "the replica may be behind");
+            watch.decide("alice", false, 10);
+            assert_eq!(groups.is_outdated(&older, watch.outbox.progress(0).unwrap()), is_possible);
         }
     }
 }

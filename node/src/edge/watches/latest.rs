@@ -61,9 +61,9 @@ pub(crate) struct WatcherProgress {
     /// The version that it was sent last.
     pub(crate) sent: u64,
     /// Whether the client only claims to know that version, which proves no permission.
-    pub(super) is_claimed: bool,
+    pub(crate) is_claimed: bool,
     /// One more than the revision at which the home decided about it.
-    pub(super) decided: u64,
+    pub(crate) decided: u64,
     /// Whether it may see the presence that was the latest when all decisions were last known.
     pub(super) keeps_access: bool,
     /// Whether the home knows of this watcher, and will report the end of its permission.
@@ -238,9 +238,13 @@ impl LatestPresence {
     /// Keeps a presence that is not the latest, ordered by version.
     fn keep(&mut self, old: KnownPresence) {
         let before = &mut self.before.get_or_insert_default().held;
-        before.retain(|before| before.version() != old.version());
-        let at = before.partition_point(|before| before.version() < old.version());
-        before.insert(at, old);
+        match before.binary_search_by_key(&old.version(), KnownPresence::version) {
+            Ok(at) => {
+                before[at] =
+                    KnownPresence { from: old.from.min(before[at].from), until: old.until.max(before[at].until), ..old }
+            }
+            Err(at) => before.insert(at, old),
+        }
     }
 
     /// Notes that decisions may be missing that were made after `version`, the latest presence until now.

@@ -235,3 +235,18 @@ fn a_viewer_allowed_after_a_gap_is_not_sent_the_presence_from_before_it() {
     alice.complete_decisions();
     assert_eq!(watch.versions(), [sent("alice", 10)]);
 }
+
+#[test]
+fn a_version_that_replicas_report_at_two_revisions_is_shown_to_the_viewers_of_both() {
+    let watch = Watch::of(&["alice"]);
+    watch.set_presence("alice", 12, 12);
+    let alice = watch.subjects.get(&user("alice")).unwrap();
+    let outboxes = [("carol", 9), ("dave", 11)].map(|(name, revision)| {
+        let outbox = Outbox::new(Viewer { user: user(name), service: false });
+        assert!(outbox.add(&watch.subjects, &user("alice"), true));
+        alice.set_presence(&presence("alice", 9), revision, true, KnownDecisions::Ahead);
+        outbox.granted(&user("alice"), allowed_at(1), allowed_at(revision), true);
+        outbox
+    });
+    assert_eq!(outboxes.map(|outbox| outbox.snapshot(&[(user("alice"), None)])[0].version), [9, 9]);
+}
