@@ -431,14 +431,16 @@ type SettingFrame struct {
 	Setting StatusSetting `json:"setting"`
 }
 
-// SnapshotFrame: The current presences of newly watched users.
+// SnapshotFrame: The current presences of newly watched users. Show the `unconfirmed` ones as stale until they
+// are sent.
 type SnapshotFrame struct {
 	Type string `json:"type"`
 	// The ID of the client frame that this frame responds to.
 	ID        *int64     `json:"id"`
 	Presences []Presence `json:"presences"`
 	// Whether more frames of this snapshot follow.
-	More bool `json:"more"`
+	More        bool     `json:"more"`
+	Unconfirmed []string `json:"unconfirmed,omitzero"`
 }
 
 // Status: The user's manual status, and the presence that others see.

@@ -76,6 +76,15 @@ impl SentEvents {
         }
     }
 
+    /// Records that the client may show these users as `stale`, so that its next stream sends them again.
+    pub(crate) fn mark_stale(&mut self, users: &[UserId]) {
+        for user in users {
+            if let Some(Last { presence: Some((_, stale)), .. }) = self.users.get_mut(user) {
+                *stale = true;
+            }
+        }
+    }
+
     pub(crate) fn unwatched(&mut self, seq: u64, users: &[UserId]) {
         self.event(seq);
         for user in users {

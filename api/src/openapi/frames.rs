@@ -79,14 +79,18 @@ fn presence_frames() -> Vec<(&'static str, Shape)> {
     vec![
         (
             "SnapshotFrame",
-            response(
-                "The current presences of newly watched users.",
-                [
-                    ("type", constant("snapshot")),
-                    ("id", response_id()),
-                    ("presences", presences()),
-                    ("more", boolean("Whether more frames of this snapshot follow.")),
-                ],
+            super::schema::with_optional(
+                response(
+                    "The current presences of newly watched users. Show the `unconfirmed` ones as stale until they are sent.",
+                    [
+                        ("type", constant("snapshot")),
+                        ("id", response_id()),
+                        ("presences", presences()),
+                        ("more", boolean("Whether more frames of this snapshot follow.")),
+                    ],
+                ),
+                "unconfirmed",
+                list_of_at_most(limits::WATCH_FRAME_MAX_IDS, named("UserId")),
             ),
         ),
         (

@@ -217,6 +217,11 @@ pub trait Connection: Send + 'static {
     /// `LimitExceeded` (`watches per user`) or `Unavailable`; nothing changed.
     fn watch_contacts(&mut self, known: Vec<(UserId, u64)>) -> ServiceFuture<'_, WatchedContacts>;
 
+    /// Takes the users of the last snapshot whose home has not responded. They are delivered once it does.
+    fn take_unconfirmed(&mut self) -> Vec<UserId> {
+        Vec::new()
+    }
+
     /// Delivers [`Delivery::Contacts`] from now on, while the contacts are watched.
     fn track_contacts(&mut self);
 

@@ -10,7 +10,7 @@ use crate::{
     },
     model::wire::EncodedPresence,
     service::{Connection, Delivery, Disconnect, GoodbyeReason},
-    websocket::{ConnectionTimers, Due, fit_count, goodbye_json},
+    websocket::{ConnectionTimers, Due, SnapshotParts, fit_count, goodbye_json},
 };
 use bytes::Bytes;
 use futures::Stream;
@@ -57,12 +57,13 @@ impl ClientEvents {
     pub(crate) fn new(
         api: Api,
         identity: Arc<Identity>,
-        connection: Box<dyn Connection>,
+        mut connection: Box<dyn Connection>,
         stream: u64,
         opening: InitialState,
     ) -> Self {
         let flush = Duration::from_millis(api.options().presence.flush_ms);
         let InitialState { snapshot, unwatched, known, .. } = opening;
+        let unconfirmed = connection.take_unconfirmed();
         let mut events = Self {
             connection: Some(connection),
             timers: ConnectionTimers::new(COMMENT_EVERY, flush, identity.until, &api.options().keys),
@@ -73,10 +74,12 @@ impl ClientEvents {
             identity,
             api,
         };
-        if snapshot.is_empty() {
-            events.presences("snapshot", &[]);
+        events.sent.lock().mark_stale(&unconfirmed);
+        let mut rest = SnapshotParts { presences: &snapshot, unconfirmed: &unconfirmed };
+        while events.ready.is_empty() || !rest.is_empty() {
+            let (presences, member) = rest.take();
+            events.presences("snapshot", presences, &member);
         }
-        events.split("snapshot", &snapshot);
         if !unwatched.is_empty() {
             events.unwatched(&unwatched);
         }
@@ -87,12 +90,12 @@ impl ClientEvents {
         let mut rest = presences;
         while !rest.is_empty() {
             let (now, later) = rest.split_at(fit_count(rest));
-            self.presences(event, now);
+            self.presences(event, now, "");
             rest = later;
         }
     }
 
-    fn presences(&mut self, event: &str, presences: &[Arc<EncodedPresence>]) {
+    fn presences(&mut self, event: &str, presences: &[Arc<EncodedPresence>], other_members: &str) {
         let mut data = String::with_capacity(presences.iter().map(|p| p.json.len() + 1).sum::<usize>() + 32);
         data.push_str("{\"presences\":[");
         for (at, presence) in presences.iter().enumerate() {
@@ -101,7 +104,7 @@ impl ClientEvents {
             }
             data.push_str(&presence.json);
         }
-        data.push_str("]}");
+        data.extend(["]", other_members, "}"]);
         let seq = self.event(event, &data);
         self.sent.lock().presences(seq, presences);
     }

@@ -88,13 +88,14 @@ impl<S: FrameSink> Client<S> {
         id: Option<i64>,
         presences: &[Arc<EncodedPresence>],
     ) -> Result<(), CloseCause> {
-        let mut rest = Some(presences);
-        while let Some(presences) = rest {
-            let (frame, later) = outbound::snapshot(id, presences);
-            self.send(frame).await?;
-            rest = later;
+        let unconfirmed = self.connection.as_mut().map(|connection| connection.take_unconfirmed()).unwrap_or_default();
+        let mut rest = outbound::SnapshotParts { presences, unconfirmed: &unconfirmed };
+        loop {
+            self.send(outbound::snapshot(id, &mut rest)).await?;
+            if rest.is_empty() {
+                return Ok(());
+            }
         }
-        Ok(())
     }
 
     pub(super) fn count_conflated(&mut self) {

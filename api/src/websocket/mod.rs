@@ -48,7 +48,7 @@ use handler::ConnectionHandler;
 use handshake::offers_our_subprotocol;
 use http::header;
 use hyper::upgrade::OnUpgrade;
-pub(crate) use outbound::{fit_count, goodbye_json};
+pub(crate) use outbound::{SnapshotParts, fit_count, goodbye_json};
 use rollcall_presence::{Activity, Device};
 use socket::ServedSocket;
 use std::{sync::Arc, time::Duration};

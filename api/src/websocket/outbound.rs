@@ -230,17 +230,35 @@ pub(super) fn listed(head: &str, presences: &[Arc<EncodedPresence>], tail: &str)
     })
 }
 
-/// The first frame of a snapshot, and the presences for the following frames; `None` if this is the last frame.
-pub(crate) fn snapshot(
-    id: Option<i64>,
-    presences: &[Arc<EncodedPresence>],
-) -> (Frame, Option<&[Arc<EncodedPresence>]>) {
-    let (now, later) = presences.split_at(fit_count(presences));
+/// What is left to send of a snapshot.
+pub(crate) struct SnapshotParts<'a> {
+    pub(crate) presences: &'a [Arc<EncodedPresence>],
+    pub(crate) unconfirmed: &'a [UserId],
+}
+
+impl<'a> SnapshotParts<'a> {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.presences.is_empty() && self.unconfirmed.is_empty()
+    }
+
+    /// Takes what fits a frame: presences, and the JSON member `unconfirmed` after a comma, unless that is empty.
+    pub(crate) fn take(&mut self) -> (&'a [Arc<EncodedPresence>], String) {
+        let (users, presences);
+        (users, self.unconfirmed) = self.unconfirmed.split_at(self.unconfirmed.len().min(WATCH_FRAME_MAX_IDS));
+        let member =
+            if users.is_empty() { String::new() } else { format!(",\"unconfirmed\":{}", serde_json::json!(users)) };
+        let count = fit_count_beside(OVERHEAD_MAX_BYTES + member.len(), self.presences);
+        (presences, self.presences) = self.presences.split_at(count);
+        (presences, member)
+    }
+}
+
+/// The next frame of a snapshot.
+pub(crate) fn snapshot(id: Option<i64>, rest: &mut SnapshotParts<'_>) -> Frame {
+    let (presences, unconfirmed) = rest.take();
     let id = id.map_or_else(|| "null".to_owned(), |id| id.to_string());
-    let head = format!("{{\"type\":\"snapshot\",\"id\":{id},\"presences\":[");
-    let more = !later.is_empty();
-    let tail = if more { "],\"more\":true}" } else { "],\"more\":false}" };
-    (listed(&head, now, tail), more.then_some(later))
+    let head = format!("{{\"type\":\"snapshot\",\"id\":{id}{unconfirmed},\"presences\":[");
+    listed(&head, presences, if rest.is_empty() { "],\"more\":false}" } else { "],\"more\":true}" })
 }
 
 /// The first frame of changed presences, and the presences for the following frames.
@@ -275,23 +293,26 @@ mod tests {
     #[test]
     fn a_snapshot_is_split_by_count_and_by_size_and_sets_the_more_flag() {
         let many: Vec<_> = (0..501).map(|n| presence(&n.to_string(), 1)).collect();
-        let (first, later) = snapshot(Some(7), &many);
+        let mut rest = SnapshotParts { presences: &many, unconfirmed: &[] };
+        let first = snapshot(Some(7), &mut rest);
         assert_eq!(payload(&first)["presences"].as_array().unwrap().len(), 500);
         assert_eq!((&payload(&first)["more"], &payload(&first)["id"]), (&true.into(), &7.into()));
-        let (last, none) = snapshot(Some(7), later.unwrap());
+        let last = snapshot(Some(7), &mut rest);
         assert_eq!(payload(&last)["more"], false);
-        assert!(none.is_none());
+        assert!(rest.is_empty());
         let large: Vec<_> = (0..100).map(|n| presence(&n.to_string(), 5_000)).collect();
-        let (first, later) = snapshot(None, &large);
+        let users: Vec<_> = (0..501).map(|n| UserId::new(&format!("{n:0100}")).unwrap()).collect();
+        let mut rest = SnapshotParts { presences: &large, unconfirmed: &users };
+        let first = snapshot(None, &mut rest);
         assert!(first.get_ref().len() <= FRAME_MAX_BYTES + HEADER_MAX_BYTES);
-        assert!(later.is_some());
+        assert_eq!(payload(&first)["unconfirmed"], serde_json::json!(users[..500]));
+        assert!(!rest.presences.is_empty() && rest.unconfirmed == &users[500..]);
     }
 
     #[test]
     fn an_empty_snapshot_is_one_frame() {
-        let (frame, later) = snapshot(None, &[]);
+        let frame = snapshot(None, &mut SnapshotParts { presences: &[], unconfirmed: &[] });
         let json = std::str::from_utf8(&frame.get_ref()[HEADER_MAX_BYTES..]).unwrap();
         assert_eq!(json, r#"{"type":"snapshot","id":null,"presences":[],"more":false}"#);
-        assert!(later.is_none());
     }
 }

@@ -212,3 +212,17 @@ async fn a_backup_waits_for_a_reader_that_pauses() {
     tokio::time::resume();
     assert_eq!(timeout(DEADLINE, response.bytes()).await.unwrap().unwrap().len(), 16 << 20);
 }
+
+#[tokio::test]
+async fn a_snapshot_names_its_unconfirmed_users_on_both_transports() {
+    let stage = Stage::new().await;
+    let mut socket = stage.observe("alice", "?watch=none").await;
+    let snapshot = socket.round_trip(json!({ "type": "watch", "users": ["bob", "unreachable"] })).await;
+    assert_eq!(snapshot["unconfirmed"], json!(["unreachable"]));
+    let stream = stage.by("alice", Method::GET, "/v1/events?users=bob,unreachable").send().await.unwrap();
+    stage.fake.goodbye(GoodbyeReason::Drain, 0);
+    let text = timeout(DEADLINE, stream.text()).await.expect("the stream ends").unwrap();
+    let event: Value =
+        serde_json::from_str(text.lines().find_map(|line| line.strip_prefix("data: ")).unwrap()).unwrap();
+    assert_eq!(event["unconfirmed"], json!(["unreachable"]));
+}

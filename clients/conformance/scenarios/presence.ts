@@ -97,6 +97,19 @@ scenario(['does not download unchanged friends again', 'known_versions'], async 
   await showsBob(t, 'online', false);
 });
 
+scenario(['shows unconfirmed friends as stale until they are sent', 'known_versions'], async (t) => {
+  await connect(t);
+  const { version } = await t.cluster.presence(t.bob);
+  t.proxy.rewrite = (frame) => [frame.type === 'snapshot' ? { ...frame, unconfirmed: [t.bob] } : frame];
+  await t.proxy.reconnect((link) => link.goodbye());
+  // Once carol appears, the client has processed the snapshot.
+  await t.cluster.befriend(t.alice, t.carol);
+  await shows(t, ({ presences }) => t.carol in presences, true);
+  await showsBob(t, 'online', true);
+  inject(t, t.bob, { version });
+  await showsBob(t, 'online', false);
+});
+
 scenario(['watches again after a transient error and a reconnect', 'watch'], async (t) => {
   await t.cluster.call('POST', `/users/${t.carol}/contacts`, { add: [t.alice] });
   await t.cluster.bringOnline(t.carol);

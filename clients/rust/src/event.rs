@@ -49,6 +49,9 @@ pub enum Update {
     ManualStatus(Box<ManualStatus>),
     /// The user's snooze and quiet hours, with the same option. A reconnect resets them, and delivers them again if they still exist.
     Dnd(Box<Dnd>),
+    /// Show these users as stale until their next presence, because their home has not responded. Only a gateway's stream delivers
+    /// it, because that keeps no presences. A follower delivers the stale presences instead.
+    Unconfirmed(Vec<String>),
 }
 
 /// The status that the user has chosen, on any device.

@@ -126,7 +126,7 @@ impl Follower {
 
     fn new(following: Following) -> Self {
         let mut view = View::new(following.watched.is_none(), following.device.is_some());
-        view.marks = following.marks_stale.then(Box::default);
+        (view.marks, view.marks_disconnects) = (Some(Box::default()), following.marks_stale);
         Self {
             view,
             following,

@@ -412,3 +412,22 @@ async fn a_renewal_continues_after_a_canceled_call() {
         assert_eq!(tokio::time::timeout(Duration::from_secs(2), renewal.next(&tokens)).await.is_ok(), completes);
     }
 }
+
+#[test]
+fn an_unconfirmed_user_is_stale_until_the_server_sends_it() {
+    let snapshot = json!({"type": "snapshot", "presences": [], "unconfirmed": ["bob", "unknown"]}).to_string();
+    for keeps_presences in [true, false] {
+        let mut follower = follower();
+        follower.view.marks.take_if(|_| !keeps_presences);
+        show(&mut follower, 5, false);
+        follower.handle_frame(&snapshot);
+        match follower.view.pending.pop_front().unwrap() {
+            Update::Event(Event::Presence(update)) => assert!(keeps_presences && update.presence.stale),
+            other => assert_eq!((keeps_presences, other), (false, Update::Unconfirmed(vec!["bob".into()]))),
+        }
+        assert_eq!(
+            [true, true, false].map(|stale| show(&mut follower, 5, stale)),
+            [usize::from(!keeps_presences), 0, 1]
+        );
+    }
+}

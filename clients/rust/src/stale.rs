@@ -29,6 +29,14 @@ impl StaleMarks {
         })
     }
 
+    /// Treats a presence as if the server had sent it as stale. Returns the update, unless it is shown so already.
+    pub(crate) fn set_unconfirmed(&mut self, user: &str) -> Option<Update> {
+        let json = self.received.get_mut(user)?;
+        let update = mark(&mut parse(json)?)?;
+        json.clone_from(&update.json);
+        (!self.marked.remove(user)).then(|| event(update))
+    }
+
     /// Returns the update that removes a user's mark, if there is one.
     pub(crate) fn confirm(&mut self, user: &str) -> Option<Update> {
         let json = self.received.get(&self.marked.take(user)?)?;

@@ -27,6 +27,10 @@ pub(crate) struct View {
     pub(crate) rosters: Rosters,
     /// Only a follower has them, because they keep a copy of each presence.
     pub(crate) marks: Option<Box<StaleMarks>>,
+    /// Whether a disconnect makes all presences stale.
+    pub(crate) marks_disconnects: bool,
+    /// The users of an [`Update::Unconfirmed`]. Their version is delivered again, because a caller may ignore that update.
+    redeliver: BTreeSet<String>,
     /// What the caller has yet to receive.
     pub(crate) pending: VecDeque<Update>,
     /// The server rejected a frame and requested a delay until this time.
@@ -46,6 +50,8 @@ impl View {
             rosters,
             pending,
             marks: None,
+            marks_disconnects: false,
+            redeliver: BTreeSet::new(),
             not_before: None,
         }
     }
@@ -55,7 +61,7 @@ impl View {
     }
 
     pub(crate) fn disconnected(&mut self) {
-        if let Some(marks) = &mut self.marks {
+        if let Some(marks) = self.marks.as_mut().filter(|_| self.marks_disconnects) {
             self.pending.extend(marks.mark_all().chain(self.rosters.mark_stale()));
         }
     }
@@ -97,7 +103,11 @@ impl View {
     /// Queues the updates of a frame, which was parsed from `text`.
     pub(crate) fn apply(&mut self, frame: Frame<'_>, text: &str) {
         match &*frame.kind {
-            "snapshot" | "presence" => self.apply_presences(frame),
+            "snapshot" => {
+                self.mark_unconfirmed(&frame, text);
+                self.apply_presences(frame);
+            }
+            "presence" => self.apply_presences(frame),
             "unwatched" => self.forget(frame.users),
             "members" | "room" | "removed" => self.pending.extend(self.rooms.handle_frame(text).map(Update::Event)),
             "roster" | "group" | "unfollowed" => self.pending.extend(self.rosters.handle_frame(text)),
@@ -123,6 +133,30 @@ impl View {
         }
     }
 
+    /// Shows the users of a snapshot whose home has not responded as stale.
+    fn mark_unconfirmed(&mut self, frame: &Frame<'_>, text: &str) {
+        /// Not a part of [`Frame`], which is exhaustive.
+        #[derive(serde::Deserialize)]
+        struct Snapshot {
+            unconfirmed: Vec<String>,
+        }
+        let Ok(Snapshot { mut unconfirmed }) = serde_json::from_str(text) else { return };
+        let updates = frame.presences.iter().filter_map(|raw| Presence::read(raw).ok()).filter(|it| self.is_update(it));
+        let sent = BTreeSet::from_iter(updates.map(|presence| presence.user));
+        unconfirmed.retain(|user| {
+            let known = self.versions.get_mut(user).filter(|_| !sent.contains(user.as_str()));
+            known.is_some_and(|(_, stale)| !std::mem::replace(stale, true))
+        });
+        match &mut self.marks {
+            Some(marks) => self.pending.extend(unconfirmed.iter().filter_map(|user| marks.set_unconfirmed(user))),
+            None if unconfirmed.is_empty() => {}
+            None => {
+                self.redeliver.extend(unconfirmed.iter().cloned());
+                self.pending.push_back(Update::Unconfirmed(unconfirmed));
+            }
+        }
+    }
+
     fn apply_presences(&mut self, frame: Frame<'_>) {
         for raw in frame.presences {
             let Ok(presence) = Presence::read(raw) else { continue };
@@ -131,6 +165,7 @@ impl View {
                 self.named.insert(presence.user.clone().into_owned());
             }
             if self.is_update(&presence) {
+                self.redeliver.remove(&*presence.user);
                 self.marks.iter_mut().for_each(|marks| marks.record(&presence.user, raw.get()));
                 self.versions.insert(presence.user.clone().into_owned(), (presence.version, presence.stale));
                 self.push(Event::Presence(Box::new(PresenceUpdate {
@@ -188,6 +223,7 @@ impl View {
             self.versions.remove(user);
             self.unconfirmed.remove(user);
             self.named.remove(user);
+            self.redeliver.remove(user);
             self.marks.iter_mut().for_each(|marks| marks.forget(user));
         }
         self.push(Event::Unwatched(users));
@@ -201,6 +237,7 @@ impl View {
     fn is_update(&self, presence: &Presence<'_>) -> bool {
         match self.versions.get(&*presence.user) {
             None => true,
+            Some((version, _)) if *version == presence.version && self.redeliver.contains(&*presence.user) => true,
             Some(&(version, stale)) => match presence.version {
                 0 => (version, stale) != (0, presence.stale),
                 newer => newer > version || (newer == version && stale != presence.stale),

@@ -677,10 +677,10 @@ export class Rollcall {
     switch (frame.type) {
       case 'snapshot':
         for (const { user } of frame.presences) this.#addFriend(user);
-        if (frame.more) return this.#merge(frame.presences);
+        if (frame.more) return this.#merge(frame.presences, [], frame.unconfirmed);
         this.#complete = true;
         this.#removeFriends(this.#unconfirmed);
-        this.#merge(frame.presences, this.#friends);
+        this.#merge(frame.presences, this.#friends, frame.unconfirmed);
         this.#scheduleSync();
         // A listener may have closed the client.
         if (this.#isOpen()) this.#setState('connected');
@@ -767,8 +767,14 @@ export class Rollcall {
   }
 
   /** Stores newer presences, then calls the listeners. `confirmed` are users who are unchanged unless `presences` has them. */
-  #merge(presences: WirePresence[], confirmed: Iterable<string> = []): void {
+  #merge(presences: WirePresence[], confirmed: Iterable<string> = [], unconfirmed: string[] = []): void {
     const changed = new Set<string>();
+    for (const user of unconfirmed) {
+      const presence = this.#presences.get(user);
+      if (!presence || presence.stale) continue;
+      this.#presences.set(user, { ...presence, stale: true });
+      changed.add(user);
+    }
     for (const wire of presences) {
       if (!isNewer(this.#presences.get(wire.user), wire)) continue;
       this.#presences.set(wire.user, toPresence(wire));
@@ -849,7 +855,8 @@ export class Rollcall {
     const canMakeRoom = this.#lingering.users.size > 0;
     for (const user of users) this.#sent.set(user, 0);
     this.#connection.request({ type: 'watch', users: areKnown ? this.#versions(users) : users }, (response) => {
-      if (response.type === 'snapshot') return this.#merge(response.presences, response.more ? [] : users);
+      if (response.type === 'snapshot')
+        return this.#merge(response.presences, response.more ? [] : users, response.unconfirmed);
       if (response.type !== 'error') return;
       const isInvalid = response.code === 'invalid_request';
       if (isInvalid && users[1] !== undefined) {

@@ -51,6 +51,8 @@ export interface Snapshot {
   type: 'snapshot';
   id: number | null;
   presences: WirePresence[];
+  /** The users whose home has not responded. */
+  unconfirmed?: string[];
   more: boolean;
 }
 

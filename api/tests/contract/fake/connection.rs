@@ -130,6 +130,10 @@ impl Connection for FakeConnection {
         Box::pin(async move { Ok(WatchedContacts::default()) })
     }
 
+    fn take_unconfirmed(&mut self) -> Vec<UserId> {
+        self.with(|outbox| outbox.watched.keys().filter(|user| user.starts_with("unreachable")).cloned().collect())
+    }
+
     fn track_contacts(&mut self) {}
 
     fn take_contact_changes(&mut self) -> Vec<(UserId, bool)> {

@@ -853,7 +853,7 @@ class SettingFrame(TypedDict):
 
 class SnapshotFrame(TypedDict):
     """
-    The current presences of newly watched users.
+    The current presences of newly watched users. Show the `unconfirmed` ones as stale until they are sent.
     """
 
     id: int | None
@@ -866,6 +866,7 @@ class SnapshotFrame(TypedDict):
     """
     presences: list[Presence]
     type: Literal["snapshot"]
+    unconfirmed: NotRequired[list[UserId]]
 
 
 class Status(TypedDict):

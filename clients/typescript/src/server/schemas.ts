@@ -489,7 +489,7 @@ export interface components {
             /** @constant */
             type: "setting";
         };
-        /** @description The current presences of newly watched users. */
+        /** @description The current presences of newly watched users. Show the `unconfirmed` ones as stale until they are sent. */
         SnapshotFrame: {
             /** @description The ID of the client frame that this frame responds to. */
             id: number | null;
@@ -498,6 +498,7 @@ export interface components {
             presences: components["schemas"]["Presence"][];
             /** @constant */
             type: "snapshot";
+            unconfirmed?: components["schemas"]["UserId"][];
         };
         /** @description The user's manual status, and the presence that others see. */
         Status: {

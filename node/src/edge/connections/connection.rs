@@ -84,6 +84,8 @@ pub struct LiveConnection {
     pub(crate) opening: Option<Box<Opening>>,
     /// Held until they are watched.
     pub(crate) contacts: Option<Box<FirstContacts>>,
+    /// Of the last snapshot, until that is sent.
+    unconfirmed: Box<[UserId]>,
     /// By the monotonic clock.
     pub(crate) opened_at: u64,
     pub(crate) is_resumed: bool,
@@ -97,6 +99,7 @@ impl LiveConnection {
         Self {
             opened_at: node.clock.monotonic_ms(),
             contacts: None,
+            unconfirmed: Box::default(),
             node,
             at,
             outbox,
@@ -135,6 +138,14 @@ impl LiveConnection {
         if sync.track(std::slice::from_ref(user)).await.is_err() {
             sync.announce_soon(self.node.homes.partition_of(user)); // the next announcement tracks the user
         }
+    }
+
+    /// Takes the snapshot of `users`, each with the version that the client has.
+    pub(super) fn snapshot(&mut self, users: &[(UserId, Option<u64>)]) -> Vec<Arc<EncodedPresence>> {
+        let presences = self.outbox.snapshot(users);
+        let are_fresh = presences.len() == users.len() && presences.iter().all(|presence| !presence.stale);
+        self.unconfirmed = if are_fresh { Box::default() } else { self.outbox.unconfirmed(users) };
+        presences
     }
 
     /// Whether the client is restoring what it had before a reconnect.
@@ -367,7 +378,7 @@ impl Connection for LiveConnection {
             } else {
                 watching.await?;
             }
-            Ok(self.outbox.snapshot(&users))
+            Ok(self.snapshot(&users))
         })
     }
 
@@ -375,12 +386,16 @@ impl Connection for LiveConnection {
         Box::pin(async move {
             let _opening = self.opening.take();
             let users: Vec<_> = self.follow_contacts(true).await?.into_iter().map(|user| (user, None)).collect();
-            Ok(self.outbox.snapshot(&users))
+            Ok(self.snapshot(&users))
         })
     }
 
     fn watch_contacts(&mut self, known: Vec<(UserId, u64)>) -> ServiceFuture<'_, WatchedContacts> {
         Box::pin(async move { self.follow_known(known).await })
+    }
+
+    fn take_unconfirmed(&mut self) -> Vec<UserId> {
+        std::mem::take(&mut self.unconfirmed).into()
     }
 
     fn track_contacts(&mut self) {

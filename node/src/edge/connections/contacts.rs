@@ -53,7 +53,7 @@ impl LiveConnection {
         let count = contacts.len();
         let versions: Vec<Option<u64>> = contacts.iter().map(|user| known.remove(user)).collect();
         let requested: Vec<_> = contacts.into_iter().zip(versions).collect();
-        let presences = self.outbox.snapshot(&requested);
+        let presences = self.snapshot(&requested);
         // Users that are still watched for another reason are not named.
         let mut unwatched: Vec<UserId> = known.into_keys().filter(|user| !self.outbox.is_watched(user)).collect();
         unwatched.sort_unstable();

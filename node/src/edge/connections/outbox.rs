@@ -365,11 +365,15 @@ impl Outbox {
             let Some(Some(held)) = inner.slots.get_mut(slot as usize) else { continue };
             held.put(LIVE, true);
             let access = held.group_access(inner.groups.as_deref_mut(), &self.viewer);
-            let Some(presence) = held.snapshot(*known, access).map(|presence| held.as_sent(presence)) else { continue };
+            let Some(presence) = held.snapshot(*known, access).map(|presence| held.as_sent(presence)) else {
+                held.put(SENT_STALE, held.is(SENT_STALE | UNCONFIRMED));
+                continue;
+            };
             held.sent(&presence);
             if let Some(known) = known.filter(|known| (1..*known).contains(&presence.version)) {
                 // The client knows a newer version than this node can confirm. Send it nothing older until this node has caught up.
                 held.claim(known);
+                held.put(SENT_STALE, presence.stale && held.is(UNCONFIRMED));
             }
             let is_newer = |known| presence.version > known || (presence.version == 0 && known > 0);
             if known.is_none_or(|known| is_newer(known) || (presence.stale && presence.version == known)) {
@@ -378,6 +382,15 @@ impl Outbox {
         }
         inner.dirty.shrink_to_fit();
         snapshot
+    }
+
+    /// The users of the last snapshot whose home has not responded. They count as sent `stale`, so they are sent once it does.
+    pub(crate) fn unconfirmed(&self, users: &[(UserId, Option<u64>)]) -> Box<[UserId]> {
+        let inner = self.inner.lock();
+        let is_unconfirmed = |slot: &WatchSlot| slot.is(UNCONFIRMED) && slot.is(SENT_STALE);
+        let listed = users.iter().map(|(user, _)| user).enumerate();
+        let unconfirmed = listed.filter(|(at, user)| inner.listed_slot(*at, user).is_some_and(is_unconfirmed));
+        unconfirmed.map(|(_, user)| user.clone()).collect()
     }
 
     /// Starts to send changes of `users`, and first their current state.
@@ -568,7 +581,10 @@ impl OutboxState {
             if is_outdated || (presence.stale && held.was_sent_more_than(&presence)) {
                 continue;
             }
-            let is_new = presence.version != held.sent_version() || presence.stale != held.is(SENT_STALE);
+            // A client before 0.5.0 ignores `unconfirmed`, so it may lack the flag of the version that it has claimed.
+            let is_new = presence.version != progress.sent
+                || presence.stale != held.is(SENT_STALE)
+                || (presence.stale && progress.is_claimed);
             held.sent(&presence);
             if is_new {
                 presences.push(presence);

@@ -250,3 +250,16 @@ fn a_version_that_replicas_report_at_two_revisions_is_shown_to_the_viewers_of_bo
     });
     assert_eq!(outboxes.map(|outbox| outbox.snapshot(&[(user("alice"), None)])[0].version), [9, 9]);
 }
+
+#[test]
+fn a_known_version_that_a_replica_cannot_verify_is_unconfirmed_and_then_sent_again() {
+    let watch = Watch::of(&["alice"]);
+    watch.set_presence("alice", 12, 12);
+    let (outbox, known) = (Outbox::new(Viewer { user: user("carol"), service: false }), [(user("alice"), Some(12))]);
+    assert!(outbox.add(&watch.subjects, &user("alice"), true));
+    outbox.granted(&user("alice"), allowed_at(1), allowed_at(10), true);
+    assert!(outbox.snapshot(&known).is_empty());
+    assert_eq!(*outbox.unconfirmed(&known), [user("alice")]);
+    watch.decide("alice", true, 12);
+    assert_eq!(Watch { outbox, subjects: Subjects::default() }.versions(), [sent("alice", 12)]);
+}

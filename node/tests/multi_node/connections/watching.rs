@@ -370,3 +370,26 @@ async fn a_failure_to_follow_contacts_leaves_the_connection_unchanged() {
     drop(friend);
     stage.end().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn users_without_a_home_are_unconfirmed_whatever_is_claimed_and_are_sent_once_it_responds() {
+    let (stage, bob) = (Stage::new().await, Stage::user_at(1, 0));
+    let [friend, stranger, unknown] = [0, 1, 2].map(|nth| Stage::user_at(0, nth));
+    stage.list(0, &friend, ListKind::Contacts, &[&bob], &[]).await;
+    let online = (Client::connect(&stage, 0, &friend).await, Client::connect(&stage, 0, &stranger).await);
+    let users = [friend, stranger, unknown];
+    for claimed in [None, Some(0), Some(1), Some(1 << 52)] {
+        let mut client = Client::connect(&stage, 2, &bob).await;
+        users.iter().for_each(|user| stage.no_home(partition_of(user, PARTITIONS)));
+        client
+            .connection
+            .watch(users.iter().chain([&bob]).map(|user| (user.clone(), claimed)).collect())
+            .await
+            .unwrap();
+        assert_eq!(client.connection.take_unconfirmed(), users, "{claimed:?}");
+        users.iter().for_each(|user| stage.make_home(partition_of(user, PARTITIONS), 0));
+        client.until("all are confirmed", |c| users.iter().all(|user| c.sees(user, "stale", false))).await;
+    }
+    drop(online);
+    stage.end().await;
+}

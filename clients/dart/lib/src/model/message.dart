@@ -39,6 +39,9 @@ extension type const Message(Json _json) {
 
   List<Presence> get presences => [for (final item in list<Message>('presences')) item._toPresence()];
 
+  /// The users of a snapshot whose home has not responded.
+  List<String> get unconfirmed => _json['unconfirmed'] == null ? const [] : list('unconfirmed');
+
   T field<T>(String name) => _as(_json[name]);
 
   bool flag(String name) => _json[name] == true;

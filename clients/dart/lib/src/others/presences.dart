@@ -49,7 +49,7 @@ final class Presences {
         final presences = frame.presences;
         _contacts.addAll(presences.map((presence) => presence.user));
         _hasAllContacts = !frame.more;
-        _merge(presences, confirmed: frame.more ? const [] : _contacts);
+        _merge([..._staleCopies(frame), ...presences], confirmed: frame.more ? const [] : _contacts);
         _isOutOfSync.value = true;
       case 'presence':
         final presences = frame.presences;
@@ -99,6 +99,8 @@ final class Presences {
     _publish(users);
     _isOutOfSync.value = true;
   }
+
+  Iterable<Presence> _staleCopies(Message part) => part.unconfirmed.map((user) => _known[user]?.toStale()).nonNulls;
 
   /// Stores newer presences. The [confirmed] users are unchanged unless [presences] has them.
   void _merge(List<Presence> presences, {Iterable<String> confirmed = const []}) {
@@ -160,7 +162,8 @@ final class Presences {
   }
 
   Future<void> _watch(Link link, List<String> users, Object encoded) async {
-    void onPart(Message part) => _merge(part.presences, confirmed: part.more ? const [] : users);
+    void onPart(Message part) =>
+        _merge([..._staleCopies(part), ...part.presences], confirmed: part.more ? const [] : users);
     _explicit.addAll(users);
     try {
       await link.request({'type': 'watch', 'users': encoded}, onPart);

@@ -53,7 +53,12 @@ internal sealed interface Frame {
 
     @Serializable
     @SerialName("snapshot")
-    class Snapshot(override val id: Long?, override val more: Boolean, val presences: List<Presence>) : Frame
+    class Snapshot(
+        override val id: Long?,
+        override val more: Boolean,
+        val presences: List<Presence>,
+        val unconfirmed: List<String> = emptyList(),
+    ) : Frame
 
     @Serializable
     @SerialName("presence")

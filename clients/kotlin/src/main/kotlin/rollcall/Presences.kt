@@ -61,7 +61,7 @@ internal class Presences(private val connection: Connection) {
             is Frame.Snapshot -> {
                 frame.presences.mapTo(contacts) { it.user }
                 hasAllContacts = !frame.more
-                merge(frame.presences, confirmed = if (frame.more) emptySet() else contacts)
+                mergeSnapshot(frame, contacts)
                 outOfSync.trySend(Unit)
             }
 
@@ -98,6 +98,12 @@ internal class Presences(private val connection: Connection) {
         silenced -= users
         publish(users)
         outOfSync.trySend(Unit)
+    }
+
+    /** Stores a part of the snapshot of [users]. Those whose home has not responded become stale. */
+    private fun mergeSnapshot(part: Frame.Snapshot, users: Collection<String>) {
+        val stale = part.unconfirmed.mapNotNull { known[it]?.copy(stale = true) }
+        merge(stale + part.presences, confirmed = if (part.more) emptySet() else users)
     }
 
     /** Stores newer presences. The [confirmed] users are unchanged unless [presences] has them. */
@@ -152,7 +158,7 @@ internal class Presences(private val connection: Connection) {
         explicit += users
         try {
             socket.request(frame("watch") { put("users", encoded) }) {
-                if (it is Frame.Snapshot) merge(it.presences, confirmed = if (it.more) emptySet() else users)
+                if (it is Frame.Snapshot) mergeSnapshot(it, users)
             }
         } catch (e: Exception) {
             explicit -= users.toSet()
