@@ -53,6 +53,8 @@ pub(super) struct BatchWriter {
     position: WriterState,
     /// Up to which entry each log is to be purged.
     purges: BTreeMap<PartitionId, StoredLogId>,
+    /// The log of the latest step. Logs take turns, so that busy ones cannot hold up an erasure in another.
+    last_purged: Option<PartitionId>,
     range_deletes: RangeDeletes,
     pacer: DeletePacer,
 }
@@ -84,7 +86,7 @@ impl PendingBatch {
 impl BatchWriter {
     pub(super) fn new(disk: Arc<dyn Disk>, watermark: WatermarkWriter, position: WriterState) -> Self {
         let (purges, range_deletes, pacer) = Default::default();
-        Self { disk, watermark, position, purges, range_deletes, pacer }
+        Self { disk, watermark, position, purges, last_purged: None, range_deletes, pacer }
     }
 
     pub(super) fn run(&mut self, queue: &WorkQueue, clock: &BatchClock) -> io::Result<()> {
@@ -126,7 +128,8 @@ impl BatchWriter {
     }
 
     fn next_purge(&self) -> Option<(PartitionId, StoredLogId)> {
-        self.purges.iter().map(|(p, upto)| (*p, *upto)).find(|(p, upto)| self.may_purge(*p, *upto))
+        let mut due = self.purges.iter().map(|(p, upto)| (*p, *upto)).filter(|(p, upto)| self.may_purge(*p, *upto));
+        due.clone().find(|(p, _)| Some(*p) > self.last_purged).or_else(|| due.next())
     }
 
     fn may_purge(&self, partition: PartitionId, upto: StoredLogId) -> bool {
@@ -369,6 +372,7 @@ impl BatchWriter {
         upto: StoredLogId,
         max_bytes: usize,
     ) -> io::Result<()> {
+        self.last_purged = Some(partition);
         let log = self.position.logs.entry(partition).or_default();
         log.purged = log.purged.max(Some(upto));
         log.last = log.last.max(log.purged);

@@ -128,3 +128,21 @@ fn a_stop_finishes_a_purge() {
     let (from, to) = key::log_range(P);
     assert_eq!(disk.scan(&from, &to).count(), 1);
 }
+
+#[test]
+fn a_long_purge_does_not_hold_up_that_of_a_later_partition() {
+    let (dir, disk, later) = (tempfile::tempdir().unwrap(), Arc::<StagedDisk>::default(), PartitionId(P.0 + 1));
+    let watermark = WatermarkWriter::inline(Watermark::create(&dir.path().join("watermark")).unwrap());
+    let position = WriterState { applied: BTreeMap::from([(P, id(999)), (later, id(0))]), ..WriterState::default() };
+    let mut writer = BatchWriter::new(disk.clone(), watermark, position);
+    let append = |partition, count| {
+        let entries = (0..count).map(|index| SealedEntry { id: id(index), sealed: vec![7; 1_024] }).collect();
+        LogWork::Append { partition, entries, permit: None, done: Box::new(|| {}) }
+    };
+    for work in [append(P, 1_000), append(later, 1), LogWork::Purge(P, id(999)), LogWork::Purge(later, id(0))] {
+        let work = LogBacklog { log: [work].into(), ..LogBacklog::default() };
+        let mut pending = writer.collect(BatchWork { work, ..BatchWork::default() }).unwrap();
+        writer.apply(&mut pending).unwrap();
+    }
+    assert_eq!([P, later].map(key::log_range).map(|(from, to)| disk.scan(&from, &to).count() > 0), [true, false]);
+}
