@@ -200,9 +200,12 @@ struct StormOptions {
     /// How patient clients retry, separated by commas. Each storm runs once for each [default: mixed]
     #[arg(long, value_enum, value_delimiter = ',')]
     backoffs: Option<Vec<RetryPolicy>>,
-    /// The share of the clients that never returns from a storm. 0 skips the wait for their grace period
-    #[arg(long, default_value_t = 1, value_parser = value_parser!(u8).range(..100))]
-    leaving_percent: u8,
+    /// The share of the clients that never returns from a storm. 0 skips the wait for their grace period. Each value repeats the storms
+    #[arg(long, default_value = "1", value_delimiter = ',', value_parser = value_parser!(u8).range(..100))]
+    leaving_percent: Vec<u8>,
+    /// One more client drops its socket and resumes every 2 s, during all storms
+    #[arg(long)]
+    flapping: bool,
     /// Processes that hold the sockets of `storm` [default: one for every 18000]
     #[arg(long, value_parser = value_parser!(u8).range(1..))]
     generators: Option<u8>,

@@ -81,7 +81,7 @@ pub(in super::super::super) fn run_generator() -> ! {
     process::exit(0)
 }
 
-fn token(user: usize, secret: &str) -> String {
+pub(super) fn token(user: usize, secret: &str) -> String {
     Claims::of(&id(user)).with("scope", "user").sign(secret)
 }
 

@@ -2,6 +2,7 @@
 
 mod clients;
 mod dialer;
+mod flapping;
 mod generator;
 mod patient;
 mod proxies;
@@ -23,6 +24,7 @@ use super::{
     },
 };
 use dialer::DialOptions;
+use flapping::FlappingClient;
 use generator::{Command, Generators};
 use proxies::Proxies;
 use rollcall_tests::{Endpoints, now_ms};
@@ -45,6 +47,7 @@ const READS: [(&str, &str, Connection); 3] = [
 
 struct Run<'a> {
     generators: Generators,
+    flapping: Option<FlappingClient>,
     proxies: Option<Proxies>,
     cluster: ScaleCluster<'a>,
     baseline: Baseline,
@@ -80,17 +83,23 @@ pub(in super::super) async fn measure(plan: &Plan, results: &mut Results) {
     let readers = READS.map(|(_, path, connection)| {
         Probe::reading(if path == "/readyz" { &ops } else { &cluster.running }, path, connection)
     });
-    let mut run = Run { generators: Generators::default(), proxies, cluster, baseline, readers, online, results };
+    let mut run =
+        Run { generators: Generators::default(), flapping: None, proxies, cluster, baseline, readers, online, results };
     if run.connect(&dial).await.is_none() {
         return;
     }
     run.cluster.start_probe(plan.scale.partitions);
+    if options.flapping {
+        run.flapping = Some(FlappingClient::start(users, &dial, run.cluster.nodes.secret()).await);
+    }
     let mut storms = options.storms.clone();
     storms.sort_by_key(|kind| *kind == StormKind::NoReturn);
     for kind in storms {
         for policy in options.backoffs.as_deref().unwrap_or(&[RetryPolicy::Mixed]) {
-            if run.storm(kind, *policy).await.is_none() || run.online == 0 {
-                return;
+            for leaving_percent in &options.leaving_percent {
+                if run.storm(kind, *policy, *leaving_percent).await.is_none() || run.online == 0 {
+                    return;
+                }
             }
         }
     }
@@ -200,14 +209,17 @@ impl Run<'_> {
     }
 
     /// Returns `None` if the storm does not end in time.
-    async fn storm(&mut self, kind: StormKind, policy: RetryPolicy) -> Option<()> {
+    async fn storm(&mut self, kind: StormKind, policy: RetryPolicy, leaving_percent: u8) -> Option<()> {
         let (plan, deadline) = (self.cluster.plan, self.cluster.deadline());
-        let name = match plan.scale.storm.client {
+        let mut name = match plan.scale.storm.client {
             ClientKind::Released => format!("{kind:?}, Released"),
             ClientKind::Patient => format!("{kind:?}, {policy:?}"),
         };
+        if plan.scale.storm.leaving_percent.len() > 1 {
+            name = format!("{name}, {leaving_percent}% leave");
+        }
         self.cluster.until_settled(Instant::now(), deadline).await.expect("the cluster did not settle");
-        let leaving_percent = if kind == StormKind::NoReturn { 100 } else { plan.scale.storm.leaving_percent };
+        let leaving_percent = if kind == StormKind::NoReturn { 100 } else { leaving_percent };
         let gone = self.online * usize::from(100 - leaving_percent) / 100..self.online;
         let target =
             |limit| if matches!(kind, StormKind::OneCore | StormKind::Outage) { Target::None } else { AtMost(limit) };
@@ -245,10 +257,16 @@ impl Run<'_> {
             }
         }
         if back.is_some() && !gone.is_empty() {
-            let have_ended = async || self.cluster.try_metric("rollcall_sessions").await == Some(gone.start);
+            let sessions = gone.start + usize::from(self.flapping.is_some());
+            let have_ended = async || self.cluster.try_metric("rollcall_sessions").await == Some(sessions);
             let waiting = time_until(started, started.elapsed() + deadline, have_ended);
             let ended = with_progress(waiting, || "waiting for the grace period to end".into()).await;
             self.results.add_time(format!("{name}: those who never return are offline after"), ended, Target::None);
+            let later = ended.zip(back).map(|(ended, back)| ended.saturating_sub(back));
+            self.results.add_time(format!("{name}: that is after the last resume"), later, Target::None);
+        }
+        if let Some(connections) = self.flapping.as_ref().map(FlappingClient::take_connections) {
+            self.add_count(&name, "connections of the flapping client", connections, AtLeast(1.0));
         }
         sleep(plan.settling).await;
         let counts = self.report(&name, target(2.0)).await;
