@@ -105,6 +105,8 @@ pub const OUTAGE_MIN_MS: u64 = 5_000;
 pub const MAJORITY_NOTICE_MS: u64 = 2_000;
 /// Past pauses that a node remembers: more than the longest storm has, even if the process stalls every second.
 pub const GRACE_PAUSES_KEPT: usize = 4_096;
+/// How far back the pauses go that a node gets from its peers at its start, ms: longer than all limits on one disconnection together.
+pub const PAST_PAUSES_MS: u64 = 3_600_000;
 /// How long a subscribe reads from the store before other tasks run, µs. With all turns taken, a worker polls its sockets every 10 ms.
 pub const SUBSCRIBE_SLICE_US: u64 = 500;
 /// An explicit watch of at most this many users needs no turn: it is cheap, and a user is probably waiting for it.

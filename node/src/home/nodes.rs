@@ -50,8 +50,8 @@ pub trait Nodes: Send + Sync + 'static {
     }
 
     /// How much has passed of a grace period that began at `since`, by the monotonic clock.
-    /// The limit on pauses counts from `silent_since`.
-    fn grace_elapsed(&self, _silent_since: u64, since: u64, _holder: Holder<'_>, now: u64) -> u64 {
+    /// The limit on pauses counts the last `silent_ms`, which may go back before the start of this node.
+    fn grace_elapsed(&self, _silent_ms: u64, since: u64, _holder: Holder<'_>, now: u64) -> u64 {
         now.saturating_sub(since)
     }
 

@@ -90,8 +90,8 @@ impl Nodes for AllNodes {
         self.peers.protocol_version()
     }
 
-    fn grace_elapsed(&self, silent_since: u64, since: u64, holder: Holder<'_>, now: u64) -> u64 {
-        self.grace.elapsed_after_silence(silent_since, since, holder, now)
+    fn grace_elapsed(&self, silent_ms: u64, since: u64, holder: Holder<'_>, now: u64) -> u64 {
+        self.grace.elapsed_after_silence(silent_ms, since, holder, now)
     }
 
     fn term_started(&self, partition: PartitionId, leader_term: &LeaderTerm) {

@@ -5,7 +5,7 @@ use crate::{
     base::limits::{GRACE_PAUSE_PERIODS, OUTAGE_MIN_MS, TICK_MS},
     edge::node::Node,
     wire::{
-        grace::PauseReport,
+        grace::{PROTOCOL_WITH_PAST_PAUSES, PastPause},
         peer::{PeerReply, PeerRequest},
     },
 };
@@ -19,7 +19,7 @@ const OVERLOADED: &str =
 
 /// Never returns.
 pub(super) async fn run(node: Arc<Node>) {
-    futures::join!(share(&node), super::storm_progress::run(&node));
+    futures::join!(share(&node), inherit(&node), super::storm_progress::run(&node));
 }
 
 async fn share(node: &Node) {
@@ -41,7 +41,10 @@ async fn share(node: &Node) {
         let is_back = !is_settled && *peers.links().reaches_majority().borrow();
         ready_at = (is_back && node.admission.admit_request().is_ok()).then(|| ready_at.unwrap_or(now));
         if must_pause || is_back {
-            let reports = request_reports(node, must_pause).await;
+            let replies = request_all(node, &PeerRequest::Pauses { is_overloaded: must_pause }).await;
+            let reports = Vec::from_iter(
+                replies.filter_map(|it| if let PeerReply::Pauses(report) = it { Some(report) } else { None }),
+            );
             // A majority that was absent leaves none that could have served clients.
             let is_majority = 2 * (reports.len() + 1) > peers.placement().members.len();
             let is_outage = ready_at.is_some_and(|at| is_majority || now >= at + OUTAGE_MIN_MS);
@@ -52,14 +55,26 @@ async fn share(node: &Node) {
     }
 }
 
-async fn request_reports(node: &Node, is_overloaded: bool) -> Vec<PauseReport> {
+/// Gets the pauses from before this node's start, from the peer that remembers the most.
+async fn inherit(node: &Node) {
     let peers = node.homes.peers();
-    let (placement, request) = (peers.placement(), &PeerRequest::Pauses { is_overloaded });
+    while !node.grace.exchange(peers.this(), false, node.clock.monotonic_ms()).is_settled {
+        aligned_sleep(Duration::from_millis(TICK_MS)).await;
+    }
+    if peers.protocol_version() < PROTOCOL_WITH_PAST_PAUSES {
+        return;
+    }
+    let replies = request_all(node, &PeerRequest::PastPauses).await;
+    let lists = replies.filter_map(|it| if let PeerReply::PastPauses(pauses) = it { Some(pauses) } else { None });
+    let oldest = |pauses: &Vec<PastPause>| pauses.first().map(|pause| pause.began_ago_ms);
+    node.grace.inherit(&lists.max_by_key(oldest).unwrap_or_default(), node.clock.monotonic_ms());
+}
+
+/// The responses of the other members, by their names.
+async fn request_all(node: &Node, request: &PeerRequest) -> impl Iterator<Item = PeerReply> + use<> {
+    let peers = node.homes.peers();
+    let placement = peers.placement();
     let others = placement.members.keys().filter(|name| **name != peers.this().node);
     let replies = peers.request_reports(others.map(|name| (name.clone(), request.clone())));
-    let replies: BTreeMap<_, _> = replies.collect().await;
-    replies
-        .into_values()
-        .filter_map(|reply| if let PeerReply::Pauses(report) = reply { Some(report) } else { None })
-        .collect()
+    replies.collect::<BTreeMap<_, _>>().await.into_values()
 }

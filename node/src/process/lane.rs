@@ -96,6 +96,9 @@ impl PresenceLane for LaneServer {
                         parts.node.clock.monotonic_ms(),
                     ))
                 }
+                PeerRequest::PastPauses => {
+                    PeerReply::PastPauses(parts.node.grace.past_pauses(parts.node.clock.monotonic_ms()))
+                }
                 PeerRequest::Settings(exchange) => {
                     PeerReply::Settings(self.settings.get()?.upgrade()?.respond(exchange).await)
                 }

@@ -63,6 +63,7 @@ impl Homes {
             | PeerRequest::Top
             | PeerRequest::FreeSockets
             | PeerRequest::Pauses { .. }
+            | PeerRequest::PastPauses
             | PeerRequest::Rebalance(_)
             | PeerRequest::Warnings
             | PeerRequest::LaggingReplicas

@@ -9,10 +9,10 @@ use crate::{
         injected_bugs::{self, InjectedBug},
         limits::{
             GRACE_PAUSE_PERIODS, GRACE_PAUSES_KEPT, MAJORITY_NOTICE_MS, OUTAGE_EXTENSION_MAX_PERIODS, OUTAGE_MIN_MS,
-            OVERLOAD_EXTENSION_MAX_MS, STORM_EXTENSION_MAX_MS, STORM_PROGRESS_MS, TICK_MS,
+            OVERLOAD_EXTENSION_MAX_MS, PAST_PAUSES_MS, STORM_EXTENSION_MAX_MS, STORM_PROGRESS_MS, TICK_MS,
         },
     },
-    wire::grace::{PauseReport, Pauses},
+    wire::grace::{PastPause, PauseReport, Pauses},
 };
 use parking_lot::{Mutex, MutexGuard};
 use rollcall_presence::{NodeInstance, NodeName, limits::TICK_LATE_MAX_MS};
@@ -52,6 +52,9 @@ struct State {
     now: u64,
     /// Past pauses, oldest first.
     history: VecDeque<(Range<u64>, Causes)>,
+    /// The pauses from before this node started, with their ages at `started_at`.
+    inherited: Vec<PastPause>,
+    started_at: u64,
     /// When each kind of pause ends.
     until: Pauses,
     progress_until: u64,
@@ -137,7 +140,7 @@ impl GraceClock {
     #[must_use]
     pub fn new(this: &NodeInstance, grace_ms: u64, now: u64) -> Self {
         let generations = [(this.node.clone(), this.generation)].into();
-        let state = State { now, is_starting: true, generations, ..State::default() };
+        let state = State { now, started_at: now, is_starting: true, generations, ..State::default() };
         Self {
             hold_ms: grace_ms * GRACE_PAUSE_PERIODS,
             holds_max_ms: grace_ms * OUTAGE_EXTENSION_MAX_PERIODS,
@@ -179,11 +182,11 @@ impl GraceClock {
 
     /// How much has passed of a grace period that began at `since`.
     pub(crate) fn elapsed(&self, since: u64, holder: Holder<'_>, now: u64) -> u64 {
-        self.elapsed_after_silence(since, since, holder, now)
+        self.elapsed_after_silence(0, since, holder, now)
     }
 
-    /// The same if the pauses after outages, and overload in total, count toward their limits from `silent_since` on.
-    pub(crate) fn elapsed_after_silence(&self, silent_since: u64, since: u64, holder: Holder<'_>, now: u64) -> u64 {
+    /// The same if the pauses after outages, and overload in total, count toward their limits throughout the last `silent_ms` too.
+    pub(crate) fn elapsed_after_silence(&self, silent_ms: u64, since: u64, holder: Holder<'_>, now: u64) -> u64 {
         let state = self.at(now);
         let predates_start = match holder {
             Holder::Current => false,
@@ -192,7 +195,13 @@ impl GraceClock {
         };
         let (mut outage_ms, mut overload_ms, mut holds_left_ms) = (0, 0, self.holds_max_ms);
         let (mut stalled_left_ms, mut storm_left_ms) = (OVERLOAD_EXTENSION_MAX_MS, STORM_EXTENSION_MAX_MS);
-        let from = silent_since.min(since);
+        let silent_at_start_ms = silent_ms.saturating_sub(now.saturating_sub(state.started_at));
+        for pause in state.inherited.iter().rev().take_while(|pause| pause.ended_ago_ms < silent_at_start_ms) {
+            let left_ms = if pause.is_overload { &mut storm_left_ms } else { &mut holds_left_ms };
+            let paused_ms = pause.began_ago_ms.min(silent_at_start_ms).saturating_sub(pause.ended_ago_ms);
+            *left_ms = left_ms.saturating_sub(paused_ms);
+        }
+        let from = now.saturating_sub(silent_ms).min(since);
         for (pause, causes) in state.history.range(state.history.partition_point(|(pause, _)| pause.end <= from)..) {
             let (start, end) = (pause.start.max(from), pause.end.min(now));
             let mut paused_ms = 0;
@@ -235,6 +244,38 @@ impl GraceClock {
     /// What is left of each pause.
     pub(crate) fn remaining(&self, now: u64) -> Pauses {
         self.at(now).remaining(self.hold_ms)
+    }
+
+    /// The recent pauses that count toward the limits of a disconnection, oldest first.
+    pub(crate) fn past_pauses(&self, now: u64) -> Vec<PastPause> {
+        let state = self.at(now);
+        let uptime_ms = now.saturating_sub(state.started_at);
+        let inherited = state.inherited.iter().map(|pause| PastPause {
+            began_ago_ms: pause.began_ago_ms.saturating_add(uptime_ms),
+            ended_ago_ms: pause.ended_ago_ms.saturating_add(uptime_ms),
+            ..*pause
+        });
+        let limited =
+            state.history.iter().filter(|(_, causes)| if causes.outage { !causes.is_down } else { causes.overload });
+        let own = limited.map(|(pause, causes)| PastPause {
+            began_ago_ms: now.saturating_sub(pause.start),
+            ended_ago_ms: now.saturating_sub(pause.end),
+            is_overload: !causes.outage,
+        });
+        let recent = Vec::from_iter(inherited.chain(own).filter(|pause| pause.ended_ago_ms < PAST_PAUSES_MS));
+        recent[recent.len().saturating_sub(GRACE_PAUSES_KEPT)..].to_vec()
+    }
+
+    /// Takes the part of a peer's `past_pauses` that predates this node, so that a restart does not renew the limits.
+    pub(crate) fn inherit(&self, pauses: &[PastPause], now: u64) {
+        let mut state = self.at(now);
+        let uptime_ms = now.saturating_sub(state.started_at);
+        let earlier = pauses.iter().filter(|pause| pause.began_ago_ms > uptime_ms).map(|pause| PastPause {
+            began_ago_ms: pause.began_ago_ms - uptime_ms,
+            ended_ago_ms: pause.ended_ago_ms.saturating_sub(uptime_ms),
+            ..*pause
+        });
+        state.inherited = earlier.collect();
     }
 
     /// Ends this node's absence. If a peer is settled, it knows whether the cluster was absent too. Otherwise the cluster was.
@@ -326,7 +367,9 @@ mod tests {
             clock.settle(Vec::new(), stalled_at + 7_000);
             ticks(stalled_at + 7_000..stalled_at + 40_001).for_each(|now| clock.tick(true, now));
         }
-        let elapsed = |silent_since, since| clock.elapsed_after_silence(silent_since, since, Holder::Current, 400_000);
+        let elapsed = |silent_since: u64, since| {
+            clock.elapsed_after_silence(400_000 - silent_since, since, Holder::Current, 400_000)
+        };
         assert_eq!(elapsed(0, 0), 10 * 33_000 - 20 * GRACE_MS);
         assert_eq!(elapsed(0, 200_000), elapsed(0, 0), "a new home does not renew the limit");
         assert_eq!(elapsed(200_000, 200_000), 0, "another disconnection has its own");
@@ -354,11 +397,31 @@ mod tests {
                 if *now <= last_progress {
                     clock.record_progress(*now);
                 }
-                clock.elapsed_after_silence(0, since, Holder::Current, *now) >= GRACE_MS
+                clock.elapsed_after_silence(*now, since, Holder::Current, *now) >= GRACE_MS
             })
         };
         assert_eq!(end(400_000, 0), Some(400_000 + STORM_PROGRESS_MS + 300_000 + GRACE_MS));
         assert_eq!(end(u64::MAX, 0), Some(1_200_000 + GRACE_MS));
         assert_eq!(end(u64::MAX, 600_000), Some(1_200_000 + GRACE_MS), "a new home does not renew the limit");
+    }
+
+    #[test]
+    fn a_restarted_home_does_not_renew_the_twenty_minutes() {
+        const RESTARTED_AFTER_MS: u64 = 400_000;
+        let overloaded = |clock: &GraceClock, now: u64| {
+            clock.exchange(&node("n2", 1), true, now);
+            clock.record_progress(now);
+        };
+        let mut clock = started(1);
+        for generation in [2, 3] {
+            ticks(0..RESTARTED_AFTER_MS).for_each(|now| overloaded(&clock, now));
+            let pauses = clock.past_pauses(RESTARTED_AFTER_MS);
+            clock = started(generation);
+            clock.inherit(&pauses, 0);
+        }
+        ticks(0..600_000).for_each(|now| overloaded(&clock, now));
+        let elapsed = |silent_ms| clock.elapsed_after_silence(silent_ms, 0, Holder::Current, 600_000);
+        assert_eq!(elapsed(2 * RESTARTED_AFTER_MS + 600_000), 200_000);
+        assert_eq!(elapsed(RESTARTED_AFTER_MS + 600_000), 0, "a later disconnection has time left");
     }
 }

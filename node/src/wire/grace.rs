@@ -12,6 +12,9 @@ use std::collections::BTreeMap;
 /// The first protocol version in which nodes report the progress of a reconnect storm to each other.
 pub(crate) const PROTOCOL_WITH_STORM_PROGRESS: u16 = 9;
 
+/// The first protocol version in which a node that starts gets the past pauses from its peers.
+pub(crate) const PROTOCOL_WITH_PAST_PAUSES: u16 = 9;
+
 /// A connection that was lost a grace period ago, and may have held a session.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct LostConnection {
@@ -43,6 +46,17 @@ pub struct PauseReport {
     pub remaining: Pauses,
     /// The first generation of each node since the cluster started.
     pub generations: BTreeMap<NodeName, u64>,
+}
+
+/// A past pause that counts toward the limits of a disconnection.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct PastPause {
+    /// How long ago it began, ms.
+    pub began_ago_ms: u64,
+    /// How long ago it ended, ms.
+    pub ended_ago_ms: u64,
+    /// Whether it was for overload. Otherwise it followed an outage.
+    pub is_overload: bool,
 }
 
 /// A request to the home of a partition.

@@ -6,7 +6,7 @@
 use super::{
     announcement::{AnnouncementPage, Corrections, HeldSession},
     batch::{self, PartitionGrants, PartitionRequest, SubscribeBatch},
-    grace::PauseReport,
+    grace::{PastPause, PauseReport},
     leader_term::LeaderTerm,
     member_feed::FeedCursor,
     rebalance::RebalanceShare,
@@ -142,6 +142,8 @@ pub enum PeerRequest {
     },
     /// How many more sockets the node accepts.
     FreeSockets,
+    /// The recent pauses of grace periods, for a node that has started.
+    PastPauses,
 }
 
 impl PeerRequest {
@@ -292,6 +294,8 @@ pub enum PeerReply {
     Opened(Vec<Result<HomeReply, HomeError>>),
     /// To `FreeSockets`.
     FreeSockets(u64),
+    /// To `PastPauses`, oldest first.
+    PastPauses(Vec<PastPause>),
 }
 
 /// What a node reports about itself.

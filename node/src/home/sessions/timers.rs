@@ -296,8 +296,8 @@ impl Sessions {
             .map_or(Holder::Unknown, |at| Holder::Node(&at.instance));
         // Unlike the start of the grace period, the last sign of life outlasts a change of the home.
         let last_seen = self.table.get(slot).map_or(0, |live| live.unix_ms).max(session.last_contact);
-        let silent_since = cx.now.monotonic_ms.saturating_sub(cx.now.unix_ms.saturating_sub(last_seen));
-        let elapsed = cx.nodes.grace_elapsed(silent_since, grace.since, holder, cx.now.monotonic_ms);
+        let silent_ms = cx.now.unix_ms.saturating_sub(last_seen);
+        let elapsed = cx.nodes.grace_elapsed(silent_ms, grace.since, holder, cx.now.monotonic_ms);
         if elapsed >= self.config.grace_ms {
             return false;
         }

@@ -27,7 +27,7 @@ pub(crate) struct Context<'a> {
 impl Context<'_> {
     /// How much has passed of a grace period that began at `since`.
     pub(crate) fn grace_elapsed(&self, since: u64, holder: Holder<'_>) -> u64 {
-        self.nodes.grace_elapsed(since, since, holder, self.now.monotonic_ms)
+        self.nodes.grace_elapsed(0, since, holder, self.now.monotonic_ms)
     }
 }
 
