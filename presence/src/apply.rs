@@ -321,6 +321,8 @@ impl<R: Relations> Transaction<'_, R> {
                 self.end(session, *attachment, *cause, *last_contact)
             }
             Intent::EndByConnection { held_by, last_contact } => self.end_by_connection(held_by, *last_contact),
+            Intent::RemoveFromRoom(room) => Ok(self.remove_from_room(room)),
+            Intent::ClearRoomRemoval(session, number) => self.clear_room_removal(session, *number),
             Intent::PutStatus { status, text, meta, expires_in_s }
             | Intent::PutLastingStatus { status, text, meta, expires_in_s } => {
                 let (status, text, meta) = (*status, text.clone(), meta.clone());

@@ -12,7 +12,7 @@ use crate::{
     dnd::{DndChange, PROTOCOL_WITH_DND, QuietWindow},
     gateway::{LeaseCommand, StreamCommand, StreamRef},
     groups::{ActiveGroups, PROTOCOL_WITH_GROUP_TIMES},
-    id::{Device, GroupId, SessionId, UserId},
+    id::{Device, GroupId, RoomId, SessionId, UserId},
     last_session::PROTOCOL_WITH_GUESTS,
     limits,
     meta::Meta,
@@ -22,6 +22,7 @@ use crate::{
     request_key::RequestKey,
     restored::RestorePart,
     restrictions::{PROTOCOL_WITH_RESTRICTIONS, RestrictionChange},
+    room_removals::PROTOCOL_WITH_ROOM_REMOVALS,
     status::ManualStatus,
     webhook::{PROTOCOL_WITH_WEBHOOK_STATE, PROTOCOL_WITH_WEBHOOK_USERS, WebhookUpdate},
 };
@@ -384,6 +385,10 @@ pub enum Intent {
     OpenWithDnd(Box<Opening>, Vec<Displaceable>, QuietWindow),
     /// Raises the partition's revision to the [floor](crate::ledger::version_floor), as the restore of a user does. It concerns no user.
     RaiseRevision,
+    /// Stores a removal from a room with each of the user's sessions that can be a member.
+    RemoveFromRoom(RoomId),
+    /// Clears the removal with this [number](crate::room_removals::RoomRemovals::number), because the session joins the room again.
+    ClearRoomRemoval(SessionId, u64),
 }
 
 impl Intent {
@@ -430,6 +435,7 @@ impl Intent {
     pub fn min_protocol_version(&self) -> u16 {
         match self {
             Self::RaiseRevision => PROTOCOL_WITH_VERSION_FLOOR,
+            Self::RemoveFromRoom(_) | Self::ClearRoomRemoval(..) => PROTOCOL_WITH_ROOM_REMOVALS,
             Self::DropExpired => PROTOCOL_WITH_HISTORY_AGE,
             Self::DropRemains => PROTOCOL_WITH_FULL_SWEEP,
             Self::DeleteInactive { .. } | Self::BackfillLastSession { .. } => PROTOCOL_WITH_GUESTS,

@@ -133,6 +133,8 @@ pub const ROOM_MEMBERS_MAX: u32 = 1_000;
 pub const ROOM_COUNTED_MAX: u64 = 1_000_000;
 /// Default maximum of rooms per connection.
 pub const ROOMS_MAX: u32 = 100;
+/// Removals from rooms that a session remembers: more than the rooms that a connection can be in by default, in under 2 KiB.
+pub const ROOM_REMOVALS_MAX: usize = 128;
 /// Resumes without `synced` that a lease remembers. A gateway in a crash loop must not make its lease grow.
 pub const LEASE_RESUMES_MAX: usize = 16;
 /// Sessions that one new session may choose from to displace: one for each concurrent opening, up to the default session limit.

@@ -11,6 +11,7 @@ use crate::{
     last_session::LastSession,
     limits::{PROFILE_META_MAX_BYTES, STATUS_META_MAX_BYTES},
     meta::Meta,
+    room_removals::RoomRemovals,
     status::{ManualStatus, SessionStatusKind, Status},
 };
 use alloc::{boxed::Box, vec::Vec};
@@ -143,6 +144,8 @@ pub struct Session {
     pub meta: Option<Box<SessionMeta>>,
     /// Its stream, if a gateway has opened it.
     pub stream: Option<SessionStream>,
+    /// Its removals from rooms. `None` if it never had one.
+    pub room_removals: Option<Box<RoomRemovals>>,
 }
 
 impl Session {
@@ -161,6 +164,7 @@ impl Session {
             resume_hash: None,
             meta: None,
             stream: None,
+            room_removals: None,
         }
     }
 
@@ -222,6 +226,7 @@ enum EncodedKind {
     Http,
     WebSocket,
     Extended(SessionKind, Option<Box<SessionMeta>>, Option<SessionStream>),
+    WithRemovals(SessionKind, Option<Box<SessionMeta>>, Option<SessionStream>, Box<RoomRemovals>),
 }
 
 /// The encoded form of a session's activity and session status. The first two values are those of
@@ -257,9 +262,10 @@ impl EncodedActivity {
 impl Encode for Session {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
         let Self { id, device, kind, opened_at, last_contact, attachment, held_by, resume_hash, .. } = self;
-        let kind = match (kind, &self.meta) {
-            (SessionKind::Http, None) => EncodedKind::Http,
-            (SessionKind::WebSocket, None) => EncodedKind::WebSocket,
+        let kind = match (kind, &self.meta, &self.room_removals) {
+            (_, meta, Some(removals)) => EncodedKind::WithRemovals(*kind, meta.clone(), self.stream, removals.clone()),
+            (SessionKind::Http, None, _) => EncodedKind::Http,
+            (SessionKind::WebSocket, None, _) => EncodedKind::WebSocket,
             _ => EncodedKind::Extended(*kind, self.meta.clone(), self.stream),
         };
         (id, device, EncodedActivity::of(self), kind, opened_at, last_contact, attachment, held_by, resume_hash)
@@ -272,10 +278,11 @@ impl<C> Decode<C> for Session {
         let (id, device) = Decode::decode(decoder)?;
         let (activity, session_status) = EncodedActivity::decode(decoder)?.parts();
         let (kind, opened_at, last_contact, attachment, held_by, resume_hash) = Decode::decode(decoder)?;
-        let (kind, meta, stream) = match kind {
-            EncodedKind::Http => (SessionKind::Http, None, None),
-            EncodedKind::WebSocket => (SessionKind::WebSocket, None, None),
-            EncodedKind::Extended(kind, meta, stream) => (kind, meta, stream),
+        let (kind, meta, stream, room_removals) = match kind {
+            EncodedKind::Http => (SessionKind::Http, None, None, None),
+            EncodedKind::WebSocket => (SessionKind::WebSocket, None, None, None),
+            EncodedKind::Extended(kind, meta, stream) => (kind, meta, stream, None),
+            EncodedKind::WithRemovals(kind, meta, stream, removals) => (kind, meta, stream, Some(removals)),
         };
         Ok(Self {
             id,
@@ -290,6 +297,7 @@ impl<C> Decode<C> for Session {
             resume_hash,
             meta,
             stream,
+            room_removals,
         })
     }
 }

@@ -37,6 +37,11 @@ pub fn fingerprint(user: &UserId) -> u64 {
     hash(u64::from_le_bytes(*b"blocking"), user.as_bytes(), 0)
 }
 
+/// The same for a room.
+pub(crate) fn room_fingerprint(room: &RoomId) -> u64 {
+    hash(u64::from_le_bytes(*b"removals"), room.as_bytes(), 0)
+}
+
 /// The partition of `user` in a cluster with `partitions` partitions. It never changes.
 #[must_use]
 pub fn partition_of(user: &UserId, partitions: u16) -> PartitionId {

@@ -110,6 +110,12 @@ fn client_frames() -> Vec<(&'static str, Shape)> {
                             "If true, the join fails with `conflict` unless this session is still a listed member.",
                         ),
                     ),
+                    (
+                        "recreate",
+                        boolean(
+                            "With `resume`: the join fails with `conflict` only if this session was removed from the room.",
+                        ),
+                    ),
                 ],
             ),
         ),

@@ -253,6 +253,12 @@ pub trait Connection: Send + 'static {
     /// Also `Conflict`, if the room's home cannot confirm that.
     fn rejoin_room(&mut self, room: RoomId, entry: Option<RoomEntry>) -> ServiceFuture<'_, RoomList>;
 
+    /// Like `join_room`, unless the session was removed from the room and has not joined it with `join_room` since.
+    ///
+    /// # Errors
+    /// Also `Conflict` in that case.
+    fn recreate_member(&mut self, room: RoomId, entry: Option<RoomEntry>) -> ServiceFuture<'_, RoomList>;
+
     /// Replaces the state of the connection's member. The caller runs the future in a task of its own, and one at a time for each room.
     ///
     /// # Errors

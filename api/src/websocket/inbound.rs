@@ -44,6 +44,8 @@ pub(crate) struct JoinOptions {
     pub(crate) is_listed: Option<bool>,
     /// Whether the session must be a member already.
     pub(crate) resumes: bool,
+    /// Whether it is enough for that if the session was not removed.
+    pub(crate) recreates: bool,
 }
 
 impl JoinOptions {
@@ -188,7 +190,11 @@ fn join(frame: &mut ObjectMembers<'_>) -> Result<ClientRequest, Problem> {
     let state = frame.optional_meta("state", ROOM_STATE_MAX_BYTES)?;
     let is_listed = frame.keyword("listed", "must be true or false")?;
     let resumes = frame.keyword("resume", "must be true or false")?.unwrap_or(false);
-    Ok(ClientRequest::Join(room, JoinOptions { state, is_listed, resumes }))
+    let recreates = frame.keyword("recreate", "must be true or false")?.unwrap_or(false);
+    if recreates && !resumes {
+        return Err(Problem::invalid("recreate", "requires \"resume\":true"));
+    }
+    Ok(ClientRequest::Join(room, JoinOptions { state, is_listed, resumes, recreates }))
 }
 
 fn state(frame: &mut ObjectMembers<'_>) -> Result<ClientRequest, Problem> {

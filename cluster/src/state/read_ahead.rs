@@ -105,6 +105,8 @@ fn changes_history(intent: &Intent) -> bool {
             | Intent::ClaimProfile(_)
             | Intent::MirrorProfile(..)
             | Intent::ImportLastSeen(_)
+            | Intent::RemoveFromRoom(_)
+            | Intent::ClearRoomRemoval(..)
     )
 }
 

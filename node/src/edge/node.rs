@@ -79,7 +79,7 @@ impl Node {
                 grace: grace.clone(),
                 grace_ms: presence.grace_ms,
                 rooms_max: limits.rooms,
-                rejoining: homes.partitions().iter().map(|_| Default::default()).collect(),
+                in_flight: homes.partitions().iter().map(|_| Default::default()).collect(),
             }),
             rosters: Rosters {
                 directory: GroupDirectory::new(this.clone(), clock.clone(), count, limits.roster),

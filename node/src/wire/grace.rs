@@ -102,7 +102,7 @@ pub enum GraceReply {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::user_state::{ShownSession, UserSnapshot};
+    use crate::wire::user_state::ShownSession;
     use crate::wire::{
         announcement::HeldSession,
         peer::PeerMessage,
@@ -123,7 +123,7 @@ mod tests {
         let reply = |reply| encode(&HomeReply::Grace(Box::new(reply)));
         let id = SessionId::new("s").unwrap();
         let sessions = vec![ShownSession { id: id.clone(), device: Device::new("d").unwrap() }];
-        assert_eq!(encode(&UserSnapshot { is_invisible: true, sessions }), [1, 1, 1, b's', 1, b'd']);
+        assert_eq!(encode(&sessions), [1, 1, b's', 1, b'd']);
         assert_eq!(reply(GraceReply::Remaining(Some(7))), [17, 1, 1, 7]);
         assert_eq!(reply(GraceReply::Read { reply: RoomReply::Done, is_complete: true }), [17, 2, 8, 1]);
         assert_eq!(request(GraceRequest::Superseded(Vec::new())), [21, 3, 0]);

@@ -611,3 +611,18 @@ fn the_tags_of_connection_fixes_are_pinned() {
     let all = [Ended, Replaced, Follow, CheckBlocks, Revoked, Expired];
     assert_eq!(rollcall_presence::codec::encode(&all), [0, 1, 2, 3, 4, 5]);
 }
+
+#[test]
+fn past_pauses_and_removals_from_rooms_have_pinned_bytes() {
+    use crate::wire::{
+        grace::PastPause,
+        user_state::{UserSnapshot, UserState},
+    };
+    check(PeerRequest::PastPauses, "1a");
+    check(PeerReply::PastPauses(vec![PastPause { began_ago_ms: 9, ended_ago_ms: 8, is_overload: true }]), "1901090801");
+    let removals = vec![(SessionId::new("s").unwrap(), Default::default())];
+    let (setting, snapshot) =
+        (StatusSetting::automatic(), UserSnapshot { is_invisible: true, sessions: vec![], removals });
+    let state = UserState { user: user("a"), revision: 9, setting, connections: vec![6], snapshot, dnd: None };
+    check(state, "0161090000027b7d00010605010173000000");
+}

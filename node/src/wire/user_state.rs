@@ -7,8 +7,8 @@ use bincode::{
     error::{DecodeError, EncodeError},
 };
 use rollcall_presence::{
-    Audience, Device, ManualStatus, SessionId, SessionKind, StatusSetting, UserId, UserRecord, codec::ExtendedFlag,
-    dnd::DndRules,
+    Audience, Device, ManualStatus, RoomId, SessionId, SessionKind, StatusSetting, UserId, UserRecord, dnd::DndRules,
+    room_removals::RoomRemovals,
 };
 
 /// The device that rooms show for users who hide theirs.
@@ -24,12 +24,14 @@ pub struct ShownSession {
 }
 
 /// Everything about a user that decides how the user's members appear in rooms.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode)]
 pub struct UserSnapshot {
     /// Whether the user is invisible.
     pub is_invisible: bool,
     /// The live sessions. A deleted user has none.
     pub sessions: Vec<ShownSession>,
+    /// The removals from rooms, of the sessions that have had any.
+    pub removals: Vec<(SessionId, RoomRemovals)>,
 }
 
 impl UserSnapshot {
@@ -43,11 +45,24 @@ impl UserSnapshot {
             };
             Some(ShownSession { id: session.id.clone(), device })
         });
-        Self { is_invisible: setting.status == ManualStatus::Invisible, sessions: shown.collect() }
+        let removals = sessions.iter().filter_map(|it| Some((it.id.clone(), it.room_removals.as_deref()?.clone())));
+        let is_invisible = setting.status == ManualStatus::Invisible;
+        Self { is_invisible, sessions: shown.collect(), removals: removals.collect() }
+    }
+
+    /// The number of the stored removal of a session from a room, if there is one.
+    pub(crate) fn removal(&self, session: &SessionId, room: &RoomId) -> Option<u64> {
+        self.removals.iter().find(|(id, _)| id == session)?.1.number(room)
+    }
+
+    /// The same snapshot without the sessions that were removed from `room`.
+    pub(crate) fn for_room(&self, room: &RoomId) -> Self {
+        let sessions = self.sessions.iter().filter(|session| self.removal(&session.id, room).is_none());
+        Self { is_invisible: self.is_invisible, sessions: sessions.cloned().collect(), removals: Vec::new() }
     }
 }
 
-/// The state of a tracked user. Without `dnd`, its encoding is that of older protocol versions.
+/// The state of a tracked user. Without `dnd` and removals, its encoding is that of older protocol versions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UserState {
     /// The user.
@@ -64,19 +79,37 @@ pub struct UserState {
     pub dnd: Option<Box<DndRules>>,
 }
 
+/// The flags of an encoded state. The optional fields follow them.
+const INVISIBLE: u8 = 1;
+const WITH_DND: u8 = 2;
+const WITH_REMOVALS: u8 = 4;
+
 impl Encode for UserState {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
-        let Self { user, revision, setting, connections, snapshot: UserSnapshot { is_invisible, sessions }, dnd } =
-            self;
-        (user, revision, setting, connections, ExtendedFlag(*is_invisible, dnd.as_ref()), sessions).encode(encoder)
+        let Self { user, revision, setting, connections, snapshot, dnd } = self;
+        let removals = Some(&snapshot.removals).filter(|removals| !removals.is_empty());
+        let flags = u8::from(snapshot.is_invisible) * INVISIBLE
+            + u8::from(dnd.is_some()) * WITH_DND
+            + u8::from(removals.is_some()) * WITH_REMOVALS;
+        (user, revision, setting, connections, flags).encode(encoder)?;
+        dnd.iter().try_for_each(|dnd| dnd.encode(encoder))?;
+        removals.iter().try_for_each(|removals| removals.encode(encoder))?;
+        snapshot.sessions.encode(encoder)
     }
 }
 
 impl<C> Decode<C> for UserState {
     fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
-        let (user, revision, setting, connections, ExtendedFlag(is_invisible, dnd), sessions) =
-            Decode::decode(decoder)?;
-        Ok(Self { user, revision, setting, connections, snapshot: UserSnapshot { is_invisible, sessions }, dnd })
+        let (user, revision, setting, connections) = Decode::decode(decoder)?;
+        let flags = u8::decode(decoder)?;
+        if flags > INVISIBLE + WITH_DND + WITH_REMOVALS {
+            return Err(DecodeError::Other("flags"));
+        }
+        let dnd = if flags & WITH_DND == 0 { None } else { Some(Decode::decode(decoder)?) };
+        let removals = if flags & WITH_REMOVALS == 0 { Vec::new() } else { Decode::decode(decoder)? };
+        let snapshot =
+            UserSnapshot { is_invisible: flags & INVISIBLE != 0, sessions: Decode::decode(decoder)?, removals };
+        Ok(Self { user, revision, setting, connections, snapshot, dnd })
     }
 }
 

@@ -5,7 +5,7 @@ use crate::{
     UnixMs,
     command::{EndCause, Intent},
     displacement::{Displaceable, Opening},
-    id::SessionId,
+    id::{RoomId, SessionId},
     last_session::LastSession,
     outcome::{Capacity, CommandReply, Rejection},
     record::{ConnectionRef, Session, SessionKind, SessionMeta, SessionUpdate},
@@ -111,6 +111,20 @@ impl<R: Relations> Transaction<'_, R> {
             last_contact: self.now,
             ..session
         }
+    }
+
+    pub(super) fn remove_from_room(&mut self, room: &RoomId) -> CommandReply {
+        for session in self.record.sessions.iter_mut().filter(|session| session.kind != SessionKind::Http) {
+            session.room_removals.get_or_insert_default().add(room);
+        }
+        CommandReply::Done
+    }
+
+    pub(super) fn clear_room_removal(&mut self, id: &SessionId, number: u64) -> Result<CommandReply, Rejection> {
+        if let Some(removals) = &mut self.live_session(id)?.room_removals {
+            removals.clear(number);
+        }
+        Ok(CommandReply::Done)
     }
 
     pub(super) fn end_by_connection(

@@ -57,8 +57,11 @@ impl<S: FrameSink> Client<S> {
             state: options.state.unwrap_or_else(Meta::empty),
             is_listed: options.is_listed.unwrap_or(true),
         });
-        let joining =
-            if options.resumes { connection.rejoin_room(room, entry) } else { connection.join_room(room, entry) };
+        let joining = match options {
+            JoinOptions { recreates: true, .. } => connection.recreate_member(room, entry),
+            JoinOptions { resumes: true, .. } => connection.rejoin_room(room, entry),
+            _ => connection.join_room(room, entry),
+        };
         match joining.await {
             Ok(list) => {
                 if group.is_some() {

@@ -161,6 +161,10 @@ impl Connection for FakeConnection {
         Box::pin(async move { self.join_room(room, entry).await })
     }
 
+    fn recreate_member(&mut self, room: RoomId, entry: Option<RoomEntry>) -> ServiceFuture<'_, RoomList> {
+        self.join_room(room, entry)
+    }
+
     fn join_room(&mut self, _: RoomId, _: Option<RoomEntry>) -> ServiceFuture<'_, RoomList> {
         Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }

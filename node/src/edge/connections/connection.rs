@@ -43,7 +43,7 @@ use rollcall_api::{
 };
 use rollcall_presence::{
     ConnectionRef, Device, EndCause, GroupId, Intent, Meta, RoomId, Session, SessionUpdate, UnixMs, UserId,
-    gateway::StreamCommand,
+    gateway::StreamCommand, room_removals::PROTOCOL_WITH_ROOM_REMOVALS,
 };
 use std::{
     collections::BTreeMap,
@@ -438,6 +438,13 @@ impl Connection for LiveConnection {
 
     fn rejoin_room(&mut self, room: RoomId, entry: Option<RoomEntry>) -> ServiceFuture<'_, RoomList> {
         Box::pin(async move { self.enter_room(room, entry, Join::Resume).await })
+    }
+
+    fn recreate_member(&mut self, room: RoomId, entry: Option<RoomEntry>) -> ServiceFuture<'_, RoomList> {
+        Box::pin(async move {
+            self.node.require_protocol(PROTOCOL_WITH_ROOM_REMOVALS)?;
+            self.enter_room(room, entry, Join::Recreate).await
+        })
     }
 
     fn set_room_state(&self, room: &RoomId, state: Meta) -> BoxFuture<'static, Result<(), ServiceError>> {

@@ -67,7 +67,8 @@ impl HomeSync {
         self.registry.rooms().of_partition(partition).iter().flat_map(|room| room.map_members(session)).collect()
     }
 
-    /// Drops the members that an announcement would bring back, although their sessions have ended or moved on.
+    /// Drops the members that an announcement would bring back, although their sessions have ended or moved on. Withholds those that
+    /// may have been removed.
     async fn drop_superseded(&self, partition: PartitionId) -> Result<(), HomeLost> {
         let rooms = self.registry.rooms();
         let members: Vec<_> = rooms.of_partition(partition).iter().flat_map(LocalRoom::reported_members).collect();
@@ -84,17 +85,23 @@ impl HomeSync {
             if *is_missing.get(at).unwrap_or(&member.is_removed) {
                 member.room.set_unconfirmed(member.number);
                 doubtful.push((at, &member.user, member.session.clone()));
-            } else if at >= is_missing.len() && member.is_outdated {
+            } else if at < is_missing.len() {
+                member.room.set_withheld(member.number, false);
+            } else if member.is_outdated {
                 // A resumed session may be about to join again, so only an ended one counts. No connection is newer than this.
                 doubtful.push((at, &member.user, HeldSession { attachment: u32::MAX, ..member.session.clone() }));
             }
         }
         let sessions = doubtful.iter().map(|(at, user, session)| (*at, *user, session)).collect();
-        for at in fence::superseded(&self.homes, sessions).await {
+        let withholding = self.withhold_removed(doubtful.iter().map(|(at, ..)| &members[*at]).collect());
+        let (superseded, is_undecided) = futures::join!(fence::superseded(&self.homes, sessions), withholding);
+        if is_undecided || !superseded.is_empty() {
+            rooms.node_losses.lock().dropped_at.insert(partition, self.clock.monotonic_ms());
+        }
+        for at in superseded {
             let member = &members[at];
             rooms.leave(member.number, &member.room.id);
             member.room.remove(member.number);
-            rooms.node_losses.lock().dropped_at.insert(partition, self.clock.monotonic_ms());
         }
         let has_dropped = rooms.node_losses.lock().dropped_at.contains_key(&partition);
         if has_dropped {

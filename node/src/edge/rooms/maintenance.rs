@@ -8,7 +8,10 @@ use crate::{
 };
 use rollcall_cluster::spawn_boxed;
 use rollcall_presence::PartitionId;
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 impl Rooms {
     /// Maintains the rooms of this node. Call it every [`ROOMS_CHECK_MS`](crate::base::limits::ROOMS_CHECK_MS).
@@ -16,6 +19,7 @@ impl Rooms {
         self.check_missed_removals();
         let mut behind: BTreeSet<PartitionId> = BTreeSet::new();
         let mut empty: BTreeSet<PartitionId> = BTreeSet::new();
+        let mut withheld: BTreeMap<PartitionId, BTreeSet<_>> = BTreeMap::new();
         // A member leaves when its session ends. This removes those whose sessions were resumed, but did not join again.
         let (now, stays_ms) = (self.clock.monotonic_ms(), self.grace_ms + ROOM_REJOIN_MS);
         for (room, work) in
@@ -26,6 +30,9 @@ impl Rooms {
             }
             if work.is_empty {
                 empty.insert(room.partition);
+            }
+            for user in work.withheld {
+                withheld.entry(room.partition).or_default().insert(user);
             }
             if work.has_unsent_count {
                 let (this, id) = (self.clone(), room.id.clone());
@@ -45,6 +52,10 @@ impl Rooms {
                     this.registry.rooms().end_catch_up(partition);
                 });
             }
+        }
+        for (partition, users) in withheld {
+            let sync = self.sync.clone();
+            spawn_boxed(async move { sync.review_withheld(partition, users).await });
         }
         for partition in empty {
             let this = self.clone();

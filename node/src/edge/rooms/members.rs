@@ -15,6 +15,7 @@ use crate::{
         call::{self, Call, ReportResult},
         request::HomeError,
         room::{Membership, RoomReply},
+        user_state::UserSnapshot,
     },
 };
 use futures::{FutureExt as _, future::join_all};
@@ -23,7 +24,7 @@ use rollcall_api::{
     service::ServiceError,
 };
 use rollcall_cluster::spawn_boxed;
-use rollcall_presence::{Device, Meta, RoomId, UserId};
+use rollcall_presence::{Device, Intent, Meta, RoomId, UserId};
 use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::{RwLock, RwLockReadGuard},
@@ -46,6 +47,8 @@ pub(crate) enum Join {
     Plain,
     /// Only if its session is still a listed member.
     Resume,
+    /// Only if its session was not removed from the room.
+    Recreate,
 }
 
 /// A report that the room's home has taken. An announcement waits until this is dropped, so that it includes what the report has changed.
@@ -78,13 +81,14 @@ pub(crate) struct Rooms {
     pub(crate) grace_ms: u64,
     /// The most rooms of one connection.
     pub(crate) rooms_max: u32,
-    /// For each partition: shared by the rejoins in flight, so that a removal can wait for them.
-    pub(crate) rejoining: Vec<RwLock<()>>,
+    /// For each partition: counts the removals. Rejoins and expulsions share the lock while they are in flight, so that a removal can wait
+    /// for them.
+    pub(crate) in_flight: Vec<RwLock<u64>>,
 }
 
 impl Rooms {
-    pub(super) fn rejoining(&self, id: &RoomId) -> &RwLock<()> {
-        &self.rejoining[usize::from(self.registry.rooms().partition_of(id).0)]
+    pub(super) fn in_flight(&self, id: &RoomId) -> &RwLock<u64> {
+        &self.in_flight[usize::from(self.registry.rooms().partition_of(id).0)]
     }
 
     /// Adds a connection to a room, or changes its membership. Returns the member list for the client.
@@ -110,14 +114,19 @@ impl Rooms {
         wanted.changing = changing.clone();
         wanted.joined_at = joined_at.unwrap_or_else(|| self.clock.unix_ms());
         let user = &of.outbox.viewer().user;
-        if entry.is_some() {
+        let removals = if join == Join::Plain { None } else { Some(*self.in_flight(&id).read().await) };
+        let session = of.session.filter(|_| entry.is_some());
+        if let Some(session) = session {
             self.check_not_replaced(user, of.session).await?;
             wanted._tracking = Some(Arc::new(self.registry.tracked.add(user, (id.clone(), of.number))));
-            let snapshot = self.sync.track(std::slice::from_ref(user)).await?.pop().unwrap_or_default();
+            let snapshot = self.read_for_join(user, session, &id, join).await?;
             wanted = wanted.shown_as(&snapshot).ok_or(ServiceError::UnknownSession)?;
         }
         wanted.entry = entry;
-        let _rejoining = if join == Join::Resume { Some(self.rejoining(&id).read().await) } else { None };
+        let in_flight = if join == Join::Plain { None } else { Some(self.in_flight(&id).read().await) };
+        if let Some(session) = session.filter(|_| join == Join::Recreate && in_flight.as_deref() != removals.as_ref()) {
+            self.read_for_join(user, session, &id, join).await?; // a removal has overtaken the first read
+        }
         let taken = self.report_as(&id, of.number, Some(&wanted), of.session, Some(join)).await?;
         let AcceptedReport { room, membership, reporting: _reporting } = taken;
         let list = room.upsert(of.number, wanted, membership);
@@ -127,6 +136,29 @@ impl Rooms {
         self.registry.tracked.mark_changed(user);
         self.announce_moved_session(&id, of.session);
         Ok(list)
+    }
+
+    /// Reads a joining user. If the session was removed from the room, a plain join clears that, and any other fails.
+    async fn read_for_join(
+        &self,
+        user: &UserId,
+        session: &HeldSession,
+        id: &RoomId,
+        join: Join,
+    ) -> Result<UserSnapshot, ServiceError> {
+        let mut snapshot = self.sync.track(std::slice::from_ref(user)).await?.pop().unwrap_or_default();
+        if let Some(number) = snapshot.removal(&session.id, id) {
+            if join != Join::Plain {
+                return Err(ServiceError::Conflict(
+                    "the session was removed from this room: only a join without `resume` undoes that".into(),
+                ));
+            }
+            let clear = call::write(user.clone(), Intent::ClearRoomRemoval(session.id.clone(), number), None);
+            Box::pin(self.homes.request(user, clear)).await?;
+            // Otherwise the tracked snapshot could still have the removal, and expel the new member.
+            snapshot = Box::pin(self.sync.track(std::slice::from_ref(user))).await?.pop().unwrap_or_default();
+        }
+        Ok(snapshot)
     }
 
     /// Fails if a newer connection has the session of a socket, and this node has missed that.
@@ -165,6 +197,7 @@ impl Rooms {
         let entry = RoomEntry { state, ..entry };
         wanted.entry = Some(entry.clone());
         self.check_not_replaced(&wanted.user, wanted.session.as_ref()).await?;
+        Box::pin(self.sync.check_not_removed(id, &wanted)).await?;
         let taken = self.report_as(id, number, Some(&wanted), wanted.session.as_ref(), None).await?;
         taken.room.set_entry(number, entry);
         Ok(())
@@ -282,7 +315,7 @@ impl Rooms {
                 let (counted, known) = (report.counted, report.known);
                 let Call { request, reply: expected } = match join {
                     None => call::room_update(report, fenced_stream(client)),
-                    Some(Join::Plain) => call::room_report(report, fenced_stream(client)),
+                    Some(Join::Plain | Join::Recreate) => call::room_report(report, fenced_stream(client)),
                     Some(Join::Resume) => call::room_rejoin(report, fenced_stream(client)),
                 };
                 let reply = self.homes.request_room(partition, request).await.inspect_err(|error| {

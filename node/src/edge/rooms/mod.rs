@@ -16,3 +16,4 @@ mod staleness;
 pub(crate) mod table;
 pub(crate) mod tracked_users;
 mod tracking;
+mod withholding;

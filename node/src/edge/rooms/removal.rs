@@ -1,7 +1,7 @@
 //! Removes members from a room against their will.
 //!
-//! A rejoin moves a member between nodes, and could slip past a removal that visits each node once. The room's home therefore rejects the
-//! user's rejoins first, and each node then waits for those that the home has accepted already.
+//! A removal is stored with the user's sessions, for the nodes and gateways that miss it. It then visits each live node once. A rejoin moves
+//! a member between nodes, and could slip past that. Rejoins are therefore rejected first, and each node waits for those in flight.
 
 use super::{
     members::Rooms,
@@ -18,16 +18,20 @@ use crate::{
 };
 use futures::future::join_all;
 use rollcall_api::service::ServiceError;
-use rollcall_presence::{MemberState, NodeName, RoomId, UserId};
+use rollcall_presence::{Intent, MemberState, NodeName, RoomId, UserId};
 use std::{sync::Arc, time::Duration};
 
 impl Rooms {
     /// Removes all connections of a user on this node from a room.
     pub(crate) async fn remove_from_room(self: &Arc<Self>, id: &RoomId, user: &UserId) {
-        drop(self.rejoining(id).write().await);
+        let mut removals = self.in_flight(id).write().await;
+        *removals += 1;
         let Some(room) = self.registry.rooms().get(id) else { return };
-        for number in room.numbers_of(user) {
-            let _changing = room.lock_member(number).await;
+        let members =
+            Vec::from_iter(room.numbers_of(user).into_iter().filter_map(|it| Some((it, room.local(it)?.changing))));
+        drop(removals);
+        for (number, changing) in members {
+            let _changing = changing.lock().await;
             self.expel(&room, number).await;
         }
     }
@@ -54,10 +58,18 @@ impl Rooms {
         let partition = self.registry.rooms().partition_of(id);
         // Members whose node has stopped or died exist only at the home. They are removed even if a node does not respond.
         let evict = || self.read_rooms(partition, call::evict_from_room(id.clone(), user.clone()), None);
-        let home = evict().await;
+        let (home, stored) = futures::join!(evict(), self.store_removal(id, user));
         let is_confirmed = self.remove_on_all_nodes(id, user).await;
         // A home that has taken over meanwhile may have accepted a rejoin.
-        if home? == evict().await? && is_confirmed { Ok(()) } else { Err(HomeError::OutcomeUnknown.into()) }
+        let is_done = home? == evict().await? && is_confirmed && stored.is_ok();
+        if is_done { Ok(()) } else { Err(HomeError::OutcomeUnknown.into()) }
+    }
+
+    async fn store_removal(&self, id: &RoomId, user: &UserId) -> Result<(), HomeError> {
+        if self.sync.stores_removals() {
+            self.homes.request(user, call::write(user.clone(), Intent::RemoveFromRoom(id.clone()), None)).await?;
+        }
+        Ok(())
     }
 
     /// Returns whether all live nodes have confirmed the removal.

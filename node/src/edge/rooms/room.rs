@@ -56,6 +56,8 @@ pub(crate) struct LocalMember {
     pub(crate) changing: Arc<tokio::sync::Mutex<()>>,
     /// Whether this node may have missed its removal. Its session cannot rejoin then.
     pub(super) is_unconfirmed: bool,
+    /// Whether announcements leave it out, because it may have been removed.
+    pub(super) is_withheld: bool,
     /// The membership of a listed member.
     membership: Option<Membership>,
     /// The revision of the list up to which the client was sent everything.
@@ -80,6 +82,7 @@ impl LocalMember {
             loss: None,
             changing: Arc::default(),
             is_unconfirmed: false,
+            is_withheld: false,
             membership: None,
             sent_revision: 0,
             is_marked: false,
@@ -189,7 +192,7 @@ pub(crate) struct ReportedMember {
     pub(crate) number: u64,
     pub(crate) user: UserId,
     pub(crate) session: HeldSession,
-    /// Whether the last home has removed it.
+    /// Whether the last home has removed it, or was not told of it.
     pub(crate) is_removed: bool,
     /// Whether the cluster has run without this node, which may have missed a removal.
     pub(crate) is_outdated: bool,
@@ -206,6 +209,8 @@ pub(crate) struct RoomWork {
     pub(crate) is_empty: bool,
     /// The numbers of lost connections whose grace period is over.
     pub(crate) expired: Vec<u64>,
+    /// The users of withheld members.
+    pub(crate) withheld: Vec<UserId>,
 }
 
 /// How a member has lost its connection.
@@ -257,7 +262,8 @@ impl LocalRoom {
     pub(crate) fn reported_members(self: &Arc<Self>) -> Vec<ReportedMember> {
         let state = self.state.lock();
         let reported = state.locals.iter().filter(|(_, local)| local.is_reported()).filter_map(|(number, local)| {
-            let is_removed = local.membership.as_ref().is_some_and(|own| !state.mirror.contains(&own.member));
+            let is_removed =
+                local.is_withheld || local.membership.as_ref().is_some_and(|own| !state.mirror.contains(&own.member));
             let (user, session, is_outdated) = (local.user.clone(), local.session.clone()?, state.is_outdated);
             Some(ReportedMember { room: self.clone(), number: *number, user, session, is_removed, is_outdated })
         });
@@ -466,6 +472,10 @@ impl LocalRoom {
         self.state.lock().locals.entry(number).and_modify(|local| local.is_unconfirmed = true);
     }
 
+    pub(super) fn set_withheld(&self, number: u64, is: bool) {
+        self.state.lock().locals.entry(number).and_modify(|local| local.is_withheld = is);
+    }
+
     /// Whether the home must be queried for missed updates.
     pub(super) fn is_behind(&self) -> bool {
         let state = self.state.lock();
@@ -487,7 +497,7 @@ impl LocalRoom {
         let known = state.mirror.version();
         let is_new_home =
             known.is_some_and(|known| (known.term, known.leader_term) != (leader_term.term, leader_term.number));
-        let own = state.locals.values().filter(|local| local.is_shown()).filter_map(|local| {
+        let own = state.locals.values().filter(|local| local.is_shown() && !local.is_withheld).filter_map(|local| {
             Some(AnnouncedMember { session: local.session.clone()?, shown: local.listed(&self.id, instance)? })
         });
         AnnouncedRoom {
@@ -516,6 +526,7 @@ impl LocalRoom {
             has_unsent_count: state.counted != state.reported_count.counted,
             is_empty: state.empty_since.is_some_and(|since| now.duration_since(since) >= empty_for),
             expired: expired.map(|(number, _)| *number).collect(),
+            withheld: state.locals.values().filter(|local| local.is_withheld).map(|local| local.user.clone()).collect(),
         }
     }
 }

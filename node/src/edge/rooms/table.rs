@@ -201,9 +201,9 @@ impl LocalRooms {
     ) -> Vec<(RoomId, InvisibleSession)> {
         let mut members = Vec::new();
         for room in self.of_partition(partition) {
-            members.extend(
-                room.map_members(|local| Some((room.id.clone(), local.invisible_session(&room.id, instance)?))),
-            );
+            members.extend(room.map_members(|local| {
+                Some((room.id.clone(), local.invisible_session(&room.id, instance).filter(|_| !local.is_withheld)?))
+            }));
         }
         members
     }
@@ -212,8 +212,13 @@ impl LocalRooms {
     pub(crate) fn check(&self, is_over: impl Fn(u64) -> bool) -> Vec<(Arc<LocalRoom>, RoomWork)> {
         let empty_for = Duration::from_millis(ROOM_EMPTY_MS);
         let worked = self.all().map(|room| (room.check(empty_for, &is_over), room));
-        let has_work =
-            |work: &RoomWork| work.is_behind || work.has_unsent_count || work.is_empty || !work.expired.is_empty();
+        let has_work = |work: &RoomWork| {
+            work.is_behind
+                || work.has_unsent_count
+                || work.is_empty
+                || !work.expired.is_empty()
+                || !work.withheld.is_empty()
+        };
         worked.filter(|(work, _)| has_work(work)).map(|(work, room)| (room, work)).collect()
     }
 

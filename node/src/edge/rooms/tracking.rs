@@ -1,4 +1,4 @@
-//! Applies changes of users to their members: invisibility, device privacy, ended sessions and deletion.
+//! Applies changes of users to their members: invisibility, device privacy, removals, ended sessions and deletion.
 
 use super::{members::Rooms, read_rounds::ReadRounds, room::LocalRoom};
 use crate::{base::limits::GRACE_CHECK_MS, edge::gateways::majority::lease, routing::homes::Homes, wire::room::Orphan};
@@ -63,9 +63,17 @@ impl Rooms {
             return self.registry.tracked.mark_changed(&local.user);
         };
         let Some(local) = room.local(number).filter(|local| local.entry.is_some()) else { return };
-        let Some(wanted) = self.registry.tracked.get(&local.user).map(|user| local.clone().shown_as(&user)) else {
+        let Some(user) = self.registry.tracked.get(&local.user) else { return };
+        if local.session.as_ref().is_some_and(|session| user.removal(&session.id, &room.id).is_some()) {
+            let this = self.clone();
+            spawn_boxed(async move {
+                // The removal must not be acknowledged before the room's home knows of it.
+                let _in_flight = (changing, this.in_flight(&room.id).read().await);
+                this.expel(&room, number).await;
+            });
             return;
-        };
+        }
+        let wanted = local.clone().shown_as(&user);
         match &wanted {
             Some(wanted) if (wanted.is_hidden, &wanted.device) == (local.is_hidden, &local.device) => return,
             None if local.loss.is_none() => return, // its connection is about to be closed
@@ -130,7 +138,7 @@ impl Rooms {
         let mut findings = findings.lock().await;
         for (orphans, snapshot) in due.into_values().zip(snapshots) {
             for orphan in orphans {
-                let mut user = snapshot.clone();
+                let mut user = snapshot.for_room(&orphan.room);
                 for gateway in snapshot.sessions.iter().filter_map(|session| session.id.gateway()) {
                     if findings.is_given_up(&self.homes, gateway, &orphan).await {
                         user.sessions.retain(|session| session.id.gateway() != Some(gateway));

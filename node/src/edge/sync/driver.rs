@@ -221,10 +221,13 @@ impl HomeSync {
 
     /// Whether this node may have missed that a connection of `user` was replaced.
     pub(crate) fn may_have_missed_resume(&self, user: &UserId) -> bool {
+        self.may_have_been_absent() || self.is_cut_off(self.homes.partition_of(user))
+    }
+
+    /// Whether the cluster may have run without this node, which has not caught up yet.
+    pub(crate) fn may_have_been_absent(&self) -> bool {
         let since_tick = self.clock.monotonic_ms().saturating_sub(self.ticked_at[0].load(Ordering::Relaxed));
-        since_tick > PAUSE_THRESHOLD_MS
-            || self.was_isolated.load(Ordering::Acquire)
-            || self.is_cut_off(self.homes.partition_of(user))
+        since_tick > PAUSE_THRESHOLD_MS || self.was_isolated.load(Ordering::Acquire)
     }
 
     /// Whether this process has just continued after a pause, or has just learned that it was declared dead.

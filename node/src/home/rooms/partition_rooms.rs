@@ -195,7 +195,11 @@ impl PartitionRooms {
     pub(crate) fn review_exit(&mut self, occupant: Occupant, user: &UserSnapshot) {
         if let Some((_, tracker)) = &mut self.occupancy
             && tracker.for_gateways.contains(&occupant)
-            && !user.sessions.iter().any(|session| self.gateways.may_hold(&occupant.room, &session.id))
+            && !user
+                .for_room(&occupant.room)
+                .sessions
+                .iter()
+                .any(|session| self.gateways.may_hold(&occupant.room, &session.id))
         {
             tracker.release(occupant);
         }

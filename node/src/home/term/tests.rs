@@ -40,6 +40,7 @@ pub(super) fn online(held_by: Option<ConnectionRef>, attachment: u32) -> Arc<Use
     let session = Session {
         meta: None,
         stream: None,
+        room_removals: None,
         id: id(),
         device: Device::new("web").unwrap(),
         activity: Activity::Active,

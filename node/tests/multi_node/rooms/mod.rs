@@ -4,3 +4,4 @@ pub(crate) mod fencing;
 mod grace;
 mod members;
 mod rejoins;
+mod removals;

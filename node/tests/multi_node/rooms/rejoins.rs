@@ -34,8 +34,9 @@ async fn a_member_rejoins_after_its_home_has_moved_and_its_node_has_died() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_has_missed_a_removal_cannot_confirm_the_member() {
+async fn under_protocol_8_a_node_that_has_missed_a_removal_cannot_confirm_the_member() {
     let (stage, room) = stage(LONG_GRACE_MS, 1).await;
+    stage.set_protocol(8);
     let alice = Stage::user_at(0, 0);
     let old = member(&stage, 2, &alice, &room, true).await;
     lose_node_2(&stage);

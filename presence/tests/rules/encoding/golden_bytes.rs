@@ -39,6 +39,7 @@ fn a_session() -> Session {
         resume_hash: Some([0xab; 32]),
         meta: None,
         stream: None,
+        room_removals: None,
     }
 }
 

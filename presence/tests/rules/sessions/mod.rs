@@ -4,3 +4,4 @@ mod attachments;
 mod fencing;
 mod leases;
 mod occupancy;
+mod room_removals;

@@ -61,3 +61,22 @@ async fn rejoin_is_rejected_unless_the_session_was_listed_and_is_still_permitted
     let mut without_claim = resumed(&server().client(&alice.id, "user"), listed, "").await;
     assert_eq!(rejoin(&mut without_claim, &room).await["code"], "forbidden");
 }
+
+#[tokio::test]
+async fn recreate_fails_only_between_a_removal_and_a_plain_join() {
+    for listed in [true, false] {
+        let [alice] = members(server(), ["alice"]);
+        let room = room_of(&alice);
+        let recreate = json!({"type": "join", "room": room, "resume": true, "recreate": true, "listed": listed});
+        let mut socket = alice.connect("watch=none").await;
+        assert_eq!(socket.ask(recreate.clone()).await["total"], 1);
+        socket = resumed(&alice, socket, "").await;
+        let _ = server().service().delete(&format!("/v1/rooms/{room}/users/{}", alice.id)).await.must(204);
+        assert_eq!(socket.ask(recreate.clone()).await["code"], "conflict");
+        let without_resume = json!({"type": "join", "room": room, "recreate": true});
+        assert_eq!(socket.ask(without_resume).await["code"], "invalid_request");
+        assert_eq!(server().service().get(&format!("/v1/rooms/{room}")).await.must(200)["total"], 0);
+        socket.join(&room, json!({"listed": listed})).await;
+        assert_eq!(resumed(&alice, socket, "").await.ask(recreate).await["type"], "members");
+    }
+}
