@@ -7,6 +7,9 @@ import (
 	"time"
 )
 
+// The first protocol version in which a join accepts recreate. Older nodes reject unknown fields.
+const recreateProtocol = 9
+
 // gatewayFrame is any frame that a gateway sends.
 type gatewayFrame struct {
 	Type    string            `json:"type"`
@@ -29,6 +32,10 @@ type streamFrame struct {
 	Group  string   `json:"group,omitzero"`
 	Room   string   `json:"room,omitzero"`
 	Listed *bool    `json:"listed,omitzero"`
+
+	// With both, a join fails with a conflict if the session was removed from the room.
+	Resume   bool `json:"resume,omitzero"`
+	Recreate bool `json:"recreate,omitzero"`
 }
 
 // serverFrame has the fields that the SDK acts on, of any frame for a gateway or a stream.

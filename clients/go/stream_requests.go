@@ -40,6 +40,9 @@ func (r *request) isStatus() bool { return r.frame.Type == "status" || r.frame.T
 
 func (r *request) hides() bool { return r.isStatus() && r.frame.Status == string(ManualInvisible) }
 
+// isRejoin is true if it repeats a join that the server has acknowledged.
+func (r *request) isRejoin() bool { return r.restores && r.frame.Type == "join" }
+
 // isUrgent is true for what a user expects to work even on a full node.
 func (r *request) isUrgent() bool {
 	return r.isStatus() || r.frame.Type == "leave" || r.frame.Type == "unwatch" || r.frame.Type == "unfollow"

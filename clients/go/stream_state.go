@@ -124,7 +124,12 @@ func (s *Stream) take() json.RawMessage {
 	}
 	s.requests.inFlight = r
 	s.lastID++
-	return s.sendEntry(r.frame, s.lastID)
+	frame := r.frame
+	// A plain join would undo a removal that the stream has missed.
+	if r.isRejoin() && s.g.conn.welcome.Protocol >= recreateProtocol {
+		frame.Resume, frame.Recreate = true, true
+	}
+	return s.sendEntry(frame, s.lastID)
 }
 
 func (s *Stream) sendEntry(frame streamFrame, id int64) json.RawMessage {
@@ -273,17 +278,27 @@ func (s *Stream) finish(err error) {
 	case !r.restores && r.frame.Type == "activity" && s.lacksValues:
 		// It may have replaced the request that restores them.
 		s.requests.requeue(&request{frame: s.valuesFrame(), restores: true})
+	case r.isRejoin() && errors.Is(err, ErrConflict):
+		// The session was removed from the room. The server's own removed frame may have arrived meanwhile.
+		if s.rooms[r.frame.Room] != nil {
+			s.dropRoom(r.frame.Room)
+		}
 	case r.restores:
 		s.g.c.log.Warn("cannot restore a part of a stream", "user", s.User(), "error", err)
 		switch r.frame.Type {
 		case "join":
-			delete(s.rooms, r.frame.Room)
-			s.emit(newEvent(streamFrame{Type: "removed", Room: r.frame.Room}))
+			s.dropRoom(r.frame.Room)
 		case "follow":
 			delete(s.groups, r.frame.Group)
 			s.emit(newEvent(streamFrame{Type: "unfollowed", Group: r.frame.Group}))
 		}
 	}
+}
+
+// dropRoom forgets a room, and notifies the app as the server would.
+func (s *Stream) dropRoom(room string) {
+	delete(s.rooms, room)
+	s.emit(newEvent(streamFrame{Type: "removed", Room: room}))
 }
 
 func (s *Stream) retry(r *request, err error) {
@@ -305,7 +320,7 @@ func (s *Stream) advance() {
 	if s.requests.next() != nil {
 		s.schedule()
 	}
-	if s.restoring && s.requests.find(func(r *request) bool { return r.restores && r.frame.Type == "join" }) == nil {
+	if s.restoring && s.requests.find((*request).isRejoin) == nil {
 		s.setRestoring(false)
 	}
 }

@@ -1,9 +1,15 @@
 """Tests the parts of a gateway that need no server."""
 
+import asyncio
 from copy import deepcopy
+from unittest.mock import Mock
+
+import pytest
 
 from rollcall_sdk.gateway._frames import Frame
 from rollcall_sdk.gateway._inbox import Inbox
+from rollcall_sdk.gateway._status_order import StatusOrder
+from rollcall_sdk.gateway._stream_state import StreamState
 
 
 def merged(*events: Frame) -> list[Frame]:
@@ -39,3 +45,28 @@ def test_unread_room_changes_add_up_until_a_member_returns() -> None:
     events = room(joined=at(1, "ab")), room(changed=at(2, "acd")), room(left=["b", "c"], total=2)
     returned = room(joined=at(3, "c"))
     assert merged(*events, returned) == [room(joined=at(2, "a"), changed=at(2, "d"), left=["c"], total=2), returned]
+
+
+@pytest.mark.parametrize("is_notified", [False, True])
+def test_a_conflict_on_a_rejoin_is_one_removal_and_no_error(
+    caplog: pytest.LogCaptureFixture, is_notified: bool
+) -> None:
+    async def rejoin() -> StreamState:
+        owner = Mock(can_recreate=True, status_order=lambda _: StatusOrder())
+        stream = StreamState({"stream": 1, "user": "alice"}, False, owner)
+        stream.on_opened(True)
+        stream.request("join", room="r")
+        assert stream.take()["frame"] == {"type": "join", "id": 1, "room": "r"}
+        stream.receive({"type": "ok", "id": 1})
+        stream.on_interrupted()
+        stream.on_opened(False)
+        assert stream.take()["frame"] == {"type": "join", "id": 2, "room": "r", "resume": True, "recreate": True}
+        stream.events = Inbox()
+        if is_notified:
+            stream.receive({"type": "removed", "room": "r"})
+        stream.receive({"type": "error", "id": 2, "code": "conflict", "detail": "removed"})
+        return stream
+
+    stream = asyncio.run(rejoin())
+    assert [stream.events.pop() for _ in range(len(stream.events))] == [{"type": "removed", "room": "r"}]
+    assert (stream.has_rooms, caplog.messages) == (False, [])

@@ -48,6 +48,16 @@ enum JoinMode {
     AwaitsToken,
 }
 
+/// What the error `conflict` means for a gateway's stream.
+pub(crate) enum Conflict {
+    /// The session was removed from this room, which is now forgotten.
+    Removed(String),
+    /// The room was left, removed or joined again after the frame was sent.
+    Obsolete,
+    /// It is not the response to a rejoin.
+    Other,
+}
+
 /// A room that the follower has joined, or wants to.
 struct JoinedRoom {
     /// The id of the frame that joins it.
@@ -63,6 +73,8 @@ struct JoinedRoom {
     retry_at: Option<Instant>,
     /// Whether this connection has received the member list.
     is_confirmed: bool,
+    /// Whether the server has accepted `request` on any connection. Only a gateway's stream tracks it.
+    is_acknowledged: bool,
     mode: JoinMode,
 }
 
@@ -70,6 +82,8 @@ struct JoinedRoom {
 pub(crate) struct Rooms {
     /// An observer has no state of its own in any room.
     has_session: bool,
+    /// Whether an acknowledged join is repeated with `recreate`, so that it cannot undo a removal.
+    pub(crate) can_recreate: bool,
     next_request: u64,
     joined: BTreeMap<String, JoinedRoom>,
     /// The id of each unconfirmed `leave`, and when to send it.
@@ -78,7 +92,8 @@ pub(crate) struct Rooms {
 
 impl Rooms {
     pub(crate) fn new(has_session: bool) -> Self {
-        Self { has_session, next_request: FIRST_ID, joined: BTreeMap::new(), leaving: BTreeMap::new() }
+        let (joined, leaving) = Default::default();
+        Self { has_session, can_recreate: false, next_request: FIRST_ID, joined, leaving }
     }
 
     /// Remembers a room, and returns the frame that joins it.
@@ -94,9 +109,10 @@ impl Rooms {
             parts: Vec::new(),
             retry_at: None,
             is_confirmed: false,
+            is_acknowledged: false,
             mode: JoinMode::Plain,
         });
-        (joined.request, joined.mode) = (request, JoinMode::Plain);
+        (joined.request, joined.mode, joined.is_acknowledged) = (request, JoinMode::Plain, false);
         joined.state = state;
         joined.retry_at = None;
         joined.frame(room, self.has_session)
@@ -157,6 +173,28 @@ impl Rooms {
         true
     }
 
+    /// Notes that the server has accepted a join. From now on, repeating it is not the caller's choice.
+    pub(crate) fn acknowledge(&mut self, request: u64) {
+        if let Some(joined) = self.joined.values_mut().find(|joined| joined.request == request) {
+            joined.is_acknowledged = true;
+        }
+    }
+
+    /// Forgets a room if `request` has tried to recreate its member.
+    pub(crate) fn handle_conflict(&mut self, request: u64) -> Conflict {
+        if !self.can_recreate || !(FIRST_ID..self.next_request).contains(&request) {
+            return Conflict::Other;
+        }
+        let is_rejoin = |_: &String, joined: &mut JoinedRoom| joined.request == request && joined.is_acknowledged;
+        if let Some((room, _)) = self.joined.extract_if(.., is_rejoin).next() {
+            return Conflict::Removed(room);
+        }
+        let is_current = |joined: &JoinedRoom| {
+            joined.request == request || joined.pending_state.as_ref().is_some_and(|(of, _)| *of == request)
+        };
+        if self.joined.values().any(is_current) { Conflict::Other } else { Conflict::Obsolete }
+    }
+
     pub(crate) fn awaits_token(&self, room: &str) -> bool {
         self.joined.get(room).is_some_and(|joined| joined.mode == JoinMode::AwaitsToken)
     }
@@ -197,7 +235,8 @@ impl Rooms {
             return Some((room.clone(), json!({"type": "leave", "id": id, "room": room}).to_string()));
         }
         let (room, joined) = self.joined.iter().find(|(_, joined)| joined.due_at().is_some_and(|at| at <= now))?;
-        Some((room.clone(), joined.frame(room, self.has_session)))
+        let recreates = self.can_recreate && joined.is_acknowledged;
+        Some((room.clone(), if recreates { joined.recreate_frame(room) } else { joined.frame(room, self.has_session) }))
     }
 
     pub(crate) fn sent(&mut self, room: &str) {
@@ -275,6 +314,16 @@ impl Rooms {
 impl JoinedRoom {
     fn due_at(&self) -> Option<Instant> {
         self.retry_at.filter(|_| self.mode != JoinMode::AwaitsToken)
+    }
+
+    /// Like a plain join, but it fails with `conflict` if the session was removed from the room.
+    fn recreate_frame(&self, room: &str) -> String {
+        let mut frame = json!({"type": "join", "id": self.request, "room": room, "resume": true, "recreate": true});
+        match &self.state {
+            Some(state) => frame["state"] = json!(state),
+            None => frame["listed"] = false.into(),
+        }
+        frame.to_string()
     }
 
     fn frame(&self, room: &str, has_session: bool) -> String {

@@ -108,7 +108,7 @@ pub struct Welcome {
     pub ping_ms: u64,
 }
 
-/// The fields of the server's first frame that only a follower needs.
+/// The fields of the server's first frame that only a follower or a gateway needs.
 #[derive(Default, serde::Deserialize)]
 #[serde(default)]
 pub(crate) struct WelcomeDetails {
@@ -199,16 +199,23 @@ impl Socket {
         name: Option<&str>,
         resume: Option<&str>,
     ) -> Answer<'a, (Self, Welcome), SocketError> {
+        let opening = Self::open_gateway_with_details(server, token, name, resume);
+        Box::pin(async move { opening.await.map(|(socket, welcome, _)| (socket, welcome)) })
+    }
+
+    /// Like [`open_gateway`](Self::open_gateway), with the other fields of the welcome.
+    pub(crate) fn open_gateway_with_details<'a>(
+        server: &'a Server,
+        token: &'a str,
+        name: Option<&str>,
+        resume: Option<&str>,
+    ) -> Answer<'a, (Self, Welcome, WelcomeDetails), SocketError> {
         let mut url = socket_url(server, "gateway");
         url.query_pairs_mut().extend_pairs(
             [("name", name), ("resume", resume)].into_iter().filter_map(|(key, value)| Some((key, value?))),
         );
         let config = WebSocketConfig::default().read_buffer_size(GATEWAY_READ_BUFFER_BYTES);
-        Box::pin(async move {
-            Self::open_url(server, token, url, config, CONNECT_TIMEOUT)
-                .await
-                .map(|(socket, welcome, _)| (socket, welcome))
-        })
+        Box::pin(Self::open_url(server, token, url, config, CONNECT_TIMEOUT))
     }
 
     async fn open_url(

@@ -25,6 +25,8 @@ const RECONNECT_DELAY_MAX: Duration = Duration::from_secs(2);
 const PING_INTERVAL: Duration = Duration::from_secs(4);
 /// The delay before retrying a failed token fetch. Most tokens remain valid for longer than this at that point.
 const TOKEN_RETRY_DELAY: Duration = Duration::from_secs(60);
+/// The first protocol version in which `join` accepts `recreate`. Older nodes reject unknown fields.
+const RECREATE_PROTOCOL: u32 = 9;
 
 struct Link {
     socket: Socket,
@@ -67,13 +69,14 @@ impl Connection {
             (&servers[self.attempts % servers.len()], self.shared.lock().resume.clone());
         self.attempts += 1;
         let token = fetch_or_reuse(Arc::clone(tokens), self.held_token.clone()).await?.token;
-        let opened = Socket::open_gateway(server, &token, name.as_deref(), resume.as_deref()).await;
+        let opened = Socket::open_gateway_with_details(server, &token, name.as_deref(), resume.as_deref()).await;
         let renew_in = time_to_renewal(&token, SystemTime::now());
         self.held_token = Some(token).filter(|_| !opened.as_ref().is_err_and(SocketError::is_token_rejected));
-        let (socket, welcome) = opened?;
+        let (socket, welcome, details) = opened?;
         self.link = Some(Link { socket, renew_in });
         let mut table = self.shared.lock();
         table.resume = welcome.resume;
+        table.can_recreate = details.protocol >= Some(RECREATE_PROTOCOL);
         table.reconnected(welcome.resumed);
         Ok(())
     }

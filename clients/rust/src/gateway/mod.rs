@@ -6,6 +6,8 @@ mod error;
 mod flush;
 mod flush_runner;
 mod options;
+#[cfg(test)]
+mod rejoin_tests;
 mod relocation;
 mod restoring;
 mod state;

@@ -6,7 +6,7 @@ use super::{
     options::StreamOptions,
     unread::Unread,
 };
-use crate::{Event, Frame, SessionUpdate, command, view::View};
+use crate::{Event, Frame, SessionUpdate, command, rooms::Conflict, view::View};
 use rollcall_presence::limits::WATCH_FRAME_MAX_IDS;
 use serde_json::json;
 use std::{
@@ -222,13 +222,31 @@ impl StreamState {
         if self.phase == Phase::Open && self.unread.len() >= PENDING_MAX {
             self.phase = Phase::Lagging;
         }
+        let is_handled = self.handle_join_response(&frame) || (is_response && frame.kind == "error");
         // A removal is not repeated, and a stream that missed it would join again.
-        if (self.phase == Phase::Open || frame.kind == "removed") && !(is_response && frame.kind == "error") {
+        if (self.phase == Phase::Open || frame.kind == "removed") && !is_handled {
             self.view.apply(frame, text);
         }
         self.unread.extend(std::mem::take(&mut self.view.pending));
         self.readable.notify_waiters();
         received
+    }
+
+    /// Tracks the outcome of joins, also while frames are skipped. Returns whether the view must not get the frame.
+    fn handle_join_response(&mut self, frame: &Frame<'_>) -> bool {
+        match (&*frame.kind, frame.id, frame.code.as_deref()) {
+            ("members", Some(request), _) => self.view.rooms.acknowledge(request),
+            ("error", Some(request), Some("conflict")) => match self.view.rooms.handle_conflict(request) {
+                Conflict::Removed(room) => {
+                    self.view.push(Event::Removed(room));
+                    return true;
+                }
+                Conflict::Obsolete => return true,
+                Conflict::Other => {}
+            },
+            _ => {}
+        }
+        false
     }
 
     fn complete_request(&mut self, response: &Frame<'_>) {

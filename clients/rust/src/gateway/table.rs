@@ -93,6 +93,8 @@ struct Closing {
 pub(super) struct Table {
     pub(super) streams: HashMap<u64, StreamState>,
     pub(super) resume: Option<String>,
+    /// Whether the current connection accepts `recreate` in a join.
+    pub(super) can_recreate: bool,
     pub(super) restoring: Restoring,
     pub(super) flushes: Flushes,
     /// The streams that have set a status, by user.
@@ -384,6 +386,7 @@ impl Table {
                 }
                 for number in self.opening.remove(&id).unwrap_or_default() {
                     if let Some(state) = self.streams.get_mut(&number).filter(|state| state.phase == Phase::Opening) {
+                        state.view.rooms.can_recreate = self.can_recreate;
                         state.handle_opened(frame.new.contains(&number));
                         self.dirty.insert(number);
                     }

@@ -1,9 +1,12 @@
 // Tests the parts of a gateway that need no server.
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { Dispatcher } from '../../src/server/gateway/dispatcher.js';
 import type { StreamEvent } from '../../src/server/gateway/frames.js';
 import { Inbox } from '../../src/server/gateway/inbox.js';
 import { Relocation } from '../../src/server/gateway/relocation.js';
 import { Requests, type RequestFrame } from '../../src/server/gateway/requests.js';
+import { StatusOrder } from '../../src/server/gateway/status-order.js';
+import { StreamState } from '../../src/server/gateway/stream-state.js';
 
 function merged(...events: object[]): StreamEvent[] {
   const [inbox, before] = [new Inbox(), structuredClone(events)];
@@ -60,6 +63,26 @@ test('superseded joins count toward the limit of pending calls', () => {
   for (let pair = 0; pair < 100; pair++)
     for (const type of ['join', 'leave'] as const) void requests.add({ type, room: 'a' });
   expect(() => requests.add({ type: 'join', room: 'a' })).toThrow('too many');
+});
+
+test.each([false, true])('a conflict on a rejoin is one removal and no error (also notified: %s)', async (notified) => {
+  const [schedule, restored, rejected, close, report] = [vi.fn(), vi.fn(), vi.fn(), vi.fn(), vi.fn()];
+  const owner = { dispatcher: new Dispatcher(), canRecreate: true, schedule, restored, rejected, close, report };
+  const emit = vi.spyOn(owner.dispatcher, 'emit');
+  const stream = new StreamState({ stream: 1, user: 'alice' }, false, owner, new StatusOrder());
+  stream.onOpened(true);
+  const joined = stream.request({ type: 'join', room: 'r' });
+  expect(stream.take()).toEqual({ stream: 1, frame: { type: 'join', id: 1, room: 'r' } });
+  stream.receive({ type: 'ok', id: 1 });
+  await joined;
+  stream.onInterrupted();
+  stream.onOpened(false);
+  expect(stream.take()).toMatchObject({ frame: { id: 2, resume: true, recreate: true } });
+  emit.mockClear();
+  if (notified) stream.receive({ type: 'removed', room: 'r' });
+  stream.receive({ type: 'error', id: 2, code: 'conflict', detail: 'removed' });
+  expect(emit.mock.calls.map(([, event]) => event)).toEqual([{ type: 'removed', room: 'r' }]);
+  expect([stream.hasRooms, report.mock.calls]).toEqual([false, []]);
 });
 
 test('the time between moves doubles', async () => {

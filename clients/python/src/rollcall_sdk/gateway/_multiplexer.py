@@ -10,7 +10,17 @@ from weakref import WeakValueDictionary
 
 from .._errors import RollcallError
 from .._retries import logger, retry_delay
-from ._frames import BATCH_BYTES, MAX_ENTRIES, RETRYABLE, Frame, GatewayWelcome, Outgoing, encode, frame_error
+from ._frames import (
+    BATCH_BYTES,
+    MAX_ENTRIES,
+    RECREATE_PROTOCOL,
+    RETRYABLE,
+    Frame,
+    GatewayWelcome,
+    Outgoing,
+    encode,
+    frame_error,
+)
 from ._pacer import Pacer
 from ._status_flush import CLOSE_MAX_S, StatusFlush
 from ._status_order import StatusOrder
@@ -46,6 +56,7 @@ class Multiplexer:
         self.wake = asyncio.Event()
         self.rejection = asyncio.Event()
         self.pacer = Pacer()
+        self.can_recreate = False
         self._status_flush = status_flush
         self._status_orders: WeakValueDictionary[str, StatusOrder] = WeakValueDictionary()
         self.streams: dict[int, StreamState] = {}
@@ -138,6 +149,7 @@ class Multiplexer:
 
     def on_welcome(self, frame: Frame) -> None:
         self._is_connected = True
+        self.can_recreate = frame.get("protocol", 0) >= RECREATE_PROTOCOL
         for stream in self.streams.values():
             stream.lacks_values |= not frame["resumed"]
         if self._resume_until is None:

@@ -41,6 +41,11 @@ class Request:
         return self.is_status and self.frame.get("status") == "invisible"
 
     @property
+    def is_rejoin(self) -> bool:
+        """Whether it repeats a join that the server has acknowledged."""
+        return self.frame["type"] == "join" and not self.calls
+
+    @property
     def is_exempt(self) -> bool:
         """Superseding already limits the number of these."""
         return self.is_status or self.frame["type"] == "activity"
@@ -70,7 +75,7 @@ class Requests:
 
     @property
     def is_rejoining(self) -> bool:
-        return any(each.frame["type"] == "join" and not each.calls for each in self._all)
+        return any(each.is_rejoin for each in self._all)
 
     @property
     def ends_idle(self) -> bool:

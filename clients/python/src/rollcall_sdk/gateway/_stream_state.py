@@ -21,6 +21,8 @@ MAX_EVENTS = 10_000
 
 class StreamOwner(Protocol):
     pacer: Pacer
+    # Whether the current connection accepts `recreate` in a join.
+    can_recreate: bool
 
     def schedule(self, stream: "StreamState") -> None: ...
     def on_restored(self, stream: "StreamState") -> None: ...
@@ -101,6 +103,9 @@ class StreamState:
         frame = self.requests.current.frame | {"id": self._last_id}
         if frame["type"] == "activity":
             frame.setdefault("state", self.entry.get("activity", "active"))
+        elif self.owner.can_recreate and self.requests.current.is_rejoin:
+            # A plain join would undo a removal that the stream has missed.
+            frame |= {"resume": True, "recreate": True}
         return {"stream": self.id, "frame": frame}
 
     def on_opened(self, is_new: bool) -> None:
@@ -194,12 +199,20 @@ class StreamState:
             self._remember(request.frame)
         request.settle(error)
         if error and not request.calls:
-            logger.warning("cannot restore a part of a stream: %s", error)
-            match request.frame:
-                case {"room": room}:
-                    self._emit({"type": "removed", "room": room})
-                case {"group": group}:
-                    self._emit({"type": "unfollowed", "group": group})
+            self._on_restore_failed(request.frame, error)
+
+    def _on_restore_failed(self, frame: Frame, error: RollcallError) -> None:
+        if frame["type"] == "join" and error.code == "conflict":
+            # The session was removed from the room. The server's own `removed` may have arrived meanwhile.
+            if frame["room"] in self._rooms:
+                self._emit({"type": "removed", "room": frame["room"]})
+            return
+        logger.warning("cannot restore a part of a stream: %s", error)
+        match frame:
+            case {"room": room}:
+                self._emit({"type": "removed", "room": room})
+            case {"group": group}:
+                self._emit({"type": "unfollowed", "group": group})
 
     def _advance(self) -> None:
         if self.phase != "open" or self.requests.current:

@@ -46,6 +46,11 @@ export class Request {
     return this.frame.type === 'status' && this.frame.status === 'invisible';
   }
 
+  /** Whether it repeats a join that the server has acknowledged. */
+  get isRejoin(): boolean {
+    return this.frame.type === 'join' && !this.calls.length;
+  }
+
   /** Superseding already limits the number of these. */
   get isExempt(): boolean {
     return this.isStatus || this.frame.type === 'activity';
@@ -76,7 +81,7 @@ export class Requests {
   #all: Request[] = [];
 
   get isRejoining(): boolean {
-    return this.#all.some(({ frame, calls }) => frame.type === 'join' && !calls.length);
+    return this.#all.some(({ isRejoin }) => isRejoin);
   }
 
   /** Whether the newest pending activity is `idle`. */

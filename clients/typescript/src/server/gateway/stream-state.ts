@@ -12,6 +12,8 @@ import type { StatusOrder } from './status-order.js';
 
 export interface StreamOwner {
   readonly dispatcher: Dispatcher;
+  /** Whether the current connection accepts `recreate` in a join. */
+  canRecreate: boolean;
   /** The stream has to be opened, or has a request to send. */
   schedule(stream: StreamState): void;
   restored(stream: StreamState): void;
@@ -81,7 +83,9 @@ export class StreamState {
     this.#inFlight = true;
     const frame = this.requests.current?.frame;
     const required = frame?.type === 'activity' && { state: this.entry.activity ?? 'active' };
-    return { stream: this.entry.stream, frame: { ...required, ...frame, id: ++this.#lastId } };
+    // A plain join would undo a removal that the stream has missed.
+    const rejoin = this.owner.canRecreate && this.requests.current?.isRejoin && { resume: true, recreate: true };
+    return { stream: this.entry.stream, frame: { ...required, ...frame, ...rejoin, id: ++this.#lastId } };
   }
 
   onOpened(isNew: boolean): void {
@@ -215,7 +219,12 @@ export class StreamState {
     else if (frame.type === 'state') Object.assign(this.#rooms.get(frame.room) ?? {}, { state: frame.state });
   }
 
-  #onRestoreFailed(frame: RequestFrame, error: Error): void {
+  #onRestoreFailed(frame: RequestFrame, error: RollcallError): void {
+    if (frame.type === 'join' && error.code === 'conflict') {
+      // The session was removed from the room. The server's own `removed` may have arrived meanwhile.
+      if (this.#rooms.has(frame.room)) this.#emit({ type: 'removed', room: frame.room });
+      return;
+    }
     this.owner.report(error);
     if (frame.type === 'join') this.#emit({ type: 'removed', room: frame.room });
     if (frame.type === 'follow') this.#emit({ type: 'unfollowed', group: frame.group });
