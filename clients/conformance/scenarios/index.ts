@@ -4,6 +4,7 @@ import './tokens.js';
 import './bans.js';
 import './gateway.js';
 import './gateway-rejections.js';
+import './gateway-removals.js';
 import './last-values.js';
 import './phones.js';
 import './redirects.js';

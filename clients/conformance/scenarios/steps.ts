@@ -26,6 +26,7 @@ export interface View {
   show_offline: boolean | null;
   dnd: Dnd | null;
   resets: number;
+  removed: string[];
 }
 
 export const SERVICE = { sub: 'backend', scope: 'service' };

@@ -31,13 +31,15 @@ class Instance:
         self.cleanup.push_async_exit(self.rollcall)
 
     def observe(self, user: str, events: AsyncIterable[Any]) -> None:
-        self.views[user] = {"presences": {}, "resets": 0, "error": None}
+        self.views[user] = {"presences": {}, "resets": 0, "removed": [], "error": None}
 
         async def read(view: dict[str, Any]) -> None:
             try:
                 async for event in events:
                     if event["type"] == "reset":
                         view.update(presences={}, dnd=None, resets=view["resets"] + 1)
+                    elif event["type"] == "removed":
+                        view["removed"].append(event["room"])
                     elif event["type"] == "dnd":
                         view["dnd"] = event["dnd"]
                     elif event["type"] in ("snapshot", "presence"):

@@ -27,6 +27,7 @@ type request struct {
 	Activity                                               rollcall.Activity
 	Meta, State                                            rollcall.Meta
 	Schedule                                               *rollcall.DNDSchedule
+	Listed                                                 *bool
 	Setting                                                bool
 	ShowOffline                                            bool  `json:"show_offline"`
 	ExpiresIn                                              int64 `json:"expires_in_s"`
@@ -188,7 +189,9 @@ func (s *stream) handle(ctx context.Context, r request) (any, error) {
 	case "stream_follow":
 		return nil, s.Follow(ctx, r.Group)
 	case "stream_join":
-		return nil, s.Join(ctx, r.Room, rollcall.JoinOptions{State: r.State})
+		return nil, s.Join(ctx, r.Room, rollcall.JoinOptions{State: r.State, Unlisted: r.Listed != nil && !*r.Listed})
+	case "stream_set_state":
+		return nil, s.SetState(ctx, r.Room, r.State)
 	case "stream_leave":
 		return nil, s.Leave(ctx, r.Room)
 	case "stream_unwatch":
@@ -229,6 +232,8 @@ func (s *stream) read(ctx context.Context) {
 			s.dnd.Store(nil)
 		case rollcall.DNDFrame:
 			s.dnd.Store(&frame.DND)
+		case rollcall.RemovedFrame:
+			s.addRemoval(frame.Room)
 		case rollcall.SnapshotFrame:
 			presences = frame.Presences
 		case rollcall.PresenceFrame:
@@ -244,6 +249,7 @@ type view struct {
 	presences []rollcall.Presence
 	dnd       atomic.Pointer[rollcall.DND]
 	resets    int
+	removed   []string
 	code      *string
 }
 
@@ -260,6 +266,12 @@ func (v *view) apply(reset bool, presences []rollcall.Presence, err error) {
 	}
 }
 
+func (v *view) addRemoval(room string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.removed = append(v.removed, room)
+}
+
 func (v *view) snapshot() any {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -267,5 +279,6 @@ func (v *view) snapshot() any {
 	for _, presence := range v.presences {
 		latest[presence.User] = presence
 	}
-	return map[string]any{"presences": latest, "dnd": v.dnd.Load(), "resets": v.resets, "error": v.code}
+	removed := append([]string{}, v.removed...)
+	return map[string]any{"presences": latest, "dnd": v.dnd.Load(), "resets": v.resets, "removed": removed, "error": v.code}
 }

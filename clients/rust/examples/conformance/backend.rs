@@ -20,6 +20,7 @@ struct View {
     presences: Map<String, Value>,
     dnd: Option<Box<Dnd>>,
     resets: u32,
+    removed: Vec<String>,
     error: Option<String>,
     /// A join or follow, whose outcome arrives as an update.
     #[serde(skip)]
@@ -93,7 +94,11 @@ impl Backend {
                 settled(&view, &request.group, stream.follow_group(&request.group)).await?
             }
             ("stream_join", Some((stream, view))) => {
-                settled(&view, &request.room, stream.join(&request.room, Some(request.state.clone()))).await?
+                let state = (request.listed != Some(false)).then(|| request.state.clone());
+                settled(&view, &request.room, stream.join(&request.room, state)).await?
+            }
+            ("stream_set_state", Some((stream, _))) => {
+                stream.set_room_state(&request.room, request.state.clone()).await?
             }
             ("stream_leave", Some((stream, view))) => {
                 stream.leave_room(&request.room).await?;
@@ -145,6 +150,7 @@ async fn read_stream(stream: Arc<Stream>, view: SharedView) {
                 view.presences.retain(|user, _| !users.contains(user))
             }
             (Ok(Update::Event(Event::Room(change))), view) => view.settle(Ok(change.room)),
+            (Ok(Update::Event(Event::Removed(room))), view) => view.removed.push(room),
             (Ok(Update::Roster(change)), view) => view.settle(Ok(change.group)),
             (Ok(Update::Event(Event::Refused(code, _))), view) => view.settle(Err(code)),
             (Ok(Update::Dnd(dnd)), view) => view.dnd = Some(dnd),

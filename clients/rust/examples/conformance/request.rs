@@ -27,6 +27,7 @@ pub(crate) struct Request {
     pub(crate) room: String,
     pub(crate) rooms: Vec<String>,
     pub(crate) state: Map<String, Value>,
+    pub(crate) listed: Option<bool>,
     pub(crate) group: String,
     pub(crate) user: String,
     pub(crate) label: String,

@@ -27,6 +27,7 @@ export interface Request {
   schedule: DndSchedule | null;
   meta: Record<string, unknown>;
   state: Record<string, unknown>;
+  listed?: boolean;
   updates: object[];
   close?: 'stream' | 'gateway';
   key: string;

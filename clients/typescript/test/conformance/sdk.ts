@@ -8,6 +8,7 @@ class View {
   presences: Record<string, Presence> = {};
   dnd: Dnd | null = null;
   resets = 0;
+  readonly removed: string[] = [];
   error: string | null = null;
 
   apply(event: FeedEvent | StreamEvent): void {
@@ -15,6 +16,8 @@ class View {
       this.presences = {};
       this.resets++;
       this.dnd = null;
+    } else if (event.type === 'removed') {
+      this.removed.push(event.room);
     } else if (event.type === 'dnd') {
       this.dnd = event.dnd;
     } else if (event.type === 'snapshot' || event.type === 'presence') {
@@ -59,7 +62,9 @@ export function sdkOperations({ urls, token_file }: Request): Operations {
     stream_update: ({ streamKey, activity, meta }) => streams.get(streamKey)?.stream.update({ activity, meta }),
     stream_watch: ({ streamKey, users }) => streams.get(streamKey)?.stream.watch(users),
     stream_follow: ({ streamKey, group }) => streams.get(streamKey)?.stream.follow(group),
-    stream_join: ({ streamKey, room, state }) => streams.get(streamKey)?.stream.join(room, { state }),
+    stream_join: ({ streamKey, room, state, listed = true }) =>
+      streams.get(streamKey)?.stream.join(room, { state, listed }),
+    stream_set_state: ({ streamKey, room, state }) => streams.get(streamKey)?.stream.setState(room, state),
     stream_leave: ({ streamKey, room }) => streams.get(streamKey)?.stream.leave(room),
     stream_unwatch: ({ streamKey, users }) => streams.get(streamKey)?.stream.unwatch(users),
     stream_queue_status: ({ streamKey, status }) =>
