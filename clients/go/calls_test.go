@@ -164,3 +164,29 @@ func testExport(t fixture, c *rollcall.Client) {
 	export := must(c.Users.Export(t.ctx, user))
 	t.equal([]string{export.User, export.Contacts[0].User, export.Sessions[0].Device}, []string{user, friend, "bot"})
 }
+
+func testHistory(t fixture, c *rollcall.Client) {
+	const user = "auth0|with-history"
+	read := func(options rollcall.HistoryOptions) []rollcall.HistoryEntry {
+		return collect(c.Presences.History(t.ctx, user, options))
+	}
+	t.equal(len(read(rollcall.HistoryOptions{})), 0)
+	must(c.Sessions.Open(t.ctx, user, rollcall.SessionOptions{}))
+	time.Sleep(5 * time.Millisecond) // the entries need different times
+	must(c.Status.Set(t.ctx, user, rollcall.StatusUpdate{Status: rollcall.ManualInvisible}))
+	entries := read(rollcall.HistoryOptions{})
+	t.equal(len(entries), 2)
+	t.equal(entries[0].Status, rollcall.HistoryStatusInvisible)
+	t.equal(entries[1].Reason, rollcall.HistoryReasonConnected)
+	at := time.UnixMilli(entries[0].At)
+	t.equal(read(rollcall.HistoryOptions{Since: at}), entries[:1])
+	t.equal(read(rollcall.HistoryOptions{Until: at}), entries[1:])
+}
+
+func testPrivacy(t fixture, c *rollcall.Client) {
+	const user, contacts, nobody = "auth0|private", rollcall.AudienceContacts, rollcall.AudienceNobody
+	set := must(c.Privacy.Set(t.ctx, user, rollcall.PrivacyUpdate{LastSeen: nobody}))
+	t.equal(set, rollcall.Privacy{LastSeen: nobody, Devices: contacts})
+	must(c.Privacy.Set(t.ctx, user, rollcall.PrivacyUpdate{Devices: nobody}))
+	t.equal(must(c.Privacy.Get(t.ctx, user)), rollcall.Privacy{LastSeen: contacts, Devices: nobody})
+}

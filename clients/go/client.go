@@ -61,6 +61,7 @@ type Client struct {
 	Activity  ActivityService
 	Status    StatusService
 	DND       DNDService
+	Privacy   PrivacyService
 	Profiles  ProfileService
 	Sessions  SessionService
 	Contacts  ListService[Contact]
@@ -125,6 +126,7 @@ func New(config Config) (*Client, error) {
 	c.Activity = ActivityService{c}
 	c.Status = StatusService{c}
 	c.DND = DNDService{c}
+	c.Privacy = PrivacyService{c}
 	c.Profiles = ProfileService{c}
 	c.Sessions = SessionService{c}
 	c.Contacts = ListService[Contact]{c, "contacts"}

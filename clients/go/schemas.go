@@ -290,6 +290,14 @@ type Privacy struct {
 	Devices Audience `json:"devices"`
 }
 
+// PrivacyUpdate: The new privacy settings. An omitted field defaults to `contacts`.
+type PrivacyUpdate struct {
+	// Who can see this user's devices.
+	Devices Audience `json:"devices,omitzero"`
+	// Who can see when this user was last online.
+	LastSeen Audience `json:"last_seen,omitzero"`
+}
+
 // Profile: A user's profile.
 type Profile struct {
 	Meta Meta `json:"meta"`

@@ -2,6 +2,7 @@
 
 import json
 import pickle
+import time
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -265,3 +266,25 @@ def test_a_user_is_exported_in_one_call(rollcall: Rollcall) -> None:
     rollcall.sessions.open(user, device="bot")
     export = rollcall.users.export(user)
     assert (export["user"], export["contacts"][0]["user"], export["sessions"][0]["device"]) == (user, friend, "bot")
+
+
+def test_the_history_is_newest_first_and_can_be_limited_to_a_time_range(rollcall: Rollcall) -> None:
+    user = someone("auth0|alice")
+    assert list(rollcall.presences.history(user)) == []
+    rollcall.sessions.open(user)
+    # The entries need different times.
+    time.sleep(0.005)
+    rollcall.status.set(user, "invisible")
+    newer, older = rollcall.presences.history(user)
+    assert (newer["status"], older["reason"]) == ("invisible", "connected")
+    assert list(rollcall.presences.history(user, since=datetime.fromtimestamp(newer["at"] / 1000, UTC))) == [newer]
+    assert list(rollcall.presences.history(user, since=0, until=newer["at"])) == [older]
+    with pytest.raises(ValueError, match="time zone"):
+        list(rollcall.presences.history(user, since=datetime.now()))
+
+
+def test_setting_the_privacy_resets_an_omitted_field(rollcall: Rollcall) -> None:
+    user = someone("auth0|alice")
+    assert rollcall.privacy.set(user, last_seen="nobody") == {"last_seen": "nobody", "devices": "contacts"}
+    rollcall.privacy.set(user, devices="nobody")
+    assert rollcall.privacy.get(user) == {"last_seen": "contacts", "devices": "nobody"}

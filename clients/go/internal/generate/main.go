@@ -22,13 +22,13 @@ import (
 var roots = strings.Fields(`Block Contact GatewayWelcomeFrame GroupFrame GroupSize Heartbeat MembersFrame OpenSession
 	OpenedSession PresenceFrame ProblemCode Profile ProfileWish RemovedFrame RoomFrame RoomTotal RosterFrame Session
 	SettingFrame SnapshotFrame Status FirstWatch UnfollowedFrame UnwatchedFrame UserGroup UserProfile
-	Ban BannedUser DndFrame UserActivity UserExport Visibility`)
+	Ban BannedUser DndFrame HistoryEntry Privacy PrivacyWish UserActivity UserExport Visibility`)
 
 // Names that differ in Go.
 var renamed = map[string]string{
 	"GatewayWelcomeFrame": "Welcome", "Heartbeat": "SessionUpdate", "OpenSession": "SessionOptions",
 	"ProblemCode": "Code", "ProfileWish": "ProfileUpdate", "dnd": "DND", "http": "HTTP", "id": "ID", "ms": "MS",
-	"FirstWatch": "Watch", "ttl": "TTL", "websocket": "WebSocket",
+	"FirstWatch": "Watch", "PrivacyWish": "PrivacyUpdate", "ttl": "TTL", "websocket": "WebSocket",
 	"Dnd": "DND", "DndFrame": "DNDFrame", "DndPeriod": "DNDPeriod", "DndSchedule": "DNDSchedule",
 }
 

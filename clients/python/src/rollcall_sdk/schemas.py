@@ -976,6 +976,18 @@ class GroupFrame(TypedDict):
     type: Literal["group"]
 
 
+class History(TypedDict):
+    """
+    Changes, newest first.
+    """
+
+    entries: list[HistoryEntry]
+    next: str | None
+    """
+    The cursor of the next page, or null at the end.
+    """
+
+
 class UserExport(TypedDict):
     """
     A user's stored data. Its lists are complete.

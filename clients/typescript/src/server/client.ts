@@ -2,6 +2,7 @@
 import { DoNotDisturb } from './dnd.js';
 import { Gateway, type GatewayOptions } from './gateway/gateway.js';
 import { Groups } from './groups.js';
+import { PrivacySettings } from './privacy.js';
 import { Activities, ManualStatuses, Presences, Profiles, Rooms, UserList } from './resources.js';
 import { Sessions } from './sessions.js';
 import { Signer, type KeyOptions, type TokenOptions } from './tokens.js';
@@ -20,6 +21,8 @@ export class Rollcall {
   readonly status: ManualStatuses;
   /** Snoozes and quiet hours. They never change the manual status. */
   readonly dnd: DoNotDisturb;
+  /** Who can see a user's last-seen time and devices. */
+  readonly privacy: PrivacySettings;
   readonly profiles: Profiles;
   readonly sessions: Sessions;
   /** Adding bob to alice's contacts lets bob see alice. */
@@ -47,6 +50,7 @@ export class Rollcall {
     this.activity = new Activities(transport);
     this.status = new ManualStatuses(transport);
     this.dnd = new DoNotDisturb(transport);
+    this.privacy = new PrivacySettings(transport);
     this.profiles = new Profiles(transport);
     this.sessions = new Sessions(transport);
     this.contacts = new UserList(transport, 'contacts');

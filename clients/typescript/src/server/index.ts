@@ -10,10 +10,11 @@ export type { Gateway, GatewayOptions, StreamOptions } from './gateway/gateway.j
 export type { CloseOptions, Stream, StreamEvents } from './gateway/stream.js';
 export type { HeldSession } from './held-session.js';
 export type { Changes, Ids, SyncResult } from './ids.js';
-export type { Room, StatusOptions, ViewerOptions } from './resources.js';
+export type { HistoryOptions, Room, StatusOptions, ViewerOptions } from './resources.js';
 export type {
   Activity,
   ActivityState,
+  Audience,
   Ban,
   BannedUser,
   Contact,
@@ -22,12 +23,16 @@ export type {
   DndSchedule,
   GroupSize,
   Heartbeat,
+  HistoryEntry,
+  HistoryReason,
+  HistoryStatus,
   ManualStatus,
   Member,
   OpenedSession,
   OpenSession,
   Presence,
   PresenceStatus,
+  Privacy,
   Profile,
   RoomTotal,
   Session,

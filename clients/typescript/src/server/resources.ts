@@ -41,6 +41,13 @@ export interface ViewerOptions {
   groups?: Ids | undefined;
 }
 
+export interface HistoryOptions {
+  /** The start of the time range (inclusive). A number is in Unix milliseconds. */
+  since?: Date | number | undefined;
+  /** The end of the time range (exclusive). A number is in Unix milliseconds. */
+  until?: Date | number | undefined;
+}
+
 const asViewer = (viewer: string, { groups }: ViewerOptions): Request => ({
   body: { as: userId(viewer), groups: groups && toArray(groups, 'groups') },
 });
@@ -94,6 +101,16 @@ export class Presences {
   }: { status?: readonly Exclude<wire.PresenceStatus, 'offline'>[] } = {}): AsyncGenerator<wire.Presence> {
     const query = { status: status && toArray(status, 'status').join() };
     for await (const page of this.#transport.pages<wire.PresencePage>('/users', query)) yield* page.presences;
+  }
+
+  /** The changes of a user's presence, newest first. It reveals invisibility, so never show it to other users. */
+  async *history(user: string, { since, until }: HistoryOptions = {}): AsyncGenerator<wire.HistoryEntry> {
+    const query = {
+      from: wholeNumber(since?.valueOf(), 'since', 'milliseconds'),
+      to: wholeNumber(until?.valueOf(), 'until', 'milliseconds'),
+    };
+    for await (const page of this.#transport.pages<wire.History>(`${userPath(user)}/history`, query))
+      yield* page.entries;
   }
 
   /** Follows the change feed. It reconnects and resumes until the loop is left or the server rejects the token. */

@@ -184,6 +184,12 @@ export interface components {
             /** @description Up to 512 bytes of UTF-8, without control characters. An empty string is treated as null. */
             text?: string | null;
         };
+        /** @description Changes, newest first. */
+        History: {
+            entries: components["schemas"]["HistoryEntry"][];
+            /** @description The cursor of the next page, or null at the end. */
+            next: string | null;
+        };
         /** @description A change of a user's presence. */
         HistoryEntry: {
             /**
@@ -656,6 +662,7 @@ export type GroupId = components['schemas']['GroupId'];
 export type GroupSize = components['schemas']['GroupSize'];
 export type GroupTime = components['schemas']['GroupTime'];
 export type Heartbeat = components['schemas']['Heartbeat'];
+export type History = components['schemas']['History'];
 export type HistoryEntry = components['schemas']['HistoryEntry'];
 export type HistoryReason = components['schemas']['HistoryReason'];
 export type HistoryStatus = components['schemas']['HistoryStatus'];

@@ -3,6 +3,7 @@ import { generateKeyPairSync } from 'node:crypto';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import WebSocket from 'ws';
 import { connect } from '../../src/index.js';
@@ -337,4 +338,28 @@ test('a user is exported in one call', async () => {
   await rollcall.sessions.open(user, { device: 'bot' });
   const expected = { user, contacts: [{ user: friend }], sessions: [{ device: 'bot' }] };
   expect(await rollcall.users.export(user)).toMatchObject(expected);
+});
+
+test('the history is newest first, and can be limited to a time range', async () => {
+  const user = someone('auth0|alice');
+  const read = (options = {}) => all(rollcall.presences.history(user, options));
+  expect(await read()).toEqual([]);
+  await rollcall.sessions.open(user);
+  // The entries need different times.
+  await sleep(5);
+  await rollcall.status.set(user, 'invisible');
+  const entries = await read();
+  expect(entries).toMatchObject([{ status: 'invisible' }, { reason: 'connected' }]);
+  const at = Number(entries[0]?.at);
+  expect(await read({ since: new Date(at) })).toEqual(entries.slice(0, 1));
+  expect(await read({ since: 0, until: at })).toEqual(entries.slice(1));
+  await expect(read({ since: new Date('invalid') })).rejects.toThrow(RangeError);
+});
+
+test('setting the privacy resets an omitted field', async () => {
+  const user = someone('auth0|alice');
+  const set = await rollcall.privacy.set(user, { last_seen: 'nobody' });
+  expect(set).toEqual({ last_seen: 'nobody', devices: 'contacts' });
+  await rollcall.privacy.set(user, { devices: 'nobody' });
+  expect(await rollcall.privacy.get(user)).toEqual({ last_seen: 'contacts', devices: 'nobody' });
 });

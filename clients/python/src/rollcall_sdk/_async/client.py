@@ -9,6 +9,7 @@ from .._ids import user_id
 from .._tokens import LIFETIME_S, Algorithm, Signer, load_key
 from .dnd import AsyncDoNotDisturb
 from .groups import AsyncGroups
+from .privacy import AsyncPrivacySettings
 from .resources import AsyncActivities, AsyncManualStatuses, AsyncPresences, AsyncProfiles, AsyncRooms, AsyncUserList
 from .sessions import AsyncSessions
 from .transport import AsyncTransport
@@ -65,6 +66,7 @@ class AsyncRollcall:
         self.activity = AsyncActivities(self._transport)
         self.status = AsyncManualStatuses(self._transport)
         self.dnd = AsyncDoNotDisturb(self._transport)
+        self.privacy = AsyncPrivacySettings(self._transport)
         self.profiles = AsyncProfiles(self._transport)
         self.sessions = AsyncSessions(self._transport)
         self.contacts = AsyncUserList(self._transport, "contacts")

@@ -1,14 +1,16 @@
 """The calls for presences, manual statuses, activity, profiles, contacts, blocks and rooms."""
 
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable
+from datetime import datetime
 from typing import Any, Literal, cast
 
-from .._bodies import status_body, viewer_body
+from .._bodies import status_body, unix_ms, viewer_body
 from .._feed import FeedEvent, Position
 from .._ids import QUERY_MAX_IDS, chunks, room_path, split_changes, to_list, user_path
 from .._types import Room, SyncResult
 from ..schemas import (
     Contact,
+    HistoryEntry,
     ManualStatus,
     MemberPage,
     Presence,
@@ -64,6 +66,19 @@ class AsyncPresences:
         """All users with one of these statuses, in no particular order. Default: all users who are not offline."""
         joined = None if status is None else ",".join(to_list(status, "status"))
         return self._transport.items("/users", "presences", status=joined)
+
+    def history(
+        self, user: str, *, since: datetime | int | None = None, until: datetime | int | None = None
+    ) -> AsyncIterator[HistoryEntry]:
+        """The changes of a user's presence, newest first. It reveals invisibility, so never show it to other users.
+
+        Args:
+            user: The user ID.
+            since: The start of the time range (inclusive). An integer is in Unix milliseconds.
+            until: The end of the time range (exclusive). An integer is in Unix milliseconds.
+        """
+        query = {"from": unix_ms(since), "to": unix_ms(until)}
+        return self._transport.items(f"{user_path(user)}/history", "entries", **query)
 
     def follow(self, *, after: str | None = None, from_start: bool = True) -> AsyncGenerator[FeedEvent, None]:
         """Follows the change feed. It reconnects and resumes until it is closed or the server rejects the token.

@@ -10,6 +10,7 @@ from .._ids import user_id
 from .._tokens import LIFETIME_S, Algorithm, Signer, load_key
 from .dnd import SyncDoNotDisturb
 from .groups import SyncGroups
+from .privacy import SyncPrivacySettings
 from .resources import SyncActivities, SyncManualStatuses, SyncPresences, SyncProfiles, SyncRooms, SyncUserList
 from .sessions import SyncSessions
 from .transport import SyncTransport
@@ -66,6 +67,7 @@ class Rollcall:
         self.activity = SyncActivities(self._transport)
         self.status = SyncManualStatuses(self._transport)
         self.dnd = SyncDoNotDisturb(self._transport)
+        self.privacy = SyncPrivacySettings(self._transport)
         self.profiles = SyncProfiles(self._transport)
         self.sessions = SyncSessions(self._transport)
         self.contacts = SyncUserList(self._transport, "contacts")

@@ -1,0 +1,20 @@
+"""The calls for who can see a user's last-seen time and devices."""
+
+from typing import cast
+
+from .._ids import user_path
+from ..schemas import Audience, Privacy
+from .transport import AsyncTransport
+
+
+class AsyncPrivacySettings:
+    def __init__(self, transport: AsyncTransport) -> None:
+        self._transport = transport
+
+    async def get(self, user: str) -> Privacy:
+        return cast(Privacy, await self._transport.call("GET", f"{user_path(user)}/privacy"))
+
+    async def set(self, user: str, *, last_seen: Audience = "contacts", devices: Audience = "contacts") -> Privacy:
+        """Replaces both settings. An omitted one is reset to `contacts`."""
+        body = {"last_seen": last_seen, "devices": devices}
+        return cast(Privacy, await self._transport.call("PUT", f"{user_path(user)}/privacy", body))

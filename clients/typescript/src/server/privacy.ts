@@ -1,0 +1,21 @@
+// The calls for who can see a user's last-seen time and devices.
+import { userPath } from './ids.js';
+import type { Privacy } from './schemas.js';
+import type { Transport } from './transport.js';
+
+export class PrivacySettings {
+  readonly #transport: Transport;
+
+  constructor(transport: Transport) {
+    this.#transport = transport;
+  }
+
+  async get(user: string): Promise<Privacy> {
+    return this.#transport.call('GET', `${userPath(user)}/privacy`);
+  }
+
+  /** Replaces both settings. An omitted one is reset to `contacts`. */
+  async set(user: string, { last_seen, devices }: Partial<Privacy>): Promise<Privacy> {
+    return this.#transport.call('PUT', `${userPath(user)}/privacy`, { body: { last_seen, devices } });
+  }
+}
