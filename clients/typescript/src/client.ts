@@ -83,6 +83,8 @@ export class Rollcall {
   readonly #connection: Connection;
   #state: ConnectionState = 'connecting';
   #isSignedOut = false;
+  /** The user whom the server has welcomed. Empty before that, and after a reset. */
+  #user = '';
   /** Set from when the page enters the back/forward cache until the client has connected or closed. */
   #wasCached = false;
   /** Whether the page has adopted the client, and has seen nothing of its user yet. */
@@ -434,9 +436,11 @@ export class Rollcall {
     return this.#profiles.write({ method: 'DELETE' });
   }
 
-  /** @internal What `<rollcall-provider>` needs to pass the client from page to page. */
+  /** @internal What the components need, mostly to pass the client from page to page. */
   internals() {
     return {
+      user: this.#user,
+      profiles: this.#profiles,
       rooms: this.#rooms,
       clock: this.#activity.clock,
       signedOut: () => this.#onSignedOut(),
@@ -618,6 +622,7 @@ export class Rollcall {
   /** Sends the activity, the pending status and the known contacts on a new connection. */
   #welcome({ resumed, user, protocol = 0 }: Welcome, hasNewToken: boolean): void {
     this.#listenLast?.();
+    this.#user = user;
     this.#handover = undefined;
     this.#activity.onConnected(resumed);
     this.#status.send();
@@ -889,6 +894,7 @@ export class Rollcall {
   #reset(): void {
     for (const known of [this.#presences, this.#staleCopies, this.#friends, this.#unconfirmed, this.#sent])
       known.clear();
+    this.#user = '';
     this.#order = undefined;
     this.#list = this.#listBeforeLoss = [];
     this.#listIsOutdated = true;

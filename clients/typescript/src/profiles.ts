@@ -82,7 +82,13 @@ export class Profiles {
 
   async write(request: HttpRequest): Promise<void> {
     await this.#send('/v1/users/me/profile', request);
-    this.#request([...this.#cache.keys(), ...this.#watched.keys()].filter((key) => fromKey(key).user === this.#me));
+    this.refresh([this.#me]);
+  }
+
+  /** Fetches the watched profiles of these users again, and drops their others. Default: all users. */
+  refresh(users?: readonly string[]): void {
+    const keys = [...this.#cache.keys(), ...this.#watched.keys()];
+    this.#request(keys.filter((key) => users?.includes(fromKey(key).user) ?? true));
   }
 
   onConnected(user: string): void {

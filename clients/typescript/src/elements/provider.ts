@@ -7,7 +7,7 @@ import { toText } from '../ui/input.js';
 import { LABELS, mergeLabels, type Labels } from '../ui/labels.js';
 import { DEFAULT_LOCALE, resolveLocale } from '../ui/locale.js';
 import { defaultPictureUrl, type PictureUrl } from '../ui/pictures.js';
-import { createDirectories, type Directories } from '../ui/users.js';
+import { createDirectories, refreshUsers, type Directories } from '../ui/users.js';
 import { BaseElement, toList, type Optional } from './base.js';
 import { create } from './dom.js';
 import { announceLogin } from './login-channel.js';
@@ -110,6 +110,12 @@ export class ProviderElement extends BaseElement {
 
   set client(client: Optional<Rollcall>) {
     this.setInput('client', client);
+  }
+
+  /** Loads the names and pictures of these users again, or of all. The elements update in place. */
+  refreshUsers(ids?: Id | readonly Id[]): void {
+    // The context has no client or cache while the user is being verified.
+    refreshUsers({ client: this.client, directories: this.#options.directories }, ids);
   }
 
   /** @internal */

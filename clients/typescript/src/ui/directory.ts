@@ -33,9 +33,10 @@ export class Directory {
   readonly #unused = new Set<string>();
   /** The users that are waiting or being loaded. */
   readonly #due = new Set<string>();
+  /** The users of the running call, except those whose result a refresh has made obsolete. */
+  #awaited = new Set<string>();
   #isLoading = false;
   #failures = 0;
-  #refreshes = 0;
 
   constructor(resolve: ResolveUsers) {
     this.#resolve = resolve;
@@ -56,11 +57,14 @@ export class Directory {
     };
   }
 
-  /** Resolves all users again. The cached details are shown meanwhile. */
-  refresh(): void {
-    this.#refreshes++;
-    for (const entry of this.#cache.values()) entry.expiresAt = 0;
-    this.#request([...this.#watched.keys()]);
+  /** Resolves these users again, or all. The cached details are shown meanwhile. */
+  refresh(users = [...this.#cache.keys(), ...this.#watched.keys(), ...this.#awaited]): void {
+    for (const user of users) {
+      const entry = this.#cache.get(user);
+      if (entry) entry.expiresAt = 0;
+      this.#awaited.delete(user);
+    }
+    this.#request(users);
   }
 
   #release(user: string): void {
@@ -89,7 +93,7 @@ export class Directory {
 
   async #load(users: string[]): Promise<void> {
     let found: Map<string, UserDetails> | undefined;
-    const refreshes = this.#refreshes;
+    this.#awaited = new Set(users);
     let lifetime = FRESH_MS;
     try {
       found = await this.#query(users);
@@ -99,8 +103,7 @@ export class Directory {
       lifetime = Math.min(RETRY_MS * 2 ** this.#failures++, RETRY_MAX_MS);
       setTimeout(() => this.#request(users), lifetime);
     }
-    if (refreshes !== this.#refreshes) return;
-    for (const user of users) {
+    for (const user of this.#awaited) {
       const details = (found ? found.get(user) : this.get(user)) ?? null;
       this.#cache.set(user, { details, expiresAt: Date.now() + lifetime });
       this.#due.delete(user);

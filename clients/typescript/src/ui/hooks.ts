@@ -1,12 +1,13 @@
 // The components' access to the client. Unlike the public hooks, these work without a provider.
 import { useCallback, useContext, useMemo } from 'react';
 import type { Rollcall } from '../client.js';
+import type { Id } from '../ids.js';
 import { Context } from '../react-context.js';
 import { useUserData } from '../react-store.js';
 import { useConfig } from './config.js';
 import type { UserDetails } from './directory.js';
 import { toId, warn } from './input.js';
-import { loadedUser, needsLookup, shownUser, watchUser, type UserSource } from './users.js';
+import { loadedUser, needsLookup, refreshUsers, shownUser, viewerId, watchUser, type UserSource } from './users.js';
 
 export function useClient(isNeeded = true): Rollcall | null {
   const client = useContext(Context);
@@ -19,6 +20,30 @@ export function useUserSource(roomId: unknown, needsClient = true): UserSource {
   const { directories } = useConfig();
   const room = toId(roomId) || undefined;
   return useMemo(() => ({ client, directories, room }), [client, directories, room]);
+}
+
+/** Returns a function that loads the names and pictures of these users again, or of all. The components update in place. */
+export function useRefreshUsers(): (ids?: Id | readonly Id[]) => void {
+  const source = useUserSource(undefined, false);
+  return useCallback((ids) => refreshUsers(source, ids), [source]);
+}
+
+/** The ID of the client's user. It is empty while it is unknown or not needed. */
+export function useViewerId(isNeeded: boolean): string {
+  const provided = useClient(false);
+  const client = isNeeded ? provided : null;
+  const subscribe = useCallback(
+    (changed: () => void) => {
+      const stops = [client?.on('connection', changed), client?.on('reset', changed)];
+      return () => stops.forEach((stop) => stop?.());
+    },
+    [client],
+  );
+  return useUserData(
+    subscribe,
+    () => viewerId(client),
+    () => '',
+  );
 }
 
 /** The name and picture to show. `user` may be empty. */

@@ -1,7 +1,9 @@
 // Where a user's name and picture come from: the app's resolver, or else the Rollcall profile.
 import type { Rollcall } from '../client.js';
+import type { Id } from '../ids.js';
 import type { Profile } from '../profiles.js';
 import { Directory, type ResolveUsers, type UserDetails } from './directory.js';
+import { toArray, toId } from './input.js';
 import { displayName } from './names.js';
 import { pictureOf, type PictureUrl } from './pictures.js';
 
@@ -24,6 +26,9 @@ function viewerOf(client: Rollcall | null): object {
   }
   return (client && viewers.get(client)) ?? NO_VIEWER;
 }
+
+/** The ID of a client's user. It is empty until the server has named them, and while the client is verifying. */
+export const viewerId = (client: Rollcall | null) => (client && !client.verifying ? client.internals().user : '');
 
 /** What the app returns may depend on who is signed in, so each viewer has their own cache. */
 export function createDirectories(resolve: ResolveUsers): Directories {
@@ -67,6 +72,13 @@ export function watchUser(source: UserSource, user: string, changed: () => void)
   return () => {
     for (const stop of [stopResets, stopDirectory, stopProfile]) stop?.();
   };
+}
+
+/** Loads the names and pictures of these users again, or of all. */
+export function refreshUsers({ client, directories }: Omit<UserSource, 'room'>, ids?: Id | readonly Id[]): void {
+  const users = ids === undefined ? ids : (typeof ids === 'object' ? toArray(ids) : [ids]).map(toId);
+  directories?.(client).refresh(users);
+  client?.internals().profiles.refresh(users);
 }
 
 /** `undefined` while it is loading. The same object until it is loaded again. */

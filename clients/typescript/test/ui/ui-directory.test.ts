@@ -49,6 +49,20 @@ test('an old entry is loaded again, and stays if that fails', async () => {
   expect(directory.get('1')?.name).toBe('User 1');
 });
 
+test('a refresh loads only those users again, and discards a result that was under way', async () => {
+  const { directory, resolve, watch } = setUp();
+  let finish = () => {};
+  const old = ids(2).map((id) => ({ id, name: 'Old' }));
+  resolve.mockReturnValueOnce(new Promise((done) => (finish = () => done(old))));
+  ids(2).forEach(watch);
+  await soon();
+  directory.refresh(['1', 'not shown']);
+  finish();
+  await soon();
+  expect(resolve.mock.calls).toEqual([[['0', '1']], [['1']]]);
+  expect(ids(2).map((user) => directory.get(user)?.name)).toEqual(['Old', 'User 1']);
+});
+
 test.each<[string, () => unknown]>([
   ['throws', () => JSON.parse('<') as unknown],
   ['rejects', () => Promise.reject(new Error('down'))],
