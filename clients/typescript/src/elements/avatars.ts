@@ -1,11 +1,14 @@
 import type { Id } from '../ids.js';
 import type { UserDetails } from '../ui/directory.js';
-import { toId } from '../ui/input.js';
+import { toFlag, toId } from '../ui/input.js';
 import { initialOf } from '../ui/names.js';
 import { moreText, toStack, type StackUser } from '../ui/stack.js';
-import { avatarStyle, moreStyle, STACK, stackedStyle } from '../ui/styles.js';
+import type { ShownPresence } from '../ui/statuses.js';
+import { avatarStyle, BADGE, BADGE_HOLE, BADGED, moreStyle, STACK, stackedStyle } from '../ui/styles.js';
+import { viewerId } from '../ui/users.js';
 import { toList, type Optional } from './base.js';
 import { create, patch, setChildren, setText, type Children } from './dom.js';
+import { createDot } from './dot.js';
 import { Picture } from './picture.js';
 import type { Context } from './provider.js';
 import { ViewElement } from './view.js';
@@ -28,31 +31,44 @@ abstract class AvatarView extends ViewElement {
 
 /** `<rollcall-avatar>`: a user's picture, or their initial. */
 export class AvatarElement extends AvatarView {
-  static override observedAttributes = ['user', 'name', 'picture', 'room'];
+  static override observedAttributes = ['user', 'name', 'picture', 'room', 'badge'];
+  static override properties = ['presence'];
   static override required = ['user', 'name'];
 
   declare user: Optional<Id>;
   declare name: Optional<string>;
   declare picture: Optional<string>;
+  declare badge: Optional<boolean | string>;
+  /** The status for the badge. The user is then not watched. */
+  declare presence: Optional<ShownPresence>;
 
-  protected render(): Children {
-    return [this.renderAvatar(toId(this.user), this)];
+  protected render({ labels }: Context): Children {
+    const user = toId(this.user);
+    if (!toFlag(this.badge)) return [this.renderAvatar(user, this)];
+    const presence = user && this.presence === undefined ? this.watchPresence(user) : this.presence;
+    const badge = this.keep('badge', () => createDot('badge', BADGE))(presence, labels);
+    const frame = this.keep('frame', () => create('span', {}, BADGED));
+    return [setChildren(frame, [this.renderAvatar(user, this, BADGE_HOLE), badge])];
   }
 }
 
 /** `<rollcall-avatar-stack>`: overlapping avatars, one per user. */
 export class AvatarStackElement extends AvatarView {
-  static override observedAttributes = ['room', 'users', 'max'];
+  static override observedAttributes = ['room', 'users', 'max', 'others'];
   static override required = ['room', 'users'];
 
   declare users: Optional<string | readonly StackUser[]>;
   declare max: Optional<number | string>;
+  declare others: Optional<boolean | string>;
 
   readonly #group = create('span', { role: 'group' }, STACK);
   readonly #more = create('span', { role: 'img', part: 'more' });
 
-  protected render({ locale, labels }: Context): Children {
-    const { shown, more } = toStack(toList<StackUser>(this.users ?? this.joinRoom()?.users), this.max);
+  protected render({ client, locale, labels }: Context): Children {
+    const omitsViewer = toFlag(this.others);
+    if (omitsViewer) this.renderOn('connection');
+    const users = toList<StackUser>(this.users ?? this.joinRoom()?.users);
+    const { shown, more } = toStack(users, this.max, omitsViewer ? viewerId(client) : '');
     const avatars = shown.map(([user, given], position) => this.renderAvatar(user, given, stackedStyle(position)));
     if (more) {
       patch(this.#more, { 'aria-label': labels.more(more) }, moreStyle(shown.length));

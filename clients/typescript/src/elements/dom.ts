@@ -8,7 +8,12 @@ export function patch<E extends HTMLElement | SVGElement>(element: E, attributes
     if (!value) element.removeAttribute(name);
     else if (element.getAttribute(name) !== value) element.setAttribute(name, value);
   }
-  if (style) Object.assign(element.style, { cssText: '' }, style);
+  if (!style) return element;
+  element.style.cssText = '';
+  for (const [name, value] of Object.entries(style)) {
+    if (name.startsWith('--')) element.style.setProperty(name, String(value));
+    else Reflect.set(element.style, name, value);
+  }
   return element;
 }
 

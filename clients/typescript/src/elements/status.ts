@@ -1,10 +1,9 @@
 import type { Id } from '../ids.js';
-import type { SettableStatus, Status } from '../presence.js';
 import { toId } from '../ui/input.js';
-import { dotOf } from '../ui/statuses.js';
-import { ICON } from '../ui/styles.js';
+import type { ShownPresence } from '../ui/statuses.js';
 import type { Optional } from './base.js';
-import { create, createSvg, patch, setChildren, type Children } from './dom.js';
+import type { Children } from './dom.js';
+import { createDot } from './dot.js';
 import type { Context } from './provider.js';
 import { ViewElement } from './view.js';
 
@@ -16,16 +15,12 @@ export class StatusElement extends ViewElement {
   static override display = 'inline-flex';
 
   declare user: Optional<Id>;
-  declare presence: Optional<{ status: Status | SettableStatus; stale?: boolean }>;
+  declare presence: Optional<ShownPresence>;
 
-  readonly #path = createSvg('path', { fill: 'currentColor', 'fill-rule': 'evenodd' });
-  readonly #icon = setChildren(createSvg('svg', { 'aria-hidden': 'true', viewBox: '0 0 12 12' }, ICON), [this.#path]);
-  readonly #dot = setChildren(create('span', { part: 'dot' }), [this.#icon]);
+  readonly #renderDot = createDot('dot');
 
   protected render({ labels }: Context): Children {
     const user = toId(this.user);
-    const { attributes, style, d } = dotOf(user ? this.watchPresence(user) : this.presence, labels);
-    patch(this.#path, { d });
-    return [patch(this.#dot, attributes, style)];
+    return [this.#renderDot(user ? this.watchPresence(user) : this.presence, labels)];
   }
 }

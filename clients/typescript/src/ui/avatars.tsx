@@ -2,18 +2,38 @@ import { useEffect, useState, type ReactNode } from 'react';
 import type { AnyRoom } from '../react.js';
 import { styled, useConfig, type ElementProps, type OptionalUser } from './config.js';
 import type { UserDetails } from './directory.js';
-import { useClient, useUser } from './hooks.js';
+import { useClient, useUser, useViewerId } from './hooks.js';
 import { toId } from './input.js';
 import { initialOf } from './names.js';
 import { scheduleRetry } from './pictures.js';
 import { moreText, toStack, type StackUser } from './stack.js';
-import { avatarStyle, HIDDEN, moreStyle, PICTURE, STACK, stackedStyle } from './styles.js';
+import { StatusDot } from './status-dot.js';
+import type { ShownPresence } from './statuses.js';
+import { avatarStyle, BADGE, BADGE_HOLE, BADGED, HIDDEN, moreStyle, PICTURE, STACK, stackedStyle } from './styles.js';
 import type { UserNameProps } from './user-name.js';
 
-export type AvatarProps = UserNameProps & UserDetails;
+interface BadgeProps {
+  /** Shows the user's status in a corner. */
+  badge?: boolean | undefined;
+  /** The status for the badge. The user is then not watched. */
+  presence?: ShownPresence | null | undefined;
+}
+
+export type AvatarProps = UserNameProps & UserDetails & BadgeProps;
 
 /** A user's picture, or their initial if it is missing, not allowed or fails to load. */
-export function Avatar({ user, room, name: givenName, picture, ...element }: OptionalUser<AvatarProps>): ReactNode {
+export function Avatar({ badge, presence, ...props }: OptionalUser<AvatarProps>): ReactNode {
+  if (!badge) return <PlainAvatar {...props} />;
+  const { user, room, name, picture, ...element } = props;
+  return (
+    <span {...styled(element, BADGED)}>
+      <PlainAvatar {...{ user, room, name, picture }} style={BADGE_HOLE} />
+      <StatusDot {...(presence === undefined ? { user } : { presence })} style={BADGE} />
+    </span>
+  );
+}
+
+function PlainAvatar({ user, room, name: givenName, picture, ...element }: OptionalUser<UserNameProps & UserDetails>) {
   const { locale } = useConfig();
   const id = toId(user);
   const { name, picture: url } = useUser(id, room?.id, { name: givenName, picture });
@@ -59,15 +79,17 @@ export interface AvatarStackProps extends ElementProps {
   users?: readonly (string | { readonly user: string })[];
   /** The most avatars to show. The other users are counted. Default: 5. */
   max?: number;
+  /** Leaves the viewer out. */
+  others?: boolean | undefined;
 }
 
 /** The same props, where IDs may be numbers, and users may have a name and picture. */
 type WithAnyUsers = Omit<AvatarStackProps, 'users'> & { users?: readonly StackUser[] };
 
 /** Overlapping avatars, one per user. */
-export function AvatarStack({ room, users, max, ...element }: WithAnyUsers): ReactNode {
+export function AvatarStack({ room, users, max, others, ...element }: WithAnyUsers): ReactNode {
   const { locale, labels } = useConfig();
-  const { shown, more } = toStack(users ?? room?.users, max);
+  const { shown, more } = toStack(users ?? room?.users, max, useViewerId(!!others));
   return (
     <span role="group" aria-label={labels.people} {...styled(element, STACK)}>
       {shown.map(([user, details], position) => (

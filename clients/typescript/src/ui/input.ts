@@ -21,6 +21,9 @@ export function toId(value: unknown): string {
 export const toArray = (value: unknown): unknown[] =>
   value && typeof value === 'object' && Symbol.iterator in value ? [...(value as Iterable<unknown>)] : [];
 
+/** A boolean input. An attribute without a value is empty, and templates may render `false`. */
+export const toFlag = (value: unknown) => value === '' || (!!value && value !== 'false');
+
 export function toCount(value: unknown, fallback: number): number {
   const count = parseFloat(toText(value));
   return isNaN(count) ? fallback : Math.max(0, Math.floor(count));

@@ -1,4 +1,5 @@
 // The statuses that the components show.
+import type { SettableStatus, Status } from '../presence.js';
 import type { Labels } from './labels.js';
 import { dotStyle } from './styles.js';
 
@@ -15,6 +16,12 @@ const ICONS = {
   invisible: { d: RING, color: GRAY },
   unknown: { d: 'M2 5h8v2H2z', color: GRAY },
 };
+
+/** A presence or the manual status. */
+export interface ShownPresence {
+  status: Status | SettableStatus;
+  stale?: boolean;
+}
 
 /** The key of a status's icon and label. */
 export const shownStatus = (status: unknown) =>

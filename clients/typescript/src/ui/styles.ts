@@ -33,6 +33,23 @@ export const avatarStyle = (user: string) => ({
   verticalAlign: 'middle',
 });
 
+const BADGE_SIZE = `max(${AVATAR_SIZE} * 0.32, 8px)`;
+const BADGE_CENTER = '86%';
+
+/** Holds an avatar and its badge. */
+export const BADGED = { display: 'inline-flex', flex: 'none', position: 'relative', verticalAlign: 'middle' } as const;
+/** A hole for the badge suits any background, unlike a ring around it. */
+export const BADGE_HOLE = {
+  mask: `radial-gradient(circle at ${BADGE_CENTER} ${BADGE_CENTER}, #0000 calc(${BADGE_SIZE} / 2 + 1.75px), #000 calc(${BADGE_SIZE} / 2 + 2.25px))`,
+};
+export const BADGE = {
+  position: 'absolute',
+  left: BADGE_CENTER,
+  top: BADGE_CENTER,
+  transform: 'translate(-50%, -50%)',
+  '--rollcall-dot-size': BADGE_SIZE,
+} as const;
+
 export const PICTURE = { width: '100%', height: '100%', objectFit: 'cover' } as const;
 export const HIDDEN = { display: 'none' };
 export const STACK = { display: 'inline-flex', minHeight: AVATAR_SIZE, verticalAlign: 'middle' };
@@ -60,11 +77,18 @@ export const dotStyle = (color: string, isStale?: boolean) => ({
   ...(isStale && { outline: '1px dashed', outlineOffset: '1px', opacity: 0.7 }),
 });
 
-export const ICON = { width: DOT_SIZE, height: DOT_SIZE };
+export const ICON = { width: DOT_SIZE, height: DOT_SIZE, overflow: 'visible' };
 export const MUTED = { color: 'var(--rollcall-muted)' };
+/** Small text below or beside a name. */
+export const SECONDARY = {
+  color: 'var(--rollcall-muted, color-mix(in srgb, currentColor 70%, transparent))',
+  fontSize: '0.85em',
+};
 export const TRUNCATED = { overflow: 'hidden', textOverflow: 'ellipsis', whiteSpace: 'nowrap' } as const;
 /** With a block, a long name would widen an ancestor that is a flex or grid item. */
 export const COLUMN = { display: 'grid', gridTemplateColumns: 'minmax(0, 1fr)' };
+
+export const ROW = { display: 'flex', alignItems: 'center', gap: '0.65em' };
 
 /** Always one line high, so that the page does not move. */
 export const TYPING_LINE = { ...COLUMN, ...TRUNCATED, ...MUTED, minHeight: '1.5em', lineHeight: 1.5 };
