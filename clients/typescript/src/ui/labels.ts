@@ -1,7 +1,7 @@
 // The texts of the components, and their translations.
 import { warn } from './input.js';
 
-export const LABELS = {
+const FIRST_LABELS = {
   online: 'Online',
   away: 'Away',
   dnd: 'Do not disturb',
@@ -20,17 +20,35 @@ export const LABELS = {
   severalTyping: 'Several people are typing…',
   yourStatus: 'Your status',
   statusFailed: 'Your status was not saved.',
+};
+
+export const LABELS = {
+  ...FIRST_LABELS,
   pauseFor: 'Pause notifications for…',
   /** The selected status during a snooze or quiet hours. */
   paused: (status: string) => `${status} (paused)`,
   resume: 'Resume notifications',
+  pause: 'Pause notifications',
+  statusText: 'What’s your status?',
+  clearText: 'Clear text',
+  clearAfter: 'Clear after',
+  never: 'Don’t clear',
+  today: 'Today',
+  /** `time` is a time of day, with the date unless that is today. */
+  pausedUntil: (time: string) => `Paused until ${time}`,
+  thenOnline: 'Your status then returns to Online.',
+  save: 'Save',
+  team: 'Team',
+  onlineCount: (count: number) => `${String(count)} online`,
+  you: '(you)',
+  groupFailed: 'The members cannot be shown.',
 };
 
 /** Every text that the components show. */
 export type Labels = typeof LABELS;
 
 /** The texts that an app provides. Those that are newer than 0.3.0 are optional, so that its translations still compile. */
-export type AppLabels = Omit<Labels, 'pauseFor' | 'paused' | 'resume'> & Partial<Labels>;
+export type AppLabels = typeof FIRST_LABELS & Partial<Labels>;
 
 type Format = (...values: unknown[]) => unknown;
 

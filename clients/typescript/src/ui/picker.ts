@@ -14,11 +14,17 @@ const PAUSE_MINUTES = [30, 60, 120, 480, 1_440];
 export type PickerOption = [value: string, label: string, disabled?: boolean];
 
 /** The choices of a status picker, without those that the server would reject. */
-function toChoices(statuses: unknown): SettableStatus[] {
+export function toChoices(statuses: unknown): SettableStatus[] {
   const given = [...new Set(toArray(statuses ?? SETTABLE))];
   const valid = given.flatMap((each) => SETTABLE.filter((status) => status === each));
   if (valid.length < given.length) warn(`statuses may contain only ${SETTABLE.join(', ')}.`, statuses);
   return valid;
+}
+
+/** The minutes for which notifications can be paused. */
+export function toPauses(pauses: unknown, choices: readonly string[]): number[] {
+  const lengths = toArray(pauses ?? (choices.includes('dnd') && PAUSE_MINUTES)).map((each) => toCount(each, 0));
+  return [...new Set(lengths)].filter((minutes) => minutes > 0);
 }
 
 /** The options at the top level, and those in the group of pauses. */
@@ -30,9 +36,7 @@ export function pickerOptions(
   state: ConnectionState | undefined,
 ): [PickerOption[], PickerOption[]] {
   const choices: (typeof current)[] = toChoices(statuses);
-  const lengths = toArray(
-    state !== 'disconnected' && dnd && (pauses ?? (choices.includes('dnd') && PAUSE_MINUTES)),
-  ).map((each) => toCount(each, 0));
+  const lengths = state !== 'disconnected' && dnd ? toPauses(pauses, choices) : [];
   const isPaused = dnd?.active && lengths.length > 0;
   const label = isPaused ? labels.paused(labels[current]) : labels[current];
   const selected = state === 'reconnecting' && current !== 'unknown' ? labels.stale(label) : label;
@@ -42,15 +46,10 @@ export function pickerOptions(
     !choices.includes(value),
   ]);
   if (isPaused) options.push(['resume', labels.resume]);
-  return [
-    options,
-    [...new Set(lengths)]
-      .filter((minutes) => minutes > 0)
-      .map((minutes) => [String(minutes), durationText(minutes, locale)]),
-  ];
+  return [options, lengths.map((minutes) => [String(minutes), durationText(minutes, locale)])];
 }
 
-const durationText = (minutes: number, locale: string) =>
+export const durationText = (minutes: number, locale: string) =>
   (minutes % 60 ? minutes : minutes / 60).toLocaleString(locale, {
     style: 'unit',
     unit: minutes % 60 ? 'minute' : 'hour',

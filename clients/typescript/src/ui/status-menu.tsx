@@ -1,0 +1,37 @@
+import { useMemo, type ReactNode } from 'react';
+import type { SettableStatus } from '../presence.js';
+import { useUserData } from '../react-store.js';
+import { styled, useConfig, type ElementProps } from './config.js';
+import { useClient } from './hooks.js';
+import { h } from './markup.js';
+import { menuMarkup } from './menu/markup.js';
+import { MenuStore, NO_MENU } from './menu/store.js';
+import { adoptMenuStyles } from './menu/styles.js';
+import { toReact } from './react-markup.js';
+
+export interface StatusMenuProps extends ElementProps {
+  /** The choices. Default: all four. */
+  statuses?: readonly SettableStatus[];
+  /** The minutes for which notifications can be paused. Default: 30 minutes to a day, if `dnd` is a choice. */
+  pauses?: readonly number[];
+  /** Shows the user's name, status and text beside the avatar. */
+  details?: boolean | undefined;
+}
+
+const adoptStyles = (element: HTMLElement | null) => {
+  if (element)
+    adoptMenuStyles(element.isConnected ? (element.getRootNode() as Document | ShadowRoot) : element.ownerDocument);
+};
+
+/** The user's avatar, which opens a popover for their status, its text and the snooze. */
+export function StatusMenu({ statuses, pauses, details, ...element }: StatusMenuProps): ReactNode {
+  const client = useClient();
+  const menu = useMemo(() => new MenuStore(client), [client]);
+  const state = useUserData(
+    menu.subscribe,
+    () => menu.state,
+    () => NO_MENU,
+  );
+  const { tag, props, children } = menuMarkup(menu, state, { statuses, pauses, details }, useConfig());
+  return toReact(h(tag, { ...props, ...styled(element, props.style as object), ref: adoptStyles }, ...children));
+}

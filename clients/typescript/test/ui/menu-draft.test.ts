@@ -1,0 +1,29 @@
+import { expect, test } from 'vitest';
+import type { MyStatus } from '../../src/index.js';
+import { toStatusOptions, type Draft } from '../../src/ui/menu/draft.js';
+
+const NOW = new Date(2030, 0, 1, 22).getTime();
+const meta = { emoji: '🥪' };
+const PLAIN: MyStatus = { status: 'online', text: null, meta: {}, expiresAt: null };
+const LUNCH: MyStatus = { status: 'away', text: 'Lunch', meta, expiresAt: NOW + 600_000 };
+const LEAVE: MyStatus = { status: 'away', text: 'On leave', meta, expiresAt: null, showOffline: true };
+
+test.each<[string, Draft, MyStatus, string, object]>([
+  ['a status keeps the rest', {}, LEAVE, 'dnd', { text: 'On leave', meta, showOffline: true }],
+  ['a status keeps the expiry', {}, LUNCH, 'dnd', { text: 'Lunch', meta, expiresIn: 600 }],
+  ['invisible does not inherit an expiry', {}, LUNCH, 'invisible', { text: null, meta: {} }],
+  [
+    'invisible takes a chosen expiry',
+    { clearAfter: '30' },
+    PLAIN,
+    'invisible',
+    { text: null, meta: {}, expiresIn: 1_800 },
+  ],
+  ['temporary meta does not become permanent', { clearAfter: 'never' }, LUNCH, 'away', { text: 'Lunch', meta: {} }],
+  ['today ends at midnight', { clearAfter: 'today' }, PLAIN, 'dnd', { text: null, meta: {}, expiresIn: 7_200 }],
+  ['an expiry that has passed is not kept', { clearAfter: 'kept' }, PLAIN, 'dnd', { text: null, meta: {} }],
+  ['the default has nothing to clear', { text: ' ', clearAfter: '30' }, PLAIN, 'online', { text: null, meta: {} }],
+  ['control characters become spaces', { text: 'a\tb\n' }, PLAIN, 'online', { text: 'a b', meta: {} }],
+])('%s', (_, draft, mine, status, expected) => {
+  expect(toStatusOptions(draft, mine, status, NOW)).toEqual(expected);
+});
