@@ -1,10 +1,13 @@
 import type { Options } from '../client.js';
 import { AvatarElement, AvatarStackElement } from './avatars.js';
 import { FriendsElement } from './friends.js';
+import { GroupElement } from './group.js';
 import { LastSeenElement } from './last-seen.js';
 import { NameElement } from './name.js';
 import { ProviderElement, type ProviderOptions } from './provider.js';
+import { StatusMenuElement } from './status-menu.js';
 import { StatusPickerElement } from './status-picker.js';
+import { StatusTextElement } from './status-text.js';
 import { StatusElement } from './status.js';
 import { observeHistory } from './swaps.js';
 import { TypingElement } from './typing.js';
@@ -15,12 +18,15 @@ export type {
   AvatarElement,
   AvatarStackElement,
   FriendsElement,
+  GroupElement,
   LastSeenElement,
   NameElement,
   ProviderElement,
   ProviderOptions,
   StatusElement,
+  StatusMenuElement,
   StatusPickerElement,
+  StatusTextElement,
   TypingElement,
 };
 
@@ -35,6 +41,9 @@ declare global {
     'rollcall-typing': TypingElement;
     'rollcall-status-picker': StatusPickerElement;
     'rollcall-friends': FriendsElement;
+    'rollcall-status-text': StatusTextElement;
+    'rollcall-status-menu': StatusMenuElement;
+    'rollcall-group': GroupElement;
   }
 }
 
@@ -54,4 +63,7 @@ export function defineElements({ url, ...options }: Pick<Options, 'url'> & Provi
   TypingElement.define('rollcall-typing');
   StatusPickerElement.define('rollcall-status-picker');
   FriendsElement.define('rollcall-friends');
+  StatusTextElement.define('rollcall-status-text');
+  StatusMenuElement.define('rollcall-status-menu');
+  GroupElement.define('rollcall-group');
 }

@@ -11,7 +11,7 @@ const EVERYTHING = "export * from './src/index.ts'; export * from './src/react.t
 test.each([
   { name: 'the core', contents: CORE, maxBytes: 17_200 },
   { name: 'the core with hooks', contents: HOOKS, maxBytes: 18_600 },
-  { name: 'everything', contents: EVERYTHING, maxBytes: 25_600 },
+  { name: 'everything', contents: EVERYTHING, maxBytes: 31_700 },
 ])('$name is small in an app that is built for production', async ({ name, contents, maxBytes }) => {
   const { outputFiles } = await build({
     stdin: { contents, resolveDir: '.' },

@@ -11,10 +11,13 @@ import { TestServer } from '../../src/testing/index.js';
 import {
   Avatar,
   AvatarStack,
+  GroupList,
   LastSeen,
   RollcallUiProvider,
   StatusDot,
+  StatusMenu,
   StatusPicker,
+  StatusText,
   TypingIndicator,
   UserName,
 } from '../../src/ui/index.js';
@@ -146,13 +149,16 @@ test.each(
     StatusDot: [StatusDot, { user: undefined, presence: null }],
     LastSeen: [LastSeen, { user: undefined, presence: { lastSeen: 1 } }],
     UserName: [UserName, { user: 'ben', room: undefined }],
-    Avatar: [Avatar, { user: 'ben', room: undefined }],
-    AvatarStack: [AvatarStack, { users: undefined, room: { users: ['ben'] }, max: 1 }],
+    Avatar: [Avatar, { user: 'ben', room: undefined, badge: true, presence: undefined }],
+    AvatarStack: [AvatarStack, { users: undefined, room: { users: ['ben'] }, max: 1, others: true }],
     TypingIndicator: [TypingIndicator, { room: {}, max: 1 }],
     StatusPicker: [StatusPicker, { statuses: undefined, pauses: undefined }],
+    StatusMenu: [StatusMenu, { statuses: undefined, pauses: undefined, details: true }],
+    StatusText: [StatusText, { user: undefined, presence: { text: 'Lunch' } }],
+    GroupList: [GroupList, { group: 'team', label: undefined, max: 1 }],
   } as const),
 )('no prop of %s throws', async (_, [component, props]) => {
-  const nested = ODD_VALUES.map((odd) => ({ status: odd, lastSeen: odd, id: odd, users: odd }));
+  const nested = ODD_VALUES.map((odd) => ({ status: odd, lastSeen: odd, text: odd, id: odd, users: odd }));
   const changes = [
     ...Object.keys(props).flatMap((name) => [...ODD_VALUES, ...nested].map((value) => ({ [name]: value }))),
     ...ODD_VALUES.map((style) => ({ style })),

@@ -9,10 +9,13 @@ import { TestServer } from '../../src/testing/index.js';
 import {
   Avatar,
   AvatarStack,
+  GroupList,
   LastSeen,
   RollcallUiProvider,
   StatusDot,
+  StatusMenu,
   StatusPicker,
+  StatusText,
   TypingIndicator,
   UserName,
   type ResolveUsers,
@@ -276,4 +279,28 @@ test('the picker pauses and resumes notifications, and keeps a text that stays w
   await choose('resume');
   expect([shown(), server.dnd().active]).toEqual(['Online', false]);
   expect(server.myStatus()).toMatchObject({ status: 'online', text: 'On leave', showOffline: true });
+});
+
+test('the badge, the status text, the menu and the group list hydrate, and follow changes', async () => {
+  server.setGroup('team', ['ann', 'ben', 'cy']);
+  server.setPresence('ben', { status: 'dnd', text: '\u202eLunch' });
+  await pass(0);
+  await show(
+    <>
+      <p>
+        <Avatar user="ben" badge />
+        <Avatar user="ben" badge presence={{ status: 'away' }} />
+        <StatusText user="ben" />
+      </p>
+      <StatusMenu details />
+      <GroupList group="team" label="Support" />
+    </>,
+  );
+  const texts = () => [...page.children].map((each) => each.textContent);
+  expect(attributes('p [role=img]', 'aria-label')).toEqual(['Ben', 'Do not disturb', 'Ben', 'Away']);
+  expect(texts()).toEqual(['BBLunch', 'AannOnline', 'Support2 onlineAann(you)BBenLunch']);
+  await step(() => server.setPresence('ben', { status: 'offline', text: null }));
+  expect(texts()).toEqual(['BB', 'AannOnline', 'Support1 onlineAann(you)']);
+  await step(() => server.dropConnection());
+  expect(page.querySelector('[part=count]')?.textContent).toBe('1 online (may be outdated)');
 });

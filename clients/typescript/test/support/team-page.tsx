@@ -1,0 +1,58 @@
+// The React version of the page in team.test.ts. It has the same `app` as the version with elements.
+import { StrictMode } from 'react';
+import { createRoot } from 'react-dom/client';
+import { connect } from '../../src/index.js';
+import { RollcallProvider, useRoom } from '../../src/react.js';
+import {
+  Avatar,
+  AvatarStack,
+  GroupList,
+  RollcallUiProvider,
+  StatusMenu,
+  StatusText,
+  useRefreshUsers,
+  type ResolveUsers,
+} from '../../src/ui/index.js';
+
+const main = document.querySelector('main') ?? document.body;
+const { url = '', group = '', friend = '' } = main.dataset;
+let { token = '' } = main.dataset;
+const client = connect({ url, getToken: () => token });
+const resolveUsers: ResolveUsers = async (ids) => (await fetch(`/users?ids=${ids.join()}`)).json() as Promise<[]>;
+
+/** Keeps the client, so the components have to drop the previous user's data themselves. */
+function signIn(next: string): void {
+  token = next;
+  client.close();
+  client.connect();
+}
+
+function Page() {
+  Object.assign(window, { app: { client: () => client, signIn, refreshUsers: useRefreshUsers() } });
+  return (
+    <>
+      <form id="menu">
+        <StatusMenu />
+      </form>
+      <div id="friend">
+        <Avatar user={friend} badge /> <StatusText user={friend} />
+      </div>
+      <div id="room">
+        <AvatarStack room={useRoom(group)} others />
+      </div>
+      <div id="team">
+        <GroupList group={group} max={3} />
+      </div>
+    </>
+  );
+}
+
+createRoot(main).render(
+  <StrictMode>
+    <RollcallProvider client={client}>
+      <RollcallUiProvider resolveUsers={resolveUsers}>
+        <Page />
+      </RollcallUiProvider>
+    </RollcallProvider>
+  </StrictMode>,
+);
