@@ -48,13 +48,12 @@ export function createPanel(user, friend, { tokens, signal, onRejected }) {
 }
 
 /** @param {User} user */
-function fillTemplate({ key, id, name }) {
+function fillTemplate({ key, name }) {
   const { content } = /** @type {HTMLTemplateElement} */ (find(document, '#panel'));
   const panel = find(document.importNode(content, true), '.panel');
   panel.id = key;
   panel.setAttribute('aria-label', name);
   find(panel, 'h2').textContent = name;
-  find(panel, 'rollcall-avatar').setAttribute('user', id);
   find(panel, 'rollcall-avatar-stack').setAttribute('room', ROOM);
   Object.assign(find(panel, 'input'), { id: `${key}-message`, placeholder: `Type as ${name}` });
   Object.assign(find(panel, 'rollcall-typing'), { room: ROOM, for: `${key}-message` });

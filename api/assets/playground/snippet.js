@@ -3,11 +3,13 @@ import { create } from './dom.js';
 import { ROOM } from './link.js';
 
 const HTML = `<!doctype html>
+<meta name="viewport" content="width=device-width">
+<style>:root { color-scheme: light dark; font-family: system-ui; padding: 1rem }</style>
 <script type="module" src="${location.origin}/rollcall.js"></script>
 
 <rollcall-provider token="TOKEN">
-  <rollcall-status-picker></rollcall-status-picker>
-  <rollcall-friends></rollcall-friends>
+  <rollcall-status-menu details></rollcall-status-menu>
+  <rollcall-friends badge></rollcall-friends>
   <rollcall-avatar-stack room="${ROOM}"></rollcall-avatar-stack>
   <input id="message" aria-label="Message">
   <rollcall-typing room="${ROOM}" for="message"></rollcall-typing>

@@ -20,7 +20,12 @@ const REJECTED = 'This link has expired or is not valid';
 const until = (read: () => unknown) => expect.poll(read, { timeout: WAIT_MS });
 const dot = (parent: Locator, name: string) => parent.getByRole('img', { name, exact: true }).waitFor();
 const seesFriend = (parent: Locator | Page, status: string) => dot(parent.locator('rollcall-friends'), status);
-const choose = (parent: Locator | Page, status: string) => parent.getByRole('combobox').selectOption(status);
+
+async function choose(parent: Locator | Page, status: string): Promise<void> {
+  await parent.locator('rollcall-status-menu').getByRole('button').click();
+  await parent.getByRole('dialog').getByRole('button', { name: status }).click();
+  await parent.getByRole('dialog').waitFor({ state: 'detached' });
+}
 
 /** Alice keeps typing, because the indicator ends a few seconds after her last key. */
 async function seesTyping(viewer: Locator, alice: Locator | Page): Promise<void> {
@@ -84,7 +89,7 @@ describe.runIf(executablePath)('the first steps', () => {
     const { page, alice, bob } = await open(link);
     await seesFriend(alice, 'Online');
     await seesFriend(bob, 'Online');
-    await choose(alice, 'dnd');
+    await choose(alice, 'Do not disturb');
     await seesFriend(bob, 'Do not disturb');
     await bob.locator('.frames .received', { hasText: '"status":"dnd"' }).first().waitFor();
     await alice.locator('.board').hover();
@@ -155,10 +160,9 @@ describe.runIf(executablePath)('the first steps', () => {
     expect(readme).toContain(`<${origin}>`);
     const html = only(/^```html\n(.*?)^```$/gms).replaceAll(':7700', `:${new URL(server.url).port}`);
     const page = await openSite(html, only(/^cargo run --release -- (token .*)$/gm));
-    const status = page.locator('rollcall-status[user=alice]');
-    await dot(status, 'Online');
-    await choose(page, 'away');
-    await dot(status, 'Away');
+    await page.getByRole('button', { name: 'alice Online' }).waitFor();
+    await choose(page, 'Away');
+    await page.getByRole('button', { name: 'alice Away' }).waitFor();
     await server.befriend('alice', 'bob');
     await seesFriend(page, 'Offline');
   });
@@ -172,9 +176,9 @@ describe.runIf(executablePath)('the first steps', () => {
     const offlineFrames = bob.locator('.frames li', { hasText: '"offline"' });
     const before = await offlineFrames.count();
     process.kill(cluster.nodes[1].process, 'SIGKILL');
-    await choose(alice, 'dnd');
+    await choose(alice, 'Do not disturb');
     await seesFriend(bob, 'Do not disturb');
-    await choose(bob, 'away');
+    await choose(bob, 'Away');
     await seesFriend(alice, 'Away');
     expect(await offlineFrames.count()).toBe(before);
   });
