@@ -47,10 +47,16 @@ pub enum InjectedBug {
     GatewaysNotAwaited,
     /// Room reads are fresh as soon as the live nodes have announced their members, although a node was just lost.
     NodeLossesIgnored,
+    /// A home does not read the tombstone of an announced session that has ended, so the connection's node guesses the reason.
+    TombstonesIgnored,
+    /// Writes have no stamp, so a node's retry takes effect again once its key is evicted.
+    WritesNotStamped,
+    /// A node without a replica keeps using a deposed leader that it still reaches.
+    SuccessorNotSearched,
 }
 
 /// All bugs by name.
-pub const ALL: [(&str, InjectedBug); 20] = [
+pub const ALL: [(&str, InjectedBug); 23] = [
     ("ttl-not-restarted-at-takeover", InjectedBug::TtlNotRestartedAtTakeover),
     ("re-announce-dropped", InjectedBug::ReAnnounceDropped),
     ("late-frame-after-revoke", InjectedBug::LateFrameAfterRevoke),
@@ -71,6 +77,9 @@ pub const ALL: [(&str, InjectedBug); 20] = [
     ("replaced-gateway-ends-sessions", InjectedBug::ReplacedGatewayEndsSessions),
     ("gateways-not-awaited", InjectedBug::GatewaysNotAwaited),
     ("node-losses-ignored", InjectedBug::NodeLossesIgnored),
+    ("tombstones-ignored", InjectedBug::TombstonesIgnored),
+    ("writes-not-stamped", InjectedBug::WritesNotStamped),
+    ("successor-not-searched", InjectedBug::SuccessorNotSearched),
 ];
 
 /// Whether bugs can be injected in this build.

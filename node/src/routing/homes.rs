@@ -12,7 +12,10 @@ use super::{
     subscribe_rounds::SubscribeRounds,
 };
 use crate::{
-    base::limits::{END_RETRY_MS, HOME_ATTEMPT_MS, HOME_DEADLINE_MS, HOME_POLL_MS, HOME_WAIT_MS, STALE_AFTER_MS},
+    base::{
+        injected_bugs::{self, InjectedBug},
+        limits::{END_RETRY_MS, HOME_ATTEMPT_MS, HOME_DEADLINE_MS, HOME_POLL_MS, HOME_WAIT_MS, STALE_AFTER_MS},
+    },
     home::{partition::HomePartition, reads::may_be_stale, storage::backup_sections::BackupSections},
     wire::{
         batch::PartitionRequest,
@@ -313,7 +316,7 @@ impl Homes {
     /// Gives a write with an idempotency key the next stamp, if the protocol version permits that. Returns whether it did.
     fn stamp(&self, request: &mut HomeRequest) -> bool {
         let key = request.key_mut().filter(|_| self.peers.protocol_version() >= PROTOCOL_WITH_WRITE_STAMPS);
-        let Some(key) = key else { return false };
+        let Some(key) = key.filter(|_| !injected_bugs::is_active(InjectedBug::WritesNotStamped)) else { return false };
         let mut latest = self.stamp.lock();
         latest.get_or_insert_with(|| WriteStamp { origin: rand::random(), sequence: 0 }).sequence += 1;
         key.stamp = *latest;

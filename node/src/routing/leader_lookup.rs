@@ -8,7 +8,10 @@
 
 use super::peers::PeerNodes;
 use crate::{
-    base::limits::{HOME_ATTEMPT_MS, HOME_POLL_MS, SUCCESSOR_SEARCH_MS},
+    base::{
+        injected_bugs::{self, InjectedBug},
+        limits::{HOME_ATTEMPT_MS, HOME_POLL_MS, SUCCESSOR_SEARCH_MS},
+    },
     home::partition::HomePartition,
     wire::{
         peer::{PeerReply, PeerRequest},
@@ -59,6 +62,7 @@ impl LeaderLookup {
         let this = &peers.this().node;
         if placement.assignment(partition).is_none_or(|replicas| replicas.voters.contains(this))
             || turn.last_search.is_some_and(|at| at.elapsed() < Duration::from_millis(SUCCESSOR_SEARCH_MS))
+            || injected_bugs::is_active(InjectedBug::SuccessorNotSearched)
         {
             return;
         }

@@ -5,7 +5,9 @@
 
 use super::{
     batch::{Variant, replay_command, run_in_subprocess},
-    lock, repairs, slow_node,
+    lock,
+    nodes::Features,
+    repairs, slow_node,
     world::{
         OUTAGE_SEEDS, Scope, cuts_links, has_five_replicas, has_gateways, has_groups, has_room_reads, has_room_webhook,
     },
@@ -40,6 +42,9 @@ const NODE_BUGS: [Expectation; injected_bugs::ALL.len()] = [
     ("replaced-gateway-ends-sessions", &["no-false-offline"]),
     ("gateways-not-awaited", &["no-false-exit"]),
     ("node-losses-ignored", &["fresh-room-reads"]),
+    ("tombstones-ignored", &["closes-with-revoked"]),
+    ("writes-not-stamped", &["once"]),
+    ("successor-not-searched", &["majority-serves"]),
 ];
 
 const CONSENSUS_BUGS: [Expectation; rollcall_cluster::injected::ALL.len()] = [
@@ -101,6 +106,11 @@ fn candidates((bug, checks): &Expectation) -> Vec<u64> {
     let can_expose: fn(u64) -> bool = match *bug {
         "retry-storm" => slow_node::is_drawn,
         "node-losses-ignored" => has_room_reads,
+        "tombstones-ignored" => |seed| Features::of(seed).lockouts,
+        "writes-not-stamped" => |seed| Features::of(seed).keys,
+        "successor-not-searched" => {
+            |seed| cuts_links(seed) && !has_five_replicas(seed) && Features::of(seed).deposed_leader
+        }
         _ if bug.starts_with("repair-") || bug.starts_with("fence-") => repairs::is_drawn,
         _ if bug.starts_with("group-") => has_groups,
         _ if bug.contains("gateway") || bug.starts_with("stream-") => has_gateways,

@@ -151,7 +151,8 @@ impl Observer for RecordingObserver {
                     format!("{text} was proposed in term {made} but applied in term {term} of {id}"),
                 );
             }
-            let Some(presence) = &outcome.presence else { continue };
+            // A deleted user has version 0, and continues above their earlier versions if they return.
+            let Some(presence) = outcome.presence.as_ref().filter(|_| !outcome.deleted) else { continue };
             let shown = format!("{presence:?}");
             let key = (outcome.user.clone(), presence.version);
             let before = seen.published.insert(key, shown.clone());

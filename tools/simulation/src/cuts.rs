@@ -25,23 +25,36 @@ const CONFIRM: Duration = Duration::from_secs(1);
 /// The number of a run's first cut.
 const NUMBER: u64 = 1_000;
 
-/// Cuts some links once or twice and checks which partitions are served. Returns how many links were cut.
-pub(crate) async fn inject(world: &Arc<World>) -> u64 {
+/// Cuts some links once or twice and checks which partitions are served, also with `check`. Returns how many links were cut.
+pub(crate) async fn inject(world: &Arc<World>, check: impl AsyncFn(&Reach)) -> u64 {
     let mut count = 0;
     for number in NUMBER..=NUMBER + world.rng.within(0..2) {
-        count += one(world, number).await;
+        count += one(world, number, &check).await;
     }
     count
 }
 
-async fn one(world: &Arc<World>, number: u64) -> u64 {
+/// A cut in which a leader reaches only one node, which has no replica of its partition and can therefore not learn of a successor through
+/// Raft. Another such node is cut off, so that the placement changes. `None` if there are too few nodes.
+fn depose_leader(world: &World, all: &[u64]) -> Option<Reach> {
+    let at = world.rng.one(&placement(world).partitions)?;
+    let leader = all.iter().copied().find(|n| at.leader == Some(name(*n)))?;
+    let mut others = all.iter().copied().filter(|n| !at.voters.contains(&name(*n)));
+    let (bridge, lost) = others.next().zip(others.next())?;
+    let links_of = |one: u64| all.iter().filter(move |n| **n != one).map(move |n| (one.min(*n), one.max(*n)));
+    let cut = links_of(leader).filter(|(one, other)| *one != bridge && *other != bridge).chain(links_of(lost));
+    Some(Reach { nodes: all.to_vec(), dead: None, cut: cut.collect() })
+}
+
+async fn one(world: &Arc<World>, number: u64, check: &impl AsyncFn(&Reach)) -> u64 {
     let all = world.all();
-    let dead = if world.rng.percent(50) { world.rng.one(&all) } else { None };
+    let aimed = if world.features.deposed_leader && number == NUMBER { depose_leader(world, &all) } else { None };
+    let dead = if aimed.is_none() && world.rng.percent(50) { world.rng.one(&all) } else { None };
     if let Some(dead) = dead {
         world.kill(dead, false);
         sleep(Duration::from_millis(world.rng.within(DEAD_MS))).await;
     }
-    let reach = Reach::draw(&all, dead, |below| world.rng.within(0..below));
+    let reach = aimed.unwrap_or_else(|| Reach::draw(&all, dead, |below| world.rng.within(0..below)));
     world.note(format_args!("cut {number}: {reach:?}"));
     for (one, other) in &reach.cut {
         world.net.inject(number, (name(*one), name(*other)), LinkFault::CUT);
@@ -49,7 +62,7 @@ async fn one(world: &Arc<World>, number: u64) -> u64 {
     }
     sleep(SERVES_WITHIN).await;
     check_availability(world, &reach).await;
-    sleep(Duration::from_millis(world.rng.within(LASTS_MS))).await;
+    tokio::join!(check(&reach), sleep(Duration::from_millis(world.rng.within(LASTS_MS))));
     world.net.heal(number);
     all.iter().for_each(|n| world.start(*n));
     world.note(format_args!("cut {number} ended"));

@@ -21,7 +21,8 @@ const NO_QUORUM_MS: std::ops::Range<u64> = 5_000..35_000;
 const PAUSE_MS: std::ops::Range<u64> = 500..4_000;
 /// How far a wrong clock is off, in milliseconds. Nodes with such clocks are given no partitions to lead. A clock that is an hour ahead can
 /// leave a partition's time in the future until that is corrected.
-const SKEWS_MS: [i64; 3] = [3_000, -3_000, 3_600_000];
+const SKEWS_MS: [i64; 3] = [SMALL_SKEW_MS, -SMALL_SKEW_MS, 3_600_000];
+pub(crate) const SMALL_SKEW_MS: i64 = 3_000;
 
 /// How long clients work before and after the only fault of a run, so that they have joined their rooms, and have resumed.
 const AROUND_OUTAGE: Duration = Duration::from_secs(8);

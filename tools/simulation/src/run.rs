@@ -31,7 +31,7 @@ pub(crate) const SETTLING_MAX: Duration = Duration::from_secs(120);
 /// How often conditions are checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long after the last wrong clock no partition's time may be ahead anymore.
-const CLOCKS_RIGHT_AFTER: Duration = Duration::from_secs(60);
+pub(crate) const CLOCKS_RIGHT_AFTER: Duration = Duration::from_secs(60);
 /// How long a cluster that has recovered may take to balance its leaders.
 const BALANCING_MAX: Duration = Duration::from_secs(30);
 /// How long a node that was slow may avoid leadership. No run is long enough for more than one relapse.
@@ -156,7 +156,7 @@ async fn run_consensus(world: &Arc<World>, seed: u64) -> RunStats {
 /// Injects the faults of the seed, and waits until they are over. Returns how many took effect.
 pub(crate) async fn inject_faults(world: &Arc<World>) -> u64 {
     if world.cuts_links {
-        cuts::inject(world).await
+        cuts::inject(world, async |_| ()).await
     } else if world.has_five_replicas {
         let (faults, changes) = tokio::join!(faults::inject(world), replication::change_factor(world));
         faults + changes

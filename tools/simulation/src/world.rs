@@ -6,7 +6,7 @@ use super::{
     disk::{DiskImage, SimDisk},
     incarnation::{CrashPoint, Incarnation},
     lock,
-    nodes::{self, Commits, RoomReceiver},
+    nodes::{self, Commits, Features, RoomReceiver},
     timeouts::Timeouts,
 };
 use rollcall_cluster::{Cluster, Environment, NoPresence, Options, StartError};
@@ -88,6 +88,8 @@ pub(crate) struct World {
     pub(crate) has_room_reads: bool,
     /// Whether partitions lose their quorum while most nodes and the gateways go on.
     pub(crate) loses_quorums: bool,
+    /// The optional parts of the workload of whole nodes.
+    pub(crate) features: Features,
     /// The receiver of the room webhook, if whole nodes have one.
     pub(crate) room_receiver: Option<Mutex<RoomReceiver>>,
     /// The setting `limits.roster`.
@@ -198,6 +200,7 @@ impl World {
             has_gateways,
             has_room_reads: has_room_reads(seed),
             loses_quorums,
+            features: if scope == Scope::WholeNodes { Features::of(seed) } else { Features::default() },
             room_receiver: (scope == Scope::WholeNodes && has_room_webhook(seed)).then(Mutex::default),
             roster_limit: ROSTER_LIMITS[usize::from(seed.is_multiple_of(5))],
             timeouts: Timeouts::of(seed),

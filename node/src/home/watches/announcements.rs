@@ -125,6 +125,7 @@ async fn register(
             effects.extend(more);
             if let (Verdict::Close(fix @ ConnectionFix::Ended), Some(held)) = (&mut verdict, &entry.session)
                 && cx.nodes.protocol_version() >= PROTOCOL_WITH_SESSION_TOMBSTONES
+                && !injected_bugs::is_active(InjectedBug::TombstonesIgnored)
             {
                 let is_revoked = read(&store, |view| view.is_revoked(&entry.user, &held.id))?;
                 *fix = if is_revoked { ConnectionFix::Revoked } else { ConnectionFix::Expired };

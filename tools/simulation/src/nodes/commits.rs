@@ -1,7 +1,9 @@
 //! What the replicas have committed, and when it was first applied anywhere. The checks compare what clients see with this.
 
 use rollcall_api::wire::EncodedPresence;
-use rollcall_presence::{ChangedRow, CommandReply, EndCause, GroupId, ListKind, Outcome, SessionId, Status, UserId};
+use rollcall_presence::{
+    ChangedRow, CommandReply, EndCause, GroupId, ListKind, Outcome, SessionId, Status, UserId, limits::KEY_LIFETIME_MS,
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
@@ -56,6 +58,8 @@ pub(super) struct Removal {
 pub(crate) struct Commits {
     /// Each user's presences by version.
     presences: BTreeMap<UserId, BTreeMap<u64, Version>>,
+    /// Each user's outcomes that had an effect, by revision, with the time when they were first applied.
+    outcomes: BTreeMap<UserId, BTreeMap<u64, (u64, Outcome)>>,
     /// The changes of each entry, by revision.
     lists: BTreeMap<Entry, BTreeMap<u64, ListChange>>,
     /// Every group that has had a member.
@@ -73,6 +77,9 @@ impl Commits {
         let (user, revision) = (&outcome.user, outcome.revision);
         if user.as_lease_holder().is_some() {
             return;
+        }
+        if outcome.record_changed || outcome.keys_changed || outcome.deleted {
+            self.outcomes.entry(user.clone()).or_default().entry(revision).or_insert_with(|| (at, outcome.clone()));
         }
         if let Some(presence) = &outcome.presence {
             let is_online = presence.status != Status::Offline;
@@ -98,6 +105,17 @@ impl Commits {
         for session in &outcome.ended {
             self.ended.entry(session.clone()).or_insert((at, outcome.end_cause));
         }
+    }
+
+    /// The outcomes of `user` that had an effect, in order, each with the time when it was first applied.
+    pub(super) fn outcomes(&self, user: &UserId) -> impl DoubleEndedIterator<Item = (u64, &Outcome)> + use<'_> {
+        self.outcomes.get(user).into_iter().flat_map(BTreeMap::values).map(|(at, outcome)| (*at, outcome))
+    }
+
+    /// Whether the outcomes of `user` span the lifetime of keys and tombstones. Only a wrong clock makes a partition's time pass so fast.
+    pub(super) fn outlasts_keys(&self, user: &UserId) -> bool {
+        let times = || self.outcomes(user).map(|(_, outcome)| outcome.at);
+        times().max().zip(times().min()).is_some_and(|(last, first)| last - first >= KEY_LIFETIME_MS)
     }
 
     /// The presences of `user` from `version` on.

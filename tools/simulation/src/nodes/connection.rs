@@ -290,7 +290,7 @@ impl<'a> OpenConnection<'a> {
                 let (server, subject) = (self.server.clone(), world.rng.one(&others)?);
                 tokio::spawn(async move { workload.read(&server, &user, &subject).await });
             }
-            _ => drop(tokio::spawn(async move { workload.write(&user, workload.new_status()).await })),
+            _ => drop(tokio::spawn(async move { workload.write_status(&user).await })),
         }
         None
     }

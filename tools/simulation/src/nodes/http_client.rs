@@ -20,6 +20,11 @@ pub(super) fn new_session(workload: &Workload) -> (SessionId, Intent) {
     (id, Intent::OpenSession { session, device, activity, kind, held_by: None, resume_hash: None })
 }
 
+/// The intent that deletes a session.
+pub(super) fn end_session(session: SessionId) -> Intent {
+    Intent::EndSession { session, attachment: None, cause: EndCause::Closed, last_contact: 0 }
+}
+
 /// Keeps sessions of `user` alive, one after the other. Never returns.
 pub(super) async fn run(workload: Arc<Workload>, number: usize, user: UserId) {
     loop {
@@ -45,13 +50,12 @@ async fn keep_alive(workload: &Arc<Workload>, user: &UserId, session: &SessionId
             0..3 => return world.note(format_args!("{user} abandons {session}")),
             3..5 => {
                 lock(&workload.liveness).release_session(session, world.now());
-                let (session, cause) = (session.clone(), EndCause::Closed);
-                workload.write(user, Intent::EndSession { session, attachment: None, cause, last_contact: 0 }).await;
+                workload.write(user, end_session(session.clone())).await;
                 return;
             }
             5..60 => {
                 let (workload, user) = (Arc::clone(workload), user.clone());
-                tokio::spawn(async move { workload.write(&user, workload.new_status()).await });
+                tokio::spawn(async move { workload.write_status(&user).await });
             }
             _ => {}
         }

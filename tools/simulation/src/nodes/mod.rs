@@ -12,6 +12,14 @@
 //! - `invisible-members`: after the faults, a room still hides and shows a member as its user turns invisible and visible.
 //! - `published-is-committed`, `versions-rise`, `linearizable`: clients see only committed presences, each watcher in order, and a fresh
 //!   read includes every acknowledged write.
+//! - `once`, `acknowledged-is-kept`: a request takes effect at most once, and a client's retry only after its key was forgotten.
+//!
+//! In the seeds with these [`Features`]:
+//! - `closes-with-revoked`: the connection of a revoked session is closed, and with `isolated` only by a node without a majority.
+//! - `locked-out`: an acknowledged ban or revocation rejects the user's token, until the ban is lifted or the token is replaced.
+//! - `quiet-hours`: do not disturb starts and ends with its period or snooze, and the user is never shown online in between.
+//! - `guests-expire`: only guests are deleted, never with a session or before the retention has passed, and all of them in the end.
+//! - `majority-serves`: while single links are cut, every node of a connected majority serves every partition that has a quorum there.
 //!
 //! In the seeds with groups, memberships change throughout, most views depend on them, and every connection follows its groups:
 //! - `subject-revocation`: no watch, roster or read shows what a user wrote after leaving the last group that permitted the view.
@@ -24,30 +32,40 @@
 //! - `no-lost-exit`: in the end, the receiver has exactly the users in the named rooms, and each room's highest version has their number.
 //! - `room-events`: requests are well-formed and concern only named rooms, and a room's version always stands for the same change.
 
+mod bursts;
 mod commits;
 mod connection;
+mod features;
 mod gateway;
+mod guests;
 mod http_client;
 mod invisible;
 mod liveness;
+mod lockouts;
 mod membership;
+mod once;
 mod overload;
+mod partial_cut;
 mod process;
+mod quiet_hours;
 mod revocation;
 mod room_reads;
 mod room_webhook;
 mod roster;
+mod socket;
 mod socket_client;
 mod view;
 mod watch;
 mod workload;
+mod writes;
 
 pub(crate) use commits::Commits;
+pub(crate) use features::Features;
 pub(crate) use process::{WholeNode, start};
 pub(crate) use room_webhook::RoomReceiver;
 
 use super::{
-    lock,
+    cuts, lock,
     run::{self, RunStats, within},
     world::World,
 };
@@ -58,7 +76,10 @@ use std::{
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
-use tokio::time::{Instant, sleep};
+use tokio::{
+    task::JoinHandle,
+    time::{Instant, sleep},
+};
 use view::{View, expected_members, members_of};
 use workload::{ClientState, Workload};
 
@@ -87,7 +108,7 @@ const RETRY: Duration = Duration::from_millis(200);
 
 /// Tests the checks themselves.
 pub(crate) fn self_test() -> Result<(), String> {
-    liveness::self_test().and_then(|()| commits::self_test())
+    liveness::self_test().and(commits::self_test()).and(once::self_test()).and(partial_cut::self_test())
 }
 
 /// Uses a formed cluster while faults happen, lets it recover, and checks it.
@@ -95,14 +116,22 @@ pub(crate) async fn run(world: &Arc<World>) -> RunStats {
     let workload = Workload::new(world);
     let users = &workload.users;
     start_clients(&workload).await;
+    let scripts = start_scripts(&workload);
     sleep(WARM_UP).await;
     if world.has_overload {
         overload::storm(&workload).await;
     }
-    let faults = run::inject_faults(world).await;
+    let faults = if world.cuts_links {
+        cuts::inject(world, async |reach| partial_cut::check(&workload, reach).await).await
+    } else {
+        run::inject_faults(world).await
+    };
     let healed_ms = run::heal(world).await;
     workload.set_quiet();
     let catch_up_max = room_webhook::heal(world);
+    if let Some(left_us) = workload.held_until.load(Ordering::SeqCst).checked_sub(world.now()) {
+        sleep(Duration::from_micros(left_us)).await;
+    }
     run::settle(world, users).await;
     expect(&workload, "watchers-converge", CONVERGENCE_MAX, wrong_presence).await;
     expect(&workload, "rosters-converge", CONVERGENCE_MAX, wrong_roster).await;
@@ -134,6 +163,9 @@ pub(crate) async fn run(world: &Arc<World>) -> RunStats {
         expect(&workload, "no-lost-exit", catch_up_max + grace_pause(&workload).await, room_webhook::wrong_occupants)
             .await;
     }
+    // The panic hook records a script that panics.
+    futures::future::join_all(scripts).await;
+    once::check(&workload);
     room_webhook::check_exits(&workload);
     check_endings(&workload);
     RunStats { faults, healed_ms, counts: counts(&workload) }
@@ -146,8 +178,7 @@ async fn start_clients(workload: &Arc<Workload>) {
         let add = users.iter().filter(|other| workload.starts_as_contact(other, user)).cloned().collect();
         let contacts = Intent::ChangeList(ListChanges { list: ListKind::Contacts, add, remove: Vec::new() });
         let (session, open) = http_client::new_session(workload);
-        let close = Intent::EndSession { session, attachment: None, cause: EndCause::Closed, last_contact: 0 };
-        for intent in [contacts, open, close] {
+        for intent in [contacts, open, http_client::end_session(session)] {
             if !workload.write_with_retry(user, intent).await {
                 world.record_violation("forms", "a write was not acknowledged before any fault was injected".into());
             }
@@ -172,6 +203,25 @@ async fn start_clients(workload: &Arc<Workload>) {
     for (number, user) in (SOCKET_USERS + 1..).zip(&users[users.len() - HTTP_USERS..]) {
         tokio::spawn(http_client::run(Arc::clone(workload), number, user.clone()));
     }
+}
+
+/// Starts the clients of the seed's features. Each has its own users, and ends with its own checks soon after the run is quiet.
+fn start_scripts(workload: &Arc<Workload>) -> Vec<JoinHandle<Option<()>>> {
+    let (features, shared, mut scripts) = (workload.world.features, || Arc::clone(workload), Vec::new());
+    if features.keys {
+        scripts.push(tokio::spawn(bursts::run(shared())));
+    }
+    if features.lockouts {
+        scripts.extend([shared(), shared()].map(|workload| tokio::spawn(lockouts::run(workload))));
+    }
+    if features.quiet_hours {
+        scripts.push(tokio::spawn(quiet_hours::run_schedule(shared())));
+        scripts.push(tokio::spawn(quiet_hours::run_snoozes(shared())));
+    }
+    if features.guests {
+        scripts.push(tokio::spawn(guests::run(shared())));
+    }
+    scripts
 }
 
 /// How much longer grace periods are paused according to the nodes, and at most as long as the contract allows.

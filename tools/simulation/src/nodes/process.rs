@@ -1,6 +1,6 @@
 //! Starts a whole node in the simulation, with the code that starts the server's.
 
-use super::{CONNECTS_IN_FLIGHT, GRACE_MS, TTL_MS, room_webhook};
+use super::{CONNECTS_IN_FLIGHT, GRACE_MS, TTL_MS, guests, room_webhook};
 use crate::{incarnation::Incarnation, world::World};
 use rollcall_api::Keys;
 use rollcall_cluster::{Cluster, Environment, Observer, Options};
@@ -35,6 +35,10 @@ pub(crate) async fn start(
     settings.presence.heartbeat_ms = TTL_MS / 3;
     settings.limits.connects_in_flight = CONNECTS_IN_FLIGHT;
     settings.limits.roster = world.roster_limit;
+    if world.features.guests {
+        settings.retention.user_prefix = Some(guests::PREFIX.into());
+        settings.retention.inactive_s = Some(guests::INACTIVE_S);
+    }
     let keys = Keys::load(&settings.auth, Some(SIGNING_KEY))?;
     let webhooks = room_webhook::webhooks(world, incarnation);
     let (world, own) = (Arc::clone(world), Arc::clone(incarnation));

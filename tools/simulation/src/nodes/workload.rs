@@ -3,6 +3,7 @@
 use super::{
     commits::Commits,
     liveness::{Liveness, Sample},
+    once::Attempts,
     process::WholeNode,
     view::View,
     watch::Sighting,
@@ -11,6 +12,7 @@ use crate::{
     history::Violation,
     incarnation::Incarnation,
     lock,
+    run::{CLOCKS_RIGHT_AFTER, within},
     world::{World, name},
 };
 use rollcall_api::{
@@ -19,8 +21,8 @@ use rollcall_api::{
 };
 use rollcall_cluster::Role;
 use rollcall_presence::{
-    CommandReply, GroupId, Intent, ListChanges, ListKind, ManualStatus, Meta, PartitionId, Placement, RoomId,
-    SessionId, UserId, Viewer, partition_of_room,
+    GroupId, Intent, ListChanges, ListKind, PartitionId, Placement, RoomId, SessionId, UserId, Viewer,
+    partition_of_room,
 };
 use std::{
     collections::BTreeMap,
@@ -40,8 +42,6 @@ const GROUPS: usize = 2;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a new home takes to collect announcements, µs: one that times out, and the next.
 const TAKEOVER_US: u64 = 4_000_000;
-/// How often a write that must succeed is tried.
-const ATTEMPTS: usize = 20;
 
 /// A node as a client sees it.
 #[derive(Clone)]
@@ -53,6 +53,15 @@ pub(super) struct Server {
 impl Server {
     pub(super) fn service(&self) -> &dyn PresenceService {
         &self.node.service
+    }
+
+    pub(super) fn reaches_majority(&self) -> bool {
+        self.node.core.cluster().quorum_contact().borrow().reaches_majority
+    }
+
+    /// Whether the node is dead, paused or without a majority, and so may miss changes.
+    pub(super) fn is_troubled(&self) -> bool {
+        !self.incarnation.is_alive() || self.incarnation.is_asleep() || !self.reaches_majority()
     }
 
     /// Runs a call to this node. A paused node neither starts it nor responds. `None` if the node dies first.
@@ -94,13 +103,17 @@ pub(super) struct Workload {
     /// Counters for the statistics of the run.
     pub(super) counts: Mutex<BTreeMap<&'static str, u64>>,
     /// The highest acknowledged version of each user.
-    acknowledged: Mutex<BTreeMap<UserId, u64>>,
+    pub(super) acknowledged: Mutex<BTreeMap<UserId, u64>>,
+    /// The writes of each user, by marker.
+    pub(super) attempts: Mutex<BTreeMap<UserId, BTreeMap<String, Attempts>>>,
     populated_at: OnceLock<u64>,
-    is_quiet: AtomicBool,
+    quiet_since: OnceLock<u64>,
     /// While this is set, connections break.
     pub(super) is_overloaded: AtomicBool,
     /// When the slowest gateway joins its rooms again, µs.
     pub(super) last_rejoin: AtomicU64,
+    /// When the last message arrives that a burst has delayed, µs.
+    pub(super) held_until: AtomicU64,
     next_number: AtomicU64,
 }
 
@@ -117,10 +130,12 @@ impl Workload {
             clients: Mutex::default(),
             counts: Mutex::new(counters.into_iter().map(|name| (name, 0)).collect()),
             acknowledged: Mutex::default(),
+            attempts: Mutex::default(),
             populated_at: OnceLock::new(),
-            is_quiet: AtomicBool::new(false),
+            quiet_since: OnceLock::new(),
             is_overloaded: AtomicBool::new(false),
             last_rejoin: AtomicU64::new(0),
+            held_until: AtomicU64::new(0),
             next_number: AtomicU64::new(0),
         })
     }
@@ -132,11 +147,30 @@ impl Workload {
 
     /// From now on clients only keep their sessions, watches and rooms.
     pub(super) fn set_quiet(&self) {
-        self.is_quiet.store(true, Ordering::SeqCst);
+        self.quiet_since.get_or_init(|| self.world.now());
     }
 
     pub(super) fn is_quiet(&self) -> bool {
-        self.is_quiet.load(Ordering::SeqCst)
+        self.quiet_since.get().is_some()
+    }
+
+    /// Whether the run has been quiet for longer than `limit`.
+    pub(super) fn is_overdue(&self, limit: Duration) -> bool {
+        self.quiet_since.get().is_some_and(|since| Duration::from_micros(self.world.now() - since) > limit)
+    }
+
+    /// The result of `work`, or `None` if the run has been quiet for longer than `limit` first.
+    pub(super) async fn until_overdue<T>(&self, limit: Duration, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            result = work => Some(result),
+            _ = within(Duration::MAX, || self.is_overdue(limit)) => None,
+        }
+    }
+
+    /// How long after the faults a partition's time may still be ahead.
+    pub(super) fn time_correction(&self) -> Duration {
+        if self.world.clock_ahead_at() == u64::MAX { Duration::ZERO } else { CLOCKS_RIGHT_AFTER }
     }
 
     pub(super) fn commits(&self) -> MutexGuard<'_, Commits> {
@@ -160,6 +194,11 @@ impl Workload {
         sleep(Duration::from_millis(self.world.rng.within(ms))).await;
     }
 
+    /// A pause that ends early if `condition` holds, or if the run is quiet.
+    pub(super) async fn pause_unless(&self, ms: Range<u64>, condition: impl Fn() -> bool) {
+        within(Duration::from_millis(self.world.rng.within(ms)), || self.is_quiet() || condition()).await;
+    }
+
     /// Runs a check of what `viewer` is shown now, and records its violation.
     pub(super) fn check(&self, viewer: &UserId, check: impl FnOnce(&Sighting<'_>) -> Option<Violation>) {
         let (populated_at, now) = (self.populated_at.get().copied().unwrap_or_default(), self.world.now());
@@ -181,37 +220,18 @@ impl Workload {
         self.world.rng.one(&self.servers())
     }
 
-    /// Sends a write to any node. Returns whether it was acknowledged.
-    pub(super) async fn write(&self, user: &UserId, intent: Intent) -> bool {
-        let Some(server) = self.any_server() else { return false };
-        self.world.note(format_args!("{user} writes at n{}: {intent:?}", server.incarnation.number));
-        let Some(Ok(reply)) = server.call(server.service().write(&Caller::EXEMPT, user, intent, None)).await else {
-            return false;
+    /// A node that reaches a majority, as a load balancer would choose it.
+    pub(super) fn ready_server(&self) -> Option<Server> {
+        self.world.rng.one(&Vec::from_iter(self.servers().into_iter().filter(Server::reaches_majority)))
+    }
+
+    /// The node that leads the latest term of a partition.
+    pub(super) fn home(&self, partition: PartitionId) -> Option<Server> {
+        let term = |server: &Server| match *server.node.core.cluster().partition(partition).role().borrow() {
+            Role::Leader { term } => Some(term),
+            Role::Follower { .. } => None,
         };
-        if let CommandReply::Status { presence, .. } = reply {
-            let mut acknowledged = lock(&self.acknowledged);
-            let highest = acknowledged.entry(user.clone()).or_default();
-            *highest = presence.version.max(*highest);
-        }
-        self.count("writes");
-        true
-    }
-
-    /// Repeats a write until it is acknowledged. Returns `false` if it never is.
-    pub(super) async fn write_with_retry(&self, user: &UserId, intent: Intent) -> bool {
-        for _ in 0..ATTEMPTS {
-            if self.write(user, intent.clone()).await {
-                return true;
-            }
-            self.pause(200..500).await;
-        }
-        false
-    }
-
-    /// A manual status with a unique text.
-    pub(super) fn new_status(&self) -> Intent {
-        let text = Some(format!("text{}", self.unique()).into());
-        Intent::PutStatus { status: ManualStatus::Online, text, meta: Meta::empty(), expires_in_s: None }
+        self.servers().into_iter().filter(|server| term(server).is_some()).max_by_key(term)
     }
 
     /// The users whose permission for `viewer` changes through contacts and blocks during the run.

@@ -1,0 +1,131 @@
+//! Checks how often each write took effect. A write is recognized by its marker: a unique text or metadata.
+//!
+//! A node's own retries never apply a request twice. A client's retry is a new request, and may take effect again only if the write has no
+//! key, or if the home may have forgotten the key.
+
+use super::workload::Workload;
+use crate::lock;
+use rollcall_api::service::ServiceError;
+use rollcall_presence::{CommandReply, Intent, Meta, Outcome, PublicPresence, UserId, limits::KEYS_MAX};
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// The start of a heartbeat's marker, and its field in the session's metadata.
+pub(super) const HEARTBEAT: &str = "heartbeat";
+
+/// What a client knows of the requests that it has sent for one write.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Attempts {
+    /// The requests that were acknowledged, or whose outcome is unknown.
+    possible: usize,
+    is_acknowledged: bool,
+    has_key: bool,
+}
+
+impl Attempts {
+    /// What is wrong with the write's `effects`. Each is given as the number of the user's keyed writes before it.
+    fn violation(self, effects: &[usize], keys_may_expire: bool) -> Option<(&'static str, String)> {
+        let (count, possible) = (effects.len(), self.possible);
+        let is_remembered = |pair: &[usize]| self.has_key && !keys_may_expire && pair[1] - pair[0] <= KEYS_MAX;
+        if count > possible {
+            Some(("once", format!("took effect {count} times, but only {possible} of its requests may have")))
+        } else if effects.windows(2).any(is_remembered) {
+            Some(("once", "took effect again although the home had to remember its key".into()))
+        } else {
+            (self.is_acknowledged && count == 0).then(|| ("acknowledged-is-kept", "was never committed".into()))
+        }
+    }
+}
+
+fn status_marker(text: Option<&str>, meta: &Meta) -> Option<String> {
+    text.or((!meta.is_empty()).then(|| meta.as_json())).map(str::to_owned)
+}
+
+/// The marker of a write, if it has one.
+pub(super) fn marker_of(intent: &Intent) -> Option<String> {
+    let Intent::PutStatus { text, meta, .. } = intent else { return None };
+    status_marker(text.as_deref(), meta)
+}
+
+/// The markers of the heartbeats whose state a presence shows.
+fn heartbeat_markers(presence: &PublicPresence) -> Vec<String> {
+    let meta: Value = serde_json::from_str(presence.meta.as_json()).unwrap_or_default();
+    let shown = presence.text.as_deref().into_iter().chain(meta[HEARTBEAT].as_str());
+    shown.filter(|marker| marker.starts_with(HEARTBEAT)).map(str::to_owned).collect()
+}
+
+/// The effects of each marker in the outcomes of one user.
+fn effects<'a>(outcomes: impl Iterator<Item = &'a Outcome>) -> BTreeMap<String, Vec<usize>> {
+    let (mut effects, mut shown, mut keyed) = (BTreeMap::<_, Vec<_>>::new(), Vec::new(), 0);
+    for outcome in outcomes {
+        let mut markers = Vec::new();
+        if let Ok(CommandReply::Status { setting, .. }) = &outcome.reply {
+            markers.extend(status_marker(setting.text.as_deref(), &setting.meta));
+        }
+        if let Some(presence) = &outcome.presence {
+            let before = std::mem::replace(&mut shown, heartbeat_markers(presence));
+            markers.extend(shown.iter().filter(|marker| !before.contains(marker)).cloned());
+        }
+        markers.into_iter().for_each(|marker| effects.entry(marker).or_default().push(keyed));
+        keyed += usize::from(outcome.keys_changed);
+    }
+    effects
+}
+
+impl Workload {
+    /// Sends one `request` for the write with this marker, and records its result. Returns the reply if it was acknowledged.
+    pub(super) async fn record_attempt<T>(
+        &self,
+        user: &UserId,
+        marker: Option<String>,
+        has_key: bool,
+        request: impl Future<Output = Option<Result<T, ServiceError>>>,
+    ) -> Option<T> {
+        let update = |change: &dyn Fn(&mut Attempts)| {
+            if let Some(marker) = marker.clone() {
+                let mut all = lock(&self.attempts);
+                change(all.entry(user.clone()).or_default().entry(marker).or_default());
+            }
+        };
+        update(&|attempts| (attempts.possible, attempts.has_key) = (attempts.possible + 1, has_key));
+        match request.await? {
+            Ok(reply) => {
+                update(&|attempts| attempts.is_acknowledged = true);
+                return Some(reply);
+            }
+            Err(ServiceError::Unavailable { why, .. }) if why.contains("outcome is unknown") => {
+                self.count("unknown_outcomes");
+            }
+            Err(ServiceError::Internal) => {}
+            Err(_) => update(&|attempts| attempts.possible -= 1),
+        }
+        None
+    }
+}
+
+/// Compares all writes with the committed history.
+pub(super) fn check(workload: &Workload) {
+    let commits = workload.commits();
+    for (user, writes) in &*lock(&workload.attempts) {
+        let effects = effects(commits.outcomes(user).map(|(_, outcome)| outcome));
+        let keys_may_expire = commits.outlasts_keys(user);
+        for (marker, attempts) in writes {
+            let effects = effects.get(marker).map(Vec::as_slice).unwrap_or_default();
+            if let Some((check, what)) = attempts.violation(effects, keys_may_expire) {
+                workload.world.record_violation(check, format!("{marker} of {user} {what}"));
+            }
+        }
+    }
+}
+
+/// Tests the check at the limit of the key table.
+pub(super) fn self_test() -> Result<(), String> {
+    let fails = |possible, effects: &[usize]| {
+        Attempts { possible, is_acknowledged: true, has_key: true }.violation(effects, false).is_some()
+    };
+    let evicted = [0, KEYS_MAX + 1];
+    match [fails(1, &[0]), fails(2, &evicted), fails(1, &evicted), fails(2, &[0, KEYS_MAX]), fails(1, &[])] {
+        [false, false, true, true, true] => Ok(()),
+        found => Err(format!("once: {found:?}")),
+    }
+}
