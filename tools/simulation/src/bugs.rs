@@ -106,6 +106,7 @@ fn candidates((bug, checks): &Expectation) -> Vec<u64> {
     let can_expose: fn(u64) -> bool = match *bug {
         "retry-storm" => slow_node::is_drawn,
         "node-losses-ignored" => has_room_reads,
+        "resume-ignores-lists" => |seed| Features::of(seed).missed_blocks,
         "tombstones-ignored" => |seed| Features::of(seed).lockouts,
         "writes-not-stamped" => |seed| Features::of(seed).keys,
         "successor-not-searched" => {

@@ -1,8 +1,8 @@
-//! Selects the optional parts of a seed's workload. Each is in half of the seeds, so that a run stays short.
+//! Selects the optional parts of a seed's workload. Each is in only some of the seeds, so that a run stays short.
 //!
 //! They are drawn from a generator of their own, so the size and the settings of a seed's cluster do not depend on them.
 
-use crate::world::OUTAGE_SEEDS;
+use crate::world::{OUTAGE_SEEDS, cuts_links};
 use rollcall_testkit::rng::SeededRng;
 
 /// Regression seeds that were found without these features. Any further message would change their schedule.
@@ -21,6 +21,10 @@ pub(crate) struct Features {
     pub(crate) guests: bool,
     /// If the seed cuts single links, the first cut deposes a leader that stays reachable.
     pub(crate) deposed_leader: bool,
+    /// A service [removes members from rooms](super::removals).
+    pub(crate) removals: bool,
+    /// Nodes [miss blocks](super::missed_blocks). That is a fault, so no seed that cuts single links has it.
+    pub(crate) missed_blocks: bool,
     /// If the seed cuts single links, clients [probe every node](super::partial_cut) meanwhile.
     pub(crate) cut_probes: bool,
 }
@@ -38,6 +42,8 @@ impl Features {
             quiet_hours: draw(),
             guests: draw(),
             deposed_leader: draw(),
+            removals: draw(),
+            missed_blocks: rng.percent(20) && !cuts_links(seed),
             cut_probes: true,
         }
     }

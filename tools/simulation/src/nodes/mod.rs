@@ -19,6 +19,7 @@
 //! - `locked-out`: an acknowledged ban or revocation rejects the user's token, until the ban is lifted or the token is replaced.
 //! - `quiet-hours`: do not disturb starts and ends with its period or snooze, and the user is never shown online in between.
 //! - `guests-expire`: only guests are deleted, never with a session or before the retention has passed, and all of them in the end.
+//! - `removal-holds`: after an acknowledged removal, no read lists the member, and only a plain join brings it back.
 //! - `majority-serves`: while single links are cut, every node of a connected majority serves every partition that has a quorum there.
 //!
 //! In the seeds with groups, memberships change throughout, most views depend on them, and every connection follows its groups:
@@ -43,11 +44,13 @@ mod invisible;
 mod liveness;
 mod lockouts;
 mod membership;
+mod missed_blocks;
 mod once;
 mod overload;
 mod partial_cut;
 mod process;
 mod quiet_hours;
+mod removals;
 mod revocation;
 mod room_reads;
 mod room_webhook;
@@ -205,7 +208,7 @@ async fn start_clients(workload: &Arc<Workload>) {
     }
 }
 
-/// Starts the clients of the seed's features. Each has its own users, and ends with its own checks soon after the run is quiet.
+/// Starts the clients of the seed's features. Each ends with its own checks, soon after the run is quiet.
 fn start_scripts(workload: &Arc<Workload>) -> Vec<JoinHandle<Option<()>>> {
     let (features, shared, mut scripts) = (workload.world.features, || Arc::clone(workload), Vec::new());
     if features.keys {
@@ -220,6 +223,12 @@ fn start_scripts(workload: &Arc<Workload>) -> Vec<JoinHandle<Option<()>>> {
     }
     if features.guests {
         scripts.push(tokio::spawn(guests::run(shared())));
+    }
+    if features.removals {
+        scripts.push(tokio::spawn(removals::run(shared())));
+    }
+    if features.missed_blocks {
+        scripts.push(tokio::spawn(missed_blocks::run(shared())));
     }
     scripts
 }

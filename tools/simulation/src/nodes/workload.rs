@@ -59,6 +59,13 @@ impl Server {
         self.node.core.cluster().quorum_contact().borrow().reaches_majority
     }
 
+    fn leader_term(&self, partition: PartitionId) -> Option<u64> {
+        match *self.node.core.cluster().partition(partition).role().borrow() {
+            Role::Leader { term } => Some(term),
+            Role::Follower { .. } => None,
+        }
+    }
+
     /// Whether the node is dead, paused or without a majority, and so may miss changes.
     pub(super) fn is_troubled(&self) -> bool {
         !self.incarnation.is_alive() || self.incarnation.is_asleep() || !self.reaches_majority()
@@ -227,11 +234,12 @@ impl Workload {
 
     /// The node that leads the latest term of a partition.
     pub(super) fn home(&self, partition: PartitionId) -> Option<Server> {
-        let term = |server: &Server| match *server.node.core.cluster().partition(partition).role().borrow() {
-            Role::Leader { term } => Some(term),
-            Role::Follower { .. } => None,
-        };
+        let term = |server: &Server| server.leader_term(partition);
         self.servers().into_iter().filter(|server| term(server).is_some()).max_by_key(term)
+    }
+
+    pub(super) fn home_term(&self, partition: PartitionId) -> Option<u64> {
+        self.home(partition)?.leader_term(partition)
     }
 
     /// The users whose permission for `viewer` changes through contacts and blocks during the run.
