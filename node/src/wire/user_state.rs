@@ -55,6 +55,11 @@ impl UserSnapshot {
         self.removals.iter().find(|(id, _)| id == session)?.1.number(room)
     }
 
+    /// Whether a session lives, and was not removed from `room`. The removals of a session end with it.
+    pub(crate) fn may_stay(&self, session: &SessionId, room: &RoomId) -> bool {
+        self.sessions.iter().any(|live| live.id == *session) && self.removal(session, room).is_none()
+    }
+
     /// The same snapshot without the sessions that were removed from `room`.
     pub(crate) fn for_room(&self, room: &RoomId) -> Self {
         let sessions = self.sessions.iter().filter(|session| self.removal(&session.id, room).is_none());

@@ -386,7 +386,7 @@ impl LocalRoom {
         let Some(LocalMember { outbox, loss, is_unconfirmed, .. }) = state.locals.get(&number).cloned() else {
             return false;
         };
-        state.upsert(number, LocalMember { outbox, loss, is_unconfirmed, ..wanted }, membership);
+        state.upsert(number, LocalMember { outbox, loss, is_unconfirmed, is_withheld: false, ..wanted }, membership);
         if let Some(local) = state.locals.get_mut(&number) {
             local.needs_list = true;
             local.mark(self);

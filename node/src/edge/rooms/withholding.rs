@@ -47,8 +47,9 @@ impl HomeSync {
         }
         let snapshots = self.read_users(doubtful.iter().map(|member| member.user.clone()).collect()).await;
         for member in &doubtful {
-            let is_removed = |user: &UserSnapshot| user.removal(&member.session.id, &member.room.id).is_some();
-            member.room.set_withheld(member.number, snapshots.get(&member.user).is_none_or(is_removed));
+            let may_stay =
+                snapshots.get(&member.user).is_some_and(|it| it.may_stay(&member.session.id, &member.room.id));
+            member.room.set_withheld(member.number, !may_stay);
         }
         doubtful.iter().any(|member| !snapshots.contains_key(&member.user))
     }
@@ -70,6 +71,6 @@ impl HomeSync {
             return Ok(());
         };
         let user = self.track(std::slice::from_ref(&member.user)).await?.pop().unwrap_or_default();
-        if user.removal(&session.id, room).is_some() { Err(ServiceError::NotInRoom) } else { Ok(()) }
+        if user.may_stay(&session.id, room) { Ok(()) } else { Err(ServiceError::NotInRoom) }
     }
 }

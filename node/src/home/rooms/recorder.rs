@@ -63,7 +63,8 @@ impl OccupancyRecorder {
         self.wakeups.has_changed().ok()?;
         self.wakeups.mark_unchanged();
         let taking = self.home.mailbox.ask(move |state, cx| {
-            let completeness = if fresh.is_some_and(|live| state.has_room_members_of(&live, cx)) {
+            let is_fresh = fresh.is_some_and(|live| state.has_room_members_of(&live, cx));
+            let completeness = if is_fresh && !state.lacks_room_members(cx) {
                 Completeness::Fresh
             } else if state.has_room_members_of(&cx.nodes.live(), cx) {
                 Completeness::LiveNodes

@@ -437,8 +437,13 @@ impl TermState {
 
     /// Whether the rooms may lack members whose gateways or sessions have resumed on another node.
     pub(crate) fn awaits_rejoins(&self, cx: Context<'_>) -> bool {
+        !self.rooms.gateways.awaited().is_empty() || self.lacks_room_members(cx)
+    }
+
+    /// Whether a node has left members out of an announcement, who may yet return.
+    pub(crate) fn lacks_room_members(&self, cx: Context<'_>) -> bool {
         let lasts = |since| cx.grace_elapsed(since, Holder::Current) < self.config.grace_ms + ROOM_REJOIN_MS;
-        !self.rooms.gateways.awaited().is_empty() || self.rooms.incomplete_since.is_some_and(lasts)
+        self.rooms.incomplete_since.is_some_and(lasts)
     }
 
     /// Tells the rooms the stored lease of a gateway.

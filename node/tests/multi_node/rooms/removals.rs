@@ -9,7 +9,7 @@ use rollcall_api::{
     rooms::RoomEntry,
     service::{Delivery, ServiceError, prelude::*},
 };
-use rollcall_presence::{MemberState, Meta, RoomId, partition_of, partition_of_room};
+use rollcall_presence::{EndCause, Intent, MemberState, Meta, RoomId, partition_of, partition_of_room};
 use std::{future::poll_fn, time::Duration};
 use tokio::time::{sleep, timeout};
 
@@ -70,6 +70,30 @@ async fn a_node_that_returns_withholds_its_members_until_the_home_of_their_users
     stays_empty(&stage, &room).await;
     stage.make_home(partition, 0);
     until_removed(&mut removed).await;
+    stays_empty(&stage, &room).await;
+    stage.end().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_state_update_does_not_list_a_removed_member_whose_session_has_ended_since() {
+    let (stage, room) = stage(LONG_GRACE_MS, 1).await;
+    let alice = Stage::user_at(0, 0);
+    let partition = partition_of(&alice, PARTITIONS);
+    let removed = member(&stage, 2, &alice, &room, true).await;
+    lose_node_2(&stage);
+    stage.service(0).remove_from_room(&room, &alice).await.unwrap();
+    let session = removed.welcome.session.clone().unwrap();
+    let expire = Intent::EndSession { session, attachment: None, cause: EndCause::NodeLost, last_contact: 0 };
+    stage.write(0, &alice, expire).await.unwrap();
+    stage.no_home(partition);
+    return_node_2(&stage);
+    stays_empty(&stage, &room).await;
+    // The user's home returns while the update waits for it.
+    let returning = async {
+        sleep(Duration::from_secs(2)).await;
+        stage.make_home(partition, 0);
+    };
+    assert!(tokio::join!(removed.connection.set_room_state(&room, Meta::empty()), returning).0.is_err());
     stays_empty(&stage, &room).await;
     stage.end().await;
 }
