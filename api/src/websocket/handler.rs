@@ -39,7 +39,7 @@ use std::{
     time::Duration,
 };
 use tokio::time::{Sleep, sleep};
-use tokio_tungstenite::tungstenite::{Error, Message, protocol::frame::coding::CloseCode};
+use tokio_tungstenite::tungstenite::{Error, Message, error::ProtocolError, protocol::frame::coding::CloseCode};
 
 /// The shortest pause in reading from a client that sends too much. It limits how many rejections the node sends.
 const THROTTLE_MIN: Duration = Duration::from_millis(100);
@@ -212,7 +212,13 @@ impl ConnectionHandler {
     async fn handle_message(&mut self, message: Option<Result<Message, Error>>) -> Result<(), CloseCause> {
         let message = match message {
             None => return Err(CloseCause::Gone),
-            Some(Err(error)) => return Err(from_read_error(&error)),
+            Some(Err(error)) => {
+                // A stopping Caddy 2.6 sends its 1001 without a mask.
+                if matches!(error, Error::Protocol(ProtocolError::UnmaskedFrameFromClient)) {
+                    self.drop_kind = Some(DropKind::GoingAway);
+                }
+                return Err(from_read_error(&error));
+            }
             Some(Ok(message)) => message,
         };
         self.timers.record_contact();

@@ -509,6 +509,12 @@ impl Socket {
         self.stream.close(frame).await.ok();
         while !matches!(self.next().await, Delivered::Closed(_)) {}
     }
+
+    /// Closes with 1001 in a frame without a mask, as Caddy 2.6 does.
+    pub async fn close_unmasked(mut self) {
+        tokio::io::AsyncWriteExt::write_all(self.stream.get_mut(), &[0x88, 2, 0x03, 0xe9]).await.ok();
+        while !matches!(self.next().await, Delivered::Closed(_)) {}
+    }
 }
 
 fn request(address: &str, target: &str, headers: &[(&str, &str)]) -> Request<()> {

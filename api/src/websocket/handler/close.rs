@@ -2,7 +2,7 @@
 
 use super::ConnectionHandler;
 use crate::{
-    service::{Disconnect, GoodbyeReason},
+    service::{Disconnect, DropKind, GoodbyeReason},
     websocket::{
         close_cause::{CLOSING_MAX, CloseCause},
         room_states::CompletedState,
@@ -22,7 +22,7 @@ impl ConnectionHandler {
         let states = if matches!(end, CloseCause::Closed) { Vec::new() } else { self.client.complete_states().await };
         let connection = self.client.connection.take();
         if let Some(connection) = &connection
-            && matches!(end, CloseCause::Gone)
+            && (matches!(end, CloseCause::Gone) || self.drop_kind == Some(DropKind::GoingAway))
             && let Some(kind) = self.drop_kind
         {
             connection.record_drop(kind);

@@ -82,15 +82,20 @@ async fn an_overloaded_node_pauses_sessions_and_room_members_on_all_nodes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_mass_drop_pauses_all_nodes_when_its_users_begin_to_resume() {
-    pauses_after_mass_drop(None).await;
+    pauses_after_mass_drop(async |socket| drop(socket)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_proxy_that_closes_with_1001_causes_a_mass_drop() {
-    pauses_after_mass_drop(Some(1001)).await;
+    pauses_after_mass_drop(async |socket| socket.close(Some(1001)).await).await;
 }
 
-async fn pauses_after_mass_drop(close_code: Option<u16>) {
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_proxy_that_does_not_mask_its_close_frame_causes_a_mass_drop() {
+    pauses_after_mass_drop(async |socket| socket.close_unmasked().await).await;
+}
+
+async fn pauses_after_mass_drop(close: impl AsyncFn(Socket)) {
     let cluster = ProcessCluster::plan(3).set("presence.grace_ms", 120_000).start().await;
     let users: Vec<_> = (0..64).map(|n| cluster.person(0, &format!("dropped{n}"))).collect();
     // Repeated, because the node counts its sockets only on ticks, and ignores drops after it has stalled.
@@ -99,7 +104,7 @@ async fn pauses_after_mass_drop(close_code: Option<u16>) {
         let sockets = join_all(users.iter().map(|user| user.connect("watch=none"))).await;
         ticks().await;
         let sessions: Vec<_> = sockets.iter().map(handle).collect();
-        join_all(sockets.into_iter().filter(|_| close_code.is_some()).map(|socket| socket.close(close_code))).await;
+        join_all(sockets.into_iter().map(|socket| close(socket))).await;
         ticks().await;
         let mut resumed = Vec::new();
         for (user, (_, resume)) in users.iter().zip(&sessions).take(8) {
