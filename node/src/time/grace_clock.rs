@@ -164,9 +164,12 @@ impl GraceClock {
         self.at(now).are_clients_stalled = is;
     }
 
-    /// Notes that the sessions that wait for a resume have reached a new low, on any node.
+    /// Notes that the sessions that wait for a resume have reached a new low, on any node. That prolongs the pause even if no node is
+    /// overloaded anymore: the rest of the storm may be queued where no node sees it, as in a proxy.
     pub(crate) fn record_progress(&self, now: u64) {
-        self.at(now).progress_until = now + STORM_PROGRESS_MS;
+        let mut state = self.at(now);
+        state.progress_until = now + STORM_PROGRESS_MS;
+        state.extend(Pauses { overload: self.hold_ms, ..Pauses::default() });
     }
 
     /// Call it every [`TICK_MS`].
@@ -403,6 +406,14 @@ mod tests {
         assert_eq!(end(400_000, 0), Some(400_000 + STORM_PROGRESS_MS + 300_000 + GRACE_MS));
         assert_eq!(end(u64::MAX, 0), Some(1_200_000 + GRACE_MS));
         assert_eq!(end(u64::MAX, 600_000), Some(1_200_000 + GRACE_MS), "a new home does not renew the limit");
+    }
+
+    #[test]
+    fn progress_prolongs_the_pause_without_overload() {
+        let clock = started(1);
+        clock.exchange(&node("n2", 1), true, 0);
+        ticks(0..400_001).for_each(|now| clock.record_progress(now));
+        assert_eq!(end(&clock, Holder::Current, 400_000), 400_000 + 5 * GRACE_MS);
     }
 
     #[test]

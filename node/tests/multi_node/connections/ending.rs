@@ -421,6 +421,16 @@ async fn the_actor_of_an_idle_user_stops_and_the_session_stays_open() {
 
 #[tokio::test(start_paused = true)]
 async fn a_storm_of_six_minutes_loses_no_session_while_resumes_shrink_its_backlog() {
+    storm_of_six_minutes(usize::MAX).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_storm_that_outlasts_the_overload_loses_no_session_while_resumes_shrink_its_backlog() {
+    storm_of_six_minutes(3).await;
+}
+
+/// A client resumes every 10 s. A node reports overload before each of the first `overloaded`.
+async fn storm_of_six_minutes(overloaded: usize) {
     let (stage, mut waiting, mut resumed) =
         (Stage::with(|it| it.presence.grace_ms = 15_000).await, Vec::new(), Vec::new());
     // The home of the last user sees no progress of its own.
@@ -429,7 +439,7 @@ async fn a_storm_of_six_minutes_loses_no_session_while_resumes_shrink_its_backlo
     }
     let (peers, overload) = (stage.nodes[2].assembled.node.homes.peers(), PeerRequest::Pauses { is_overloaded: true });
     for (resume, user) in waiting {
-        for home in &stage.nodes[..2] {
+        for home in stage.nodes[..2].iter().filter(|_| resumed.len() < overloaded) {
             peers.request(&home.instance.node, &overload, Duration::from_secs(1)).await.unwrap();
         }
         tokio::time::sleep(Duration::from_secs(10)).await; // the clock is paused
