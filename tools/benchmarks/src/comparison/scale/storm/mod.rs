@@ -208,6 +208,17 @@ impl Run<'_> {
         Some(())
     }
 
+    /// Waits for the sessions of those who never return to end. The others were `back` that long after the storm `started`.
+    async fn until_leavers_are_offline(&mut self, name: &str, started: Instant, back: Duration) {
+        let sessions = self.online + usize::from(self.flapping.is_some());
+        let have_ended = async || self.cluster.try_metric("rollcall_sessions").await == Some(sessions);
+        let waiting = time_until(started, started.elapsed() + self.cluster.deadline(), have_ended);
+        let ended = with_progress(waiting, || "waiting for the grace period to end".into()).await;
+        self.results.add_time(format!("{name}: those who never return are offline after"), ended, Target::None);
+        let later = ended.map(|ended| ended.saturating_sub(back));
+        self.results.add_time(format!("{name}: that is after the last resume"), later, Target::None);
+    }
+
     /// Returns `None` if the storm does not end in time.
     async fn storm(&mut self, kind: StormKind, policy: RetryPolicy, leaving_percent: u8) -> Option<()> {
         let (plan, deadline) = (self.cluster.plan, self.cluster.deadline());
@@ -256,14 +267,8 @@ impl Run<'_> {
                 self.results.add(format!("{name}: CPU of the {whose}"), Some(percent), "% of a core", Target::None);
             }
         }
-        if back.is_some() && !gone.is_empty() {
-            let sessions = gone.start + usize::from(self.flapping.is_some());
-            let have_ended = async || self.cluster.try_metric("rollcall_sessions").await == Some(sessions);
-            let waiting = time_until(started, started.elapsed() + deadline, have_ended);
-            let ended = with_progress(waiting, || "waiting for the grace period to end".into()).await;
-            self.results.add_time(format!("{name}: those who never return are offline after"), ended, Target::None);
-            let later = ended.zip(back).map(|(ended, back)| ended.saturating_sub(back));
-            self.results.add_time(format!("{name}: that is after the last resume"), later, Target::None);
+        if let Some(back) = back.filter(|_| !gone.is_empty()) {
+            self.until_leavers_are_offline(&name, started, back).await;
         }
         if let Some(connections) = self.flapping.as_ref().map(FlappingClient::take_connections) {
             self.add_count(&name, "connections of the flapping client", connections, AtLeast(1.0));
