@@ -33,28 +33,18 @@
 //! - `no-lost-exit`: in the end, the receiver has exactly the users in the named rooms, and each room's highest version has their number.
 //! - `room-events`: requests are well-formed and concern only named rooms, and a room's version always stands for the same change.
 
-mod bursts;
 mod commits;
 mod connection;
-mod features;
 mod gateway;
-mod guests;
 mod http_client;
-mod invisible;
 mod liveness;
-mod lockouts;
-mod membership;
-mod missed_blocks;
 mod once;
-mod overload;
-mod partial_cut;
 mod process;
-mod quiet_hours;
-mod removals;
 mod revocation;
 mod room_reads;
 mod room_webhook;
 mod roster;
+mod scripts;
 mod socket;
 mod socket_client;
 mod view;
@@ -63,9 +53,9 @@ mod workload;
 mod writes;
 
 pub(crate) use commits::Commits;
-pub(crate) use features::Features;
 pub(crate) use process::{WholeNode, start};
 pub(crate) use room_webhook::RoomReceiver;
+pub(crate) use scripts::features::Features;
 
 use super::{
     cuts, lock,
@@ -73,6 +63,7 @@ use super::{
     world::World,
 };
 use rollcall_presence::{EndCause, Intent, ListChanges, ListKind, SessionId};
+use scripts::{bursts, guests, invisible, lockouts, missed_blocks, overload, partial_cut, quiet_hours, removals};
 use socket_client::SocketClient;
 use std::{
     collections::BTreeMap,

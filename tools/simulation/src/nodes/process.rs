@@ -1,6 +1,6 @@
 //! Starts a whole node in the simulation, with the code that starts the server's.
 
-use super::{CONNECTS_IN_FLIGHT, GRACE_MS, TTL_MS, guests, room_webhook};
+use super::{CONNECTS_IN_FLIGHT, GRACE_MS, TTL_MS, room_webhook, scripts::guests};
 use crate::{incarnation::Incarnation, world::World};
 use rollcall_api::Keys;
 use rollcall_cluster::{Cluster, Environment, Observer, Options};

@@ -1,22 +1,22 @@
 //! Guests who come and go, and often return just as they expire.
 
-use super::{CONVERGENCE_MAX, RETRY, http_client, workload::Workload};
+use crate::nodes::{CONVERGENCE_MAX, RETRY, http_client, workload::Workload};
 use crate::{faults::SMALL_SKEW_MS, world::EPOCH_MS};
 use rollcall_presence::UserId;
 use std::{ops::Range, sync::Arc};
 use tokio::time::sleep;
 
 /// The setting `retention.user_prefix`.
-pub(super) const PREFIX: &str = "guest-";
+pub(in crate::nodes) const PREFIX: &str = "guest-";
 /// The setting `retention.inactive_s`.
-pub(super) const INACTIVE_S: u64 = 5;
+pub(in crate::nodes) const INACTIVE_S: u64 = 5;
 /// How long a visit lasts, ms. It may be longer than a guest is kept, but is shorter than the session's TTL.
 const VISIT_MS: Range<u64> = 200..8_000;
 /// How long a guest stays away, ms. Homes look for expired guests once a second.
 const AWAY_MS: Range<u64> = INACTIVE_S * 1_000 - 500..INACTIVE_S * 1_000 + 1_500;
 
 /// Visits until the faults are over, and then checks who was deleted.
-pub(super) async fn run(workload: Arc<Workload>) -> Option<()> {
+pub(in crate::nodes) async fn run(workload: Arc<Workload>) -> Option<()> {
     let guest = |name: &str| UserId::new(&format!("{PREFIX}{name}")).ok();
     let (one, other, without_session) = (guest("a")?, guest("b")?, guest("without-session")?);
     workload.write_through_faults(&without_session, workload.new_status()).await?;

@@ -2,7 +2,7 @@
 //!
 //! The partition's home may be outside of that majority. Other nodes then relay requests but not changes, so a watch may be stale.
 
-use super::{
+use crate::nodes::{
     DELIVERY_MAX, RETRY,
     socket::Socket,
     workload::{Server, Workload},
@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, timeout};
 const RETRY_FOR: Duration = Duration::from_secs(5);
 
 /// Probes all nodes and partitions that must be served.
-pub(super) async fn check(workload: &Workload, reach: &Reach) {
+pub(in crate::nodes) async fn check(workload: &Workload, reach: &Reach) {
     if !workload.world.features.cut_probes {
         return;
     }
@@ -115,7 +115,7 @@ async fn join_and_read(socket: &mut Socket, room: &RoomId) -> Result<(), String>
 }
 
 /// Tests which nodes must serve, where the first of five nodes reaches only the fourth, and the fifth is dead.
-pub(super) fn self_test() -> Result<(), String> {
+pub(in crate::nodes) fn self_test() -> Result<(), String> {
     let reach = Reach { nodes: (1..=5).collect(), dead: Some(5), cut: [(1, 2), (1, 3)].into() };
     let serving = |voters: [u64; 3]| Vec::from_iter((1..=5).filter(|n| must_serve(&reach, *n, &voters)));
     match (&serving([1, 2, 3])[..], &serving([1, 4, 5])[..]) {

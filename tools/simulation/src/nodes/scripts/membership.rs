@@ -1,6 +1,6 @@
 //! The service that adds users to groups and removes them, in the seeds that have groups.
 
-use super::{
+use crate::nodes::{
     commits::{Entry, Removal},
     workload::{Server, Workload},
 };
@@ -26,7 +26,7 @@ const ATTEMPTS: usize = 20;
 
 impl Workload {
     /// Whether `subject` starts with `viewer` in its contacts. With groups, a viewer sees most users only through one.
-    pub(super) fn starts_as_contact(&self, viewer: &UserId, subject: &UserId) -> bool {
+    pub(in crate::nodes) fn starts_as_contact(&self, viewer: &UserId, subject: &UserId) -> bool {
         let after_viewer = self.users.iter().cycle().skip_while(|user| *user != viewer);
         let mut only_in_groups = after_viewer.skip(2).take(4);
         viewer != subject && (self.groups.is_empty() || only_in_groups.all(|user| user != subject))
@@ -37,7 +37,7 @@ impl Workload {
     }
 
     /// Draws every membership anew, and waits for each acknowledgment. Returns `false` if one never comes.
-    pub(super) async fn draw_members(&self) -> bool {
+    pub(in crate::nodes) async fn draw_members(&self) -> bool {
         for (user, group) in self.users.iter().flat_map(|user| self.groups.iter().map(move |group| (user, group))) {
             let is_member = self.world.rng.percent(MEMBER_PERCENT);
             let mut attempts = 1;
@@ -53,7 +53,7 @@ impl Workload {
     }
 
     /// Changes random memberships until the run is quiet.
-    pub(super) async fn change_members(self: Arc<Self>) {
+    pub(in crate::nodes) async fn change_members(self: Arc<Self>) {
         let rng = &self.world.rng;
         while let Some(group) = rng.one(&self.groups).filter(|_| !self.is_quiet()) {
             let Some(user) = rng.one(&self.users) else { return };
@@ -64,7 +64,7 @@ impl Workload {
     }
 
     /// Removes `user` from `group` while the messages from the user's home to node `n` are delayed. Random faults rarely hit that moment.
-    pub(super) async fn remove_unnoticed(&self, user: &UserId, group: &GroupId, n: u64) {
+    pub(in crate::nodes) async fn remove_unnoticed(&self, user: &UserId, group: &GroupId, n: u64) {
         let (world, partition) = (&self.world, partition_of(user, self.world.partitions));
         let leader = world.running().into_iter().find(|(_, _, cluster)| {
             matches!(*cluster.partition(partition).role().borrow(), Role::Leader { .. }) && !world.cuts_links

@@ -2,7 +2,7 @@
 //!
 //! Do not disturb follows the partition's time, so the committed history is checked by that, up to the first clock that is ahead.
 
-use super::{
+use crate::nodes::{
     CONVERGENCE_MAX, RETRY,
     socket::Socket,
     workload::{ClientState, Workload},
@@ -42,7 +42,7 @@ fn schedule((zone, offset): (&str, i64), start: UnixMs) -> Schedule {
 }
 
 /// Sets quiet hours that start or end at the boundary, and checks them.
-pub(super) async fn run_schedule(workload: Arc<Workload>) -> Option<()> {
+pub(in crate::nodes) async fn run_schedule(workload: Arc<Workload>) -> Option<()> {
     let (world, user) = (&workload.world, UserId::new("sleeper").ok()?);
     let start = world.rng.one(&[BOUNDARY - MINUTE_MS, BOUNDARY])?;
     let (schedule, span) = (schedule(world.rng.one(&ZONES)?, start), start..start + MINUTE_MS);
@@ -58,7 +58,7 @@ pub(super) async fn run_schedule(workload: Arc<Workload>) -> Option<()> {
 }
 
 /// Snoozes until the faults are over. Each snooze must have ended before the next, which would hide a lost timer.
-pub(super) async fn run_snoozes(workload: Arc<Workload>) -> Option<()> {
+pub(in crate::nodes) async fn run_snoozes(workload: Arc<Workload>) -> Option<()> {
     let (world, user, mut spans) = (&workload.world, UserId::new("napper").ok()?, Vec::new());
     tokio::spawn(stay_online(Arc::clone(&workload), CLIENTS[1], user.clone()));
     while !workload.is_quiet() {

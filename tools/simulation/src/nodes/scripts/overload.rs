@@ -1,13 +1,13 @@
 //! A reconnect storm: all connections break, and the nodes reject every resume for longer than the grace period.
 
-use super::{CONNECTS_IN_FLIGHT, GRACE_MS, workload::Workload};
 use crate::lock;
+use crate::nodes::{CONNECTS_IN_FLIGHT, GRACE_MS, workload::Workload};
 use rollcall_api::service::{ConnectRequest, GroupScope};
 use rollcall_presence::{UserId, Viewer};
 use std::sync::atomic::Ordering;
 
 /// Occupies every opening with a connection that never takes its snapshot.
-pub(super) async fn storm(workload: &Workload) {
+pub(in crate::nodes) async fn storm(workload: &Workload) {
     let (world, mut flood) = (&workload.world, Vec::new());
     let until = world.now() + world.rng.within(GRACE_MS + 6_000..2 * GRACE_MS) * 1_000;
     world.note(format_args!("overload until {until} µs"));

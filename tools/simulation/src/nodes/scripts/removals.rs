@@ -2,7 +2,7 @@
 //!
 //! Each round has a new user and a new room, which no delayed request of an earlier round can affect.
 
-use super::{CONVERGENCE_MAX, socket::Socket, workload::Workload, writes::RETRY_MS};
+use crate::nodes::{CONVERGENCE_MAX, socket::Socket, workload::Workload, writes::RETRY_MS};
 use rollcall_api::{rooms::RoomEntry, service::ServiceError};
 use rollcall_presence::{Meta, RoomId, UserId, partition_of_room};
 use std::{ops::Range, sync::Arc};
@@ -19,7 +19,7 @@ fn entry() -> Option<RoomEntry> {
 }
 
 /// Removes one member after the other, until the faults are over.
-pub(super) async fn run(workload: Arc<Workload>) -> Option<()> {
+pub(in crate::nodes) async fn run(workload: Arc<Workload>) -> Option<()> {
     while !workload.is_quiet() {
         workload.pause(RETRY_MS).await;
         let id = format!("heckler{}", workload.unique());

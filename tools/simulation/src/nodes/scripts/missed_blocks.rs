@@ -2,7 +2,7 @@
 //!
 //! The viewer's node then resumes its announcement, and must not get the new presence without the block.
 
-use super::workload::Workload;
+use crate::nodes::workload::Workload;
 use crate::world::name;
 use rollcall_presence::{Intent, ListChanges, ListKind, partition_of};
 use std::{ops::Range, sync::Arc};
@@ -11,7 +11,7 @@ use std::{ops::Range, sync::Arc};
 const PAUSE_MS: Range<u64> = 3_000..10_000;
 
 /// Blocks viewers until the faults are over.
-pub(super) async fn run(workload: Arc<Workload>) -> Option<()> {
+pub(in crate::nodes) async fn run(workload: Arc<Workload>) -> Option<()> {
     let world = &workload.world;
     loop {
         workload.pause_unless(PAUSE_MS, || false).await;

@@ -3,7 +3,7 @@
 //! It prefers moments at which the connection's node is paused or has no majority, so that the node misses the change. Each round has a
 //! new user, whom no delayed request of an earlier round can affect.
 
-use super::{CONVERGENCE_MAX, http_client, socket::Socket, workload::Workload, writes::RETRY_MS};
+use crate::nodes::{CONVERGENCE_MAX, http_client, socket::Socket, workload::Workload, writes::RETRY_MS};
 use crate::world::EPOCH_MS;
 use rollcall_api::service::{GoodbyeReason, ServiceError};
 use rollcall_presence::{
@@ -24,7 +24,7 @@ fn token(user: &UserId, issued_at: UnixMs) -> Option<UserToken> {
 }
 
 /// Locks out one user after the other, until the faults are over.
-pub(super) async fn run(workload: Arc<Workload>) -> Option<()> {
+pub(in crate::nodes) async fn run(workload: Arc<Workload>) -> Option<()> {
     while !workload.is_quiet() {
         workload.pause(RETRY_MS).await;
         let user = UserId::new(&format!("rogue{}", workload.unique())).ok()?;

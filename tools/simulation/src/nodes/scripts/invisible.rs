@@ -1,6 +1,6 @@
 //! A member of a room of its own, whose user turns invisible and visible throughout a run.
 
-use super::workload::{ClientState, Server, Workload};
+use crate::nodes::workload::{ClientState, Server, Workload};
 use rollcall_api::{
     rooms::RoomEntry,
     service::{ConnectRequest, Connection, Delivery, GroupScope, NewSession},
@@ -22,7 +22,7 @@ fn status(is_invisible: bool) -> Intent {
 }
 
 /// Stays in the room, from one connection to the next.
-pub(super) async fn run(workload: Arc<Workload>) -> Option<()> {
+pub(in crate::nodes) async fn run(workload: Arc<Workload>) -> Option<()> {
     let ((user, room), mut resume) = (names()?, None);
     loop {
         workload.set_state(CLIENT, ClientState::Connecting);
@@ -75,7 +75,7 @@ async fn totals(server: &Server, room: &RoomId) -> Option<(u64, u64)> {
 }
 
 /// Checks that the room still follows each change of the user within `most`.
-pub(super) async fn check(workload: &Workload, most: Duration) -> Option<()> {
+pub(in crate::nodes) async fn check(workload: &Workload, most: Duration) -> Option<()> {
     let (user, room) = names()?;
     for is_invisible in [true, false, true] {
         workload.write_with_retry(&user, status(is_invisible)).await;

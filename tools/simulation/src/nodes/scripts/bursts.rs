@@ -2,7 +2,7 @@
 //!
 //! The response to the first write of a burst is often delayed, so that its node retries it after the others have evicted its key.
 
-use super::{
+use crate::nodes::{
     http_client,
     once::HEARTBEAT,
     workload::{Server, Workload},
@@ -31,7 +31,7 @@ const HEAD_START_MS: Range<u64> = 20..100;
 const FIRST_DELAY: u64 = 2_000_000;
 
 /// Writes until the faults are over.
-pub(super) async fn run(workload: Arc<Workload>) -> Option<()> {
+pub(in crate::nodes) async fn run(workload: Arc<Workload>) -> Option<()> {
     let user = UserId::new("busy").ok()?;
     while !workload.is_quiet() {
         let (session, open) = http_client::new_session(&workload);
