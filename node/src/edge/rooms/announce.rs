@@ -80,9 +80,10 @@ impl HomeSync {
             let RoomReply::Missing(flags) = self.request_rooms(partition, request).await? else { break };
             is_missing.extend(flags);
         }
-        let mut doubtful = Vec::new();
+        let (mut doubtful, is_dropped) =
+            (Vec::new(), |at: usize| *is_missing.get(at).unwrap_or(&members[at].is_removed));
         for (at, member) in members.iter().enumerate() {
-            if *is_missing.get(at).unwrap_or(&member.is_removed) {
+            if is_dropped(at) {
                 member.room.set_unconfirmed(member.number);
                 doubtful.push((at, &member.user, member.session.clone()));
             } else if at < is_missing.len() {
@@ -93,7 +94,8 @@ impl HomeSync {
             }
         }
         let sessions = doubtful.iter().map(|(at, user, session)| (*at, *user, session)).collect();
-        let withholding = self.withhold_removed(doubtful.iter().map(|(at, ..)| &members[*at]).collect());
+        let withholding =
+            self.withhold_removed(doubtful.iter().map(|(at, ..)| (&members[*at], is_dropped(*at))).collect());
         let (superseded, is_undecided) = futures::join!(fence::superseded(&self.homes, sessions), withholding);
         if is_undecided || !superseded.is_empty() {
             rooms.node_losses.lock().dropped_at.insert(partition, self.clock.monotonic_ms());

@@ -1,6 +1,6 @@
 //! Keeps a node that has missed a removal from listing the member again.
 //!
-//! A member that the room's home may have dropped is withheld from announcements until its user's home has confirmed that no removal is
+//! A member that the room's home has dropped is withheld from announcements until its user's home has confirmed that no removal is
 //! stored. A member that was removed stays withheld until the tracking of its user expels it.
 
 use super::room::{LocalMember, ReportedMember};
@@ -40,18 +40,19 @@ impl HomeSync {
         join_all(reads).await.into_iter().flatten().flatten().collect()
     }
 
-    /// Withholds or releases each of the `doubtful` members. Returns whether the home of any user has failed to respond.
-    pub(super) async fn withhold_removed(&self, doubtful: Vec<&ReportedMember>) -> bool {
+    /// Withholds or releases each of the `doubtful` members, given with whether it is missing from its room. Returns whether the home of
+    /// any user has failed to respond. A member that is not known to be missing is released then, because a new home would drop it.
+    pub(super) async fn withhold_removed(&self, doubtful: Vec<(&ReportedMember, bool)>) -> bool {
         if !self.stores_removals() {
             return false;
         }
-        let snapshots = self.read_users(doubtful.iter().map(|member| member.user.clone()).collect()).await;
-        for member in &doubtful {
+        let snapshots = self.read_users(doubtful.iter().map(|(member, _)| member.user.clone()).collect()).await;
+        for (member, is_missing) in &doubtful {
             let may_stay =
-                snapshots.get(&member.user).is_some_and(|it| it.may_stay(&member.session.id, &member.room.id));
+                snapshots.get(&member.user).map_or(!is_missing, |it| it.may_stay(&member.session.id, &member.room.id));
             member.room.set_withheld(member.number, !may_stay);
         }
-        doubtful.iter().any(|member| !snapshots.contains_key(&member.user))
+        doubtful.iter().any(|(member, _)| !snapshots.contains_key(&member.user))
     }
 
     /// Announces the rooms of a partition again if the home of any of these withheld users responds. Until then, their reads stay stale.
