@@ -5,17 +5,13 @@ use super::{
     disk::Disks,
     layout::{self, COPY_DIR, Engines},
     packed_disk, replacement,
-    rewrite::{RewriteError, copy_permissions, log_rows},
+    rewrite::{RewriteError, copy_permissions, log_rows, seal_log_copy},
     sled_disk::SledDisk,
     space::{FileSystemSpace, allocated_bytes},
     start_error::StartError,
 };
 use crate::base::limits::{COMPACTION_SPARE_BYTES, LOG_CACHE_BYTES};
-use std::{
-    fs::{self, File},
-    path::Path,
-    sync::Arc,
-};
+use std::{fs, path::Path, sync::Arc};
 
 /// Rebuilds the log store of the directory `path` if it is marked. After a failure, the next start tries again. Blocks.
 ///
@@ -68,5 +64,5 @@ fn copy(store: &Path, opened: &OpenedDir) -> Result<(), RewriteError> {
     let checked = data_dir::check_copy(&copy, opened.position.last_batch.number, 0);
     copy.log.close();
     checked.map_err(RewriteError::VerificationFailed)?;
-    Ok(File::open(dir.join("db"))?.sync_all()?)
+    seal_log_copy(&dir)
 }

@@ -144,12 +144,7 @@ impl Rewrite {
         let checked = data_dir::check_copy(&copies, opened.position.last_batch.number, u64::MAX);
         copies.close();
         let live = checked.map_err(RewriteError::VerificationFailed)?;
-        // Only the one file takes the place of the old one.
-        if !SledDisk::blobs(&log_dir)?.is_empty() {
-            return Err(RewriteError::VerificationFailed("it has pages in blob files".into()));
-        }
-        // sled splits and merges pages when it reads them, so the check may have written to the copy.
-        File::open(log_dir.join("db"))?.sync_all()?;
+        seal_log_copy(&log_dir)?;
         self.done(CompactionStep::Checked);
         Ok(live)
     }
@@ -281,6 +276,16 @@ fn state_rows(opened: &OpenedDir, from: Vec<u8>) -> impl Iterator<Item = Row> {
     let prefixes = opened.states.iter().map(|(id, header)| key::state_prefix(*id, header.epoch));
     let ranges = prefixes.map(move |prefix| (from.clone().max(prefix.clone()), key::after(&prefix)));
     ranges.filter(|(from, to)| from < to).flat_map(|(from, to)| opened.disks.state.scan(&from, &to))
+}
+
+/// Prepares the checked and closed copy of the log store in `dir` to replace the old one.
+pub(super) fn seal_log_copy(dir: &Path) -> Result<(), RewriteError> {
+    // Only the one file takes the place of the old one.
+    if !SledDisk::blobs(dir)?.is_empty() {
+        return Err(RewriteError::VerificationFailed("it has pages in blob files".into()));
+    }
+    // sled splits and merges pages when it reads them, so the check may have written to the copy.
+    Ok(File::open(dir.join("db"))?.sync_all()?)
 }
 
 /// Gives the copy the owner and the permissions of the old database.
