@@ -83,10 +83,10 @@ pub type UnixMs = u64;
 /// do not disturb, and texts that stay while offline. 9: a version floor from the clock, resets when a webhook's users change,
 /// fixed offsets as time zones, write stamps, session tombstones, stored removals from rooms and scheduled statuses. Each addition has a
 /// constant with the version that introduced it.
-pub const PROTOCOL_VERSION: u16 = 9;
+pub const PROTOCOL_VERSION: u16 = 10;
 
 /// The protocol version of the previous release, the oldest that a peer may run. Older versions occur only in stored data.
-pub const OLDEST_PEER_PROTOCOL: u16 = 8;
+pub const OLDEST_PEER_PROTOCOL: u16 = 9;
 
 /// The first protocol version in which history has a maximum age.
 pub const PROTOCOL_WITH_HISTORY_AGE: u16 = 2;

@@ -58,11 +58,11 @@ pub(crate) struct StoredIdentity {
 }
 
 impl StoredIdentity {
-    /// The format from protocol version 8, while the node can go back to 0.4.0. All formats have the same content: a new one only makes
+    /// The format from protocol version 9, while the node can go back to 0.5.0. All formats have the same content: a new one only makes
     /// earlier releases reject the directory as newer.
-    pub(crate) const REVERSIBLE: u8 = 3;
-    /// The format from protocol version 9.
-    pub(crate) const FINALIZED: u8 = 4;
+    pub(crate) const REVERSIBLE: u8 = 4;
+    /// The format from protocol version 10.
+    pub(crate) const FINALIZED: u8 = 5;
 }
 
 /// Marks a replica as being on probation.
