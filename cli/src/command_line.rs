@@ -21,7 +21,7 @@ use clap::{
 };
 use clap_complete::Shell;
 use rollcall_node::process::commands::{
-    compact::{CompactOptions, DowngradeOptions},
+    compact::{CompactOptions, DowngradeOptions, ReadmitOptions},
     configuration::ConfigOptions,
     recover::RecoverOptions,
     serve::ServeOptions,
@@ -96,6 +96,8 @@ pub(crate) enum Command {
     Repair(RepairOptions),
     /// Rebuild a cluster that has permanently lost quorum from the data of a single node (prompts for confirmation)
     Recover(RecoverOptions),
+    /// Let a stopped node start from an old copy of its data directory, after most or all nodes were restored from disk snapshots
+    Readmit(ReadmitOptions),
     /// Reclaim the free space in the database of a stopped node
     Compact(CompactOptions),
     /// Check that the previous release can open the database of a stopped node

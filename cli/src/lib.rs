@@ -150,6 +150,7 @@ pub fn run() -> ExitCode {
         Some(Command::Dev(options)) => run_async(dev::run(&options)),
         Some(Command::Repair(options)) => run_async(repair::run(&options)),
         Some(Command::Recover(options)) => recover::run(&options).map_err(Failure::from),
+        Some(Command::Readmit(options)) => compact::readmit(&options).map_err(Failure::from),
         Some(Command::Compact(options)) => compact::run(&options).map_err(Failure::from),
         Some(Command::Downgrade(options)) => compact::downgrade(&options).map_err(Failure::from),
         Some(Command::Backup(options)) => run_async(backup::run(&options)),

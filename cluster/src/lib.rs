@@ -47,13 +47,16 @@ pub use lifecycle::{
     options::{Environment, LinkFactory, Options},
     startup::{NodeIdentity, exit_process},
 };
-pub use membership::{AdminError, QuorumContact};
-pub use protocol::messages::{RaftRequest, RaftResponse};
+pub use membership::{
+    AdminError, QuorumContact,
+    verification::{ForeignPeer, PeerFindings},
+};
+pub use protocol::messages::{RaftRequest, RaftResponse, SyncPosition};
 pub use raft::{
     observer::{NoObserver, Observer},
     snapshot_transfers::SnapshotCounts,
 };
-pub use recovery::{backup, compact, recover, repair, scrub::CompactionAdvice};
+pub use recovery::{backup, compact, readmit, recover, repair, scrub::CompactionAdvice};
 pub use replicas::{
     partition::{NotLeader, Partition, PartitionReport, ReplicaReport},
     proposer::{OnOutcome, ProposeError},
@@ -77,7 +80,7 @@ pub use storage::{
     reserve::DiskState,
     rewrite::AfterStep,
     space::{FileSystemSpace, database_bytes},
-    start_error::StartError,
+    start_error::{DISK_SNAPSHOTS_RUNBOOK, StartError},
 };
 pub use transport::{
     Dial, KeepAlive, Peers, PeersError, PeersOptions, TlsPem,

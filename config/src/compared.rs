@@ -30,6 +30,7 @@ const LOCAL: &[&str] = &[
     "peer.certificate",
     "peer.private_key",
     "peer.authorities",
+    "cluster.name", // only a node's first join checks it
     "cluster.join",
     "cluster.replication", // only the node that creates the cluster uses it
     "cluster.auto_finalize",

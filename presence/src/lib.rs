@@ -121,6 +121,12 @@ pub const PROTOCOL_WITH_UNDRAIN: u16 = 5;
 /// The first protocol version in which a partition can have five voters, and the replication factor can change.
 pub const PROTOCOL_WITH_FIVE_REPLICAS: u16 = 7;
 
+/// The first protocol version in which Raft messages carry how far their sender has synced, and pass only between verified nodes.
+pub const PROTOCOL_WITH_SYNC_POSITIONS: u16 = 10;
+
+/// The first protocol version whose nodes compare `cluster.name` at a join.
+pub const PROTOCOL_WITH_CLUSTER_NAMES: u16 = 10;
+
 /// The first protocol version that supports groups.
 pub const PROTOCOL_WITH_GROUPS: u16 = 5;
 /// The first protocol version that supports gateways.

@@ -65,6 +65,12 @@ pub enum WarningCode {
     ClockSkew,
     /// A node expected its new cluster to await a restore, but the cluster admits clients.
     RestoreNotAwaited,
+    /// A member has committed other entries than the cluster.
+    Diverged,
+    /// A member has taken part in the cluster with an old copy of its data directory.
+    OldCopy,
+    /// A node of another cluster counts this node as its member, or runs at the address of one.
+    ForeignCluster,
 }
 
 impl WarningCode {
@@ -95,6 +101,9 @@ impl WarningCode {
         Self::ReloadFailed,
         Self::ClockSkew,
         Self::RestoreNotAwaited,
+        Self::Diverged,
+        Self::OldCopy,
+        Self::ForeignCluster,
     ];
 
     /// The code as the API and the metrics spell it.
@@ -126,6 +135,9 @@ impl WarningCode {
             Self::ReloadFailed => "reload_failed",
             Self::ClockSkew => "clock_skew",
             Self::RestoreNotAwaited => "restore_not_awaited",
+            Self::Diverged => "diverged",
+            Self::OldCopy => "old_copy",
+            Self::ForeignCluster => "foreign_cluster",
         }
     }
 }

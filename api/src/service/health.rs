@@ -9,7 +9,7 @@ pub trait HealthService: Send + Sync {
     /// Checks that calls other than administration may be served.
     ///
     /// # Errors
-    /// `Unavailable` while the cluster awaits a restore.
+    /// `Unavailable` while the cluster awaits a restore, or this node has founded a second cluster.
     fn admit_client(&self) -> Result<(), ServiceError> {
         Ok(())
     }

@@ -33,10 +33,14 @@ pub enum InjectedClusterBug {
     PurgeBeforeCheckpoint,
     /// An append ignores the peer's budget, and is repeated after a fixed time although it is still in transit.
     RetryStorm,
+    /// An old copy of a data directory is taken for a current one.
+    OldCopyNotFenced,
+    /// A replica follows a leader that lacks entries which it knows to be committed.
+    CommittedEntriesGivenUp,
 }
 
 /// All injectable bugs, by name.
-pub const ALL: [(&str, InjectedClusterBug); 14] = [
+pub const ALL: [(&str, InjectedClusterBug); 16] = [
     ("no-sync-data", InjectedClusterBug::NoSyncData),
     ("no-term-fence", InjectedClusterBug::NoTermFence),
     ("lease-reads-while-paused", InjectedClusterBug::LeaseReadsWhilePaused),
@@ -51,6 +55,8 @@ pub const ALL: [(&str, InjectedClusterBug); 14] = [
     ("preferred-leader-ignored", InjectedClusterBug::PreferredLeaderIgnored),
     ("purge-before-checkpoint", InjectedClusterBug::PurgeBeforeCheckpoint),
     ("retry-storm", InjectedClusterBug::RetryStorm),
+    ("old-copy-not-fenced", InjectedClusterBug::OldCopyNotFenced),
+    ("committed-entries-given-up", InjectedClusterBug::CommittedEntriesGivenUp),
 ];
 
 static INJECTED: std::sync::OnceLock<InjectedClusterBug> = std::sync::OnceLock::new();

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     base::pressure::Pressure,
     health::{capacity::MemoryUsage, report::HealthStats},
-    membership::{AdminError, QuorumContact, control_plane::ControlPlane},
+    membership::{AdminError, QuorumContact, control_plane::ControlPlane, verification::PeerFindings},
     raft::observer::Observer,
     recovery::{
         repair::{RepairError, RepairPlan, driver::RepairDriver},
@@ -142,6 +142,18 @@ impl Cluster {
     #[must_use]
     pub fn removal(&self) -> watch::Receiver<bool> {
         self.control.removal.subscribe()
+    }
+
+    /// What this node has found out about its peers that needs an operator.
+    #[must_use]
+    pub fn peer_findings(&self) -> PeerFindings {
+        self.control.verifier().findings()
+    }
+
+    /// Whether this node must reject clients, because it has founded an empty cluster while another one calls it as its member.
+    #[must_use]
+    pub fn is_suspended(&self) -> bool {
+        self.control.verifier().copy.foreign.is_suspended()
     }
 
     /// The leader of the placement group, as far as this node knows.
@@ -389,6 +401,7 @@ impl Cluster {
         self.control.stop();
         self.link.stop().await;
         self.replica_set.stop().await;
+        self.control.verifier().copy.store_records();
         close_store(&self.writer, &self.disks).await;
         drop(self.lock.lock().take());
         if let Some(watch) = watch {

@@ -69,6 +69,8 @@ pub fn log_record(bytes: &[u8]) {
     }
     metadata_row::<StoredIdentity>(bytes);
     metadata_row::<BatchRow>(bytes);
+    metadata_row::<crate::storage::lineage::Lineage>(bytes);
+    metadata_row::<crate::storage::lineage::PeerRecords>(bytes);
     metadata_row::<LogMetadata>(bytes);
     metadata_row::<StateHeader>(bytes);
 }

@@ -117,6 +117,7 @@ impl GroupNode {
             raft_id: n,
             generation,
             budgets: Arc::default(),
+            gate: Arc::default(),
             clock_jumps: ClockJumps::new(Vec::new(), None),
             disks: disks.clone(),
             writer: Arc::clone(&writer),

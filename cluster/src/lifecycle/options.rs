@@ -48,6 +48,8 @@ pub struct Options {
     /// Addresses of members to join through. If there are none, a node without data bootstraps a cluster. A node with data neither joins
     /// nor bootstraps.
     pub join: Vec<String>,
+    /// The name of the cluster. A node without data joins only through a member with the same one.
+    pub cluster_name: Option<String>,
     /// How long a node without data tries to join, ms.
     pub join_timeout_ms: u64,
     /// The number of replicas of each partition: 1, 3 or 5. Only the bootstrapping node's setting counts.
@@ -98,6 +100,7 @@ impl Options {
             resident_bytes: Some(1 << 30),
             memory_bytes: Some(0),
             join: Vec::new(),
+            cluster_name: None,
             join_timeout_ms: 60_000,
             replication: 3,
             await_restore: false,

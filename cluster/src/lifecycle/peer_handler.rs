@@ -4,7 +4,10 @@
 //! peer.
 
 use crate::{
-    membership::{WaitingNode, extra_peers::ExtraPeers, respond_while_waiting, server::ControlServer},
+    membership::{
+        WaitingNode, extra_peers::ExtraPeers, message::MembershipRequest, respond_while_waiting, server::ControlServer,
+        verification::LocalCopy,
+    },
     protocol::messages::{RaftRequest, RaftResponse},
     replicas::replica_set::ReplicaSet,
     transport::interface::{GroupSnapshot, GroupSnapshotResponse, LeaderVote, Peer, PeerHandler, PresenceLane},
@@ -22,6 +25,8 @@ pub(crate) struct NodeHandler {
     pub(crate) extra_peers: Arc<ExtraPeers>,
     /// This node, while it waits to be admitted to a cluster.
     waiting: Mutex<Option<WaitingNode>>,
+    /// Responds to verifications until the control plane does.
+    copy: OnceLock<Weak<LocalCopy>>,
     lane: Arc<dyn PresenceLane>,
 }
 
@@ -29,13 +34,19 @@ impl NodeHandler {
     /// Creates a handler without groups, which responds to no peer yet.
     #[must_use]
     pub(crate) fn new(lane: Arc<dyn PresenceLane>) -> Arc<Self> {
-        let (replica_set, control) = (OnceLock::new(), OnceLock::new());
-        Arc::new(Self { replica_set, control, extra_peers: Arc::default(), waiting: Mutex::default(), lane })
+        let (replica_set, control, copy) = Default::default();
+        Arc::new(Self { replica_set, control, copy, extra_peers: Arc::default(), waiting: Mutex::default(), lane })
     }
 
     /// Sets what this node reports while it waits to join a cluster: `waiting`, or `None` once it has one.
     pub(crate) fn set_waiting(&self, waiting: Option<WaitingNode>) {
         *self.waiting.lock() = waiting;
+    }
+
+    /// Peers that start at the same time can learn from `copy` how far this node has seen them.
+    pub(crate) fn set_copy(&self, copy: &Arc<LocalCopy>) {
+        // A node has one data directory, so there is no second call.
+        let _ = self.copy.set(Arc::downgrade(copy));
     }
 
     /// Peers' requests to groups go to `replica_set` from now on.
@@ -61,6 +72,9 @@ impl NodeHandler {
     async fn handle_join_request(&self, request: Vec<u8>, is_remote: bool) -> Option<Vec<u8>> {
         if let Some(control) = self.control() {
             return control.handle_join_request(request, is_remote).await;
+        }
+        if let Some(MembershipRequest::Verify(inquiry)) = MembershipRequest::opened(&request) {
+            return Some(self.copy.get()?.upgrade()?.respond(*inquiry, None, || false)?.sealed());
         }
         let waiting = self.waiting.lock().clone()?;
         respond_while_waiting(waiting, &request)

@@ -27,8 +27,9 @@ use crate::{
     membership::{
         control_plane::{ControlPlane, ControlPlaneOptions},
         registration::NewCluster,
+        verification::LocalCopy,
     },
-    raft::observer::Observer,
+    raft::{gate::Standing, observer::Observer},
     recovery::scrub::CompactionAdvice,
     replicas::{
         context::ReplicaContext,
@@ -39,6 +40,7 @@ use crate::{
         vote_promise,
     },
     storage::{
+        copy_markers,
         disk::Disks,
         lock::DirectoryLock,
         metadata::StoredIdentity,
@@ -85,18 +87,20 @@ pub(crate) async fn start(
     let config = replica_set::config(options.heartbeat_ms, options.election_ms)?;
     let on_fatal = fatal_handler(&options, &mut environment);
     let mut store = open_store(&options, &mut environment, &on_fatal).await?;
-    let (links, this_node) = connect(&options, &mut store, lane, &mut environment, &on_fatal).await?;
+    let (links, this_node, copy) = connect(&options, &mut store, lane, &mut environment, &on_fatal).await?;
     let lowering = store_vote_promise(&store, &config, &options).await?;
-    let Store { writer, disks, failed_read, lock, found, identity, is_first_start, scrubber, capacity } = store;
+    let Store { writer, disks, failed_read, lock, found, identity, is_first_start, gate, scrubber, capacity, .. } =
+        store;
+    let is_readmitted = gate.state().standing == Standing::Readmitted;
     let (health_sender, healthy) = watch::channel(true);
     let logs = LogLimits::new(environment.snapshot_entries, environment.retained_log_bytes);
     let (wall_clock, clocks) = clocks(environment.wall_clock);
-    let cluster_time = Arc::new(ClusterTime::new(Arc::clone(&wall_clock)));
     let context = ReplicaContext {
         node: identity.node.clone(),
         raft_id: identity.raft_id,
         generation: identity.generation,
         budgets: Arc::default(),
+        gate,
         clock_jumps: ClockJumps::new(clocks, environment.machine),
         disks: disks.clone(),
         writer: Arc::clone(&writer),
@@ -106,7 +110,7 @@ pub(crate) async fn start(
         policy: options.policy.clone(),
         resident: capacity.resident_bytes().into(),
         writes_in_flight: options.writes_in_flight,
-        cluster_time,
+        cluster_time: Arc::new(ClusterTime::new(Arc::clone(&wall_clock))),
         health: healthy.clone(),
         capacity,
     };
@@ -126,6 +130,8 @@ pub(crate) async fn start(
         partitions: identity.partitions,
         new_cluster: identity.bootstraps.then_some(new_cluster),
         join: options.join.clone(),
+        cluster_name: options.cluster_name.clone(),
+        copy,
         zone: options.zone.clone(),
         replace_after_ms: options.replace_after_ms,
         slow_ms: options.slow_ms,
@@ -142,7 +148,7 @@ pub(crate) async fn start(
     let recording = protocol::record_versions(replica_set.placement(), Arc::clone(&writer), identity.clone(), options);
     tasks.extend((!writer.is_paced()).then(|| spawn_boxed(recording)));
     let StoredIdentity { cluster_id, node, raft_id, generation, .. } = identity;
-    let identity = NodeIdentity { cluster_id, node, raft_id, generation, is_first_start };
+    let identity = NodeIdentity { cluster_id, node, raft_id, generation, is_first_start, is_readmitted };
     let (link, peer_addr) = (links.link, links.addr);
     Ok(Started { identity, replica_set, control, link, peer_addr, writer, disks, healthy, advice, tasks, lock })
 }
@@ -154,15 +160,20 @@ async fn connect(
     lane: Arc<dyn PresenceLane>,
     environment: &mut Environment,
     on_fatal: &OnFatal,
-) -> Result<(StartedLinks, JoiningNode), StartError> {
+) -> Result<(StartedLinks, JoiningNode, Arc<LocalCopy>), StartError> {
     let connecting = async {
         let links = start_links(options, &store.identity, lane, environment, on_fatal).await?;
         let this_node = newcomer(options, &store.identity, links.addr);
-        if let Err(error) = ensure_membership(options, store, &links, &this_node).await {
-            links.link.stop().await;
-            return Err(error);
+        match ensure_membership(options, store, &links, &this_node).await {
+            Ok(copy) => Ok((links, this_node, copy)),
+            Err(error) => {
+                if matches!(error, StartError::OldCopy { .. }) {
+                    copy_markers::mark_old_copy(&options.data_dir);
+                }
+                links.link.stop().await;
+                Err(error)
+            }
         }
-        Ok((links, this_node))
     };
     let connected = connecting.await;
     if connected.is_err() {

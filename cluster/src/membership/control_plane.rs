@@ -25,9 +25,11 @@ use super::{
     server::ControlServer,
     survivor::Survivor,
     upgrade::Upgrader,
+    verification::{LocalCopy, Verifier},
 };
 use crate::{
     base::{
+        limits::CONTROL_IN_FLIGHT,
         random::random_u64,
         tasks::{OnFatal, spawn_critical},
         time::wall_clock::WallClock,
@@ -38,7 +40,7 @@ use crate::{
 use parking_lot::Mutex;
 use rollcall_presence::{JoiningNode, NodeName, ZoneName};
 use std::{path::PathBuf, sync::Arc, time::Duration};
-use tokio::task::JoinHandle;
+use tokio::{sync::Semaphore, task::JoinHandle};
 
 /// The parts and settings that the control plane is built from.
 pub(crate) struct ControlPlaneOptions {
@@ -54,6 +56,9 @@ pub(crate) struct ControlPlaneOptions {
     pub(crate) new_cluster: Option<NewCluster>,
     /// Addresses of members to contact.
     pub(crate) join: Vec<String>,
+    /// The name that a joining node must have for the cluster.
+    pub(crate) cluster_name: Option<String>,
+    pub(crate) copy: Arc<LocalCopy>,
     /// The zone of this node.
     pub(crate) zone: Option<ZoneName>,
     /// How long the replicas of a dead node wait for its return, ms.
@@ -143,15 +148,18 @@ impl ControlPlane {
             join: options.join.clone(),
             nonce: random_u64(),
         });
-        let server = Arc::new(ControlServer::new(
-            node.clone(),
-            addresses.clone(),
-            client.clone(),
-            duplicates.clone(),
-            survivor.clone(),
-            health.clone(),
+        let server = Arc::new(ControlServer {
+            node: node.clone(),
+            addresses: addresses.clone(),
+            client: client.clone(),
+            duplicates: duplicates.clone(),
+            survivor: survivor.clone(),
+            health: health.clone(),
             service,
-        ));
+            verifier: Self::new_verifier(&node, &addresses, &contact, &removal, options),
+            cluster_name: options.cluster_name.clone(),
+            request_permits: Semaphore::new(CONTROL_IN_FLIGHT),
+        });
         let hook = options.before_transfer.clone();
         let reconciler =
             Reconciler::new(node.clone(), contact.clone(), client.clone(), health.clone(), fence.clone(), hook);
@@ -174,6 +182,29 @@ impl ControlPlane {
             duplicates,
             fence,
         }
+    }
+
+    fn new_verifier(
+        node: &Arc<LocalNode>,
+        addresses: &Arc<AddressBook>,
+        contact: &Arc<Contact>,
+        removal: &Arc<Removal>,
+        options: &ControlPlaneOptions,
+    ) -> Arc<Verifier> {
+        Arc::new(Verifier {
+            copy: options.copy.clone(),
+            node: node.clone(),
+            addresses: addresses.clone(),
+            contact: contact.clone(),
+            removal: removal.clone(),
+            data_dir: options.data_dir.clone(),
+            join: options.join.clone(),
+            on_fatal: options.on_fatal.clone(),
+        })
+    }
+
+    pub(crate) fn verifier(&self) -> &Arc<Verifier> {
+        &self.server.verifier
     }
 
     fn spawn_tasks(&self, options: ControlPlaneOptions) -> Vec<JoinHandle<()>> {
@@ -220,6 +251,7 @@ impl ControlPlane {
             spawn_critical("the pressure monitor", &on_fatal, share_pressure(node.clone())),
             spawn_critical("the health monitor", &on_fatal, prober.run()),
             spawn_critical("the fence monitor", &on_fatal, fence_monitor.run()),
+            spawn_critical("the peer verifier", &on_fatal, self.verifier().clone().run()),
             spawn_critical("the registration task", &on_fatal, registration.run()),
             spawn_critical("the upgrade task", &on_fatal, self.upgrader.clone().advance_old_cluster()),
             spawn_critical("the placement leader task", &on_fatal, self.leader.clone().run()),

@@ -7,7 +7,7 @@
 use super::{
     bootstrap::{find_waiting_nodes, should_bootstrap, waiting_reason},
     message::{JoinAccepted, JoinRejection, MembershipRequest, MembershipResponse, WaitingNode},
-    protocol_probe::{Compatibility, UPGRADE_PATH, compatibility},
+    protocol_probe::{Compatibility, UPGRADE_PATH, compatibility, probe},
 };
 use crate::{
     base::limits::{JOIN_BACKOFF_MS, JOIN_LOG_INTERVAL_MS},
@@ -16,7 +16,7 @@ use crate::{
 };
 use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
 use parking_lot::Mutex;
-use rollcall_presence::{JoiningNode, OLDEST_PEER_PROTOCOL, PlacementRejection};
+use rollcall_presence::{JoiningNode, OLDEST_PEER_PROTOCOL, PROTOCOL_WITH_CLUSTER_NAMES, PlacementRejection};
 use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
@@ -28,10 +28,27 @@ pub(crate) struct JoinParams<'a> {
     pub(crate) addresses: &'a [String],
     /// The cluster that it belongs to, if it was admitted before.
     pub(crate) cluster_id: Option<String>,
+    /// The name of the cluster in its settings.
+    pub(crate) cluster_name: Option<&'a str>,
     /// The number of partitions in its settings.
     pub(crate) partitions: u16,
     /// The node.
     pub(crate) newcomer: &'a JoiningNode,
+}
+
+impl JoinParams<'_> {
+    /// The name that the cluster must have. It is checked only at the first join.
+    fn required_name(&self) -> Option<&str> {
+        self.cluster_name.filter(|_| self.cluster_id.is_none())
+    }
+
+    fn request(&self) -> MembershipRequest {
+        let (partitions, newcomer) = (self.partitions, self.newcomer.clone());
+        match self.required_name() {
+            Some(name) => MembershipRequest::JoinNamed { cluster_name: name.into(), partitions, newcomer },
+            None => MembershipRequest::Join { cluster_id: self.cluster_id.clone(), partitions, newcomer },
+        }
+    }
 }
 
 /// How a node got a cluster.
@@ -92,12 +109,7 @@ async fn join_with_retry(
     max_wait: Duration,
     results: &JoinResults,
 ) -> Result<JoinOutcome, StartError> {
-    let request = MembershipRequest::Join {
-        cluster_id: params.cluster_id.clone(),
-        partitions: params.partitions,
-        newcomer: params.newcomer.clone(),
-    };
-    let request = request.sealed();
+    let request = params.request().sealed();
     let mut deadline = Instant::now() + max_wait;
     // Nodes that bootstrap the cluster together have to wait at the same time, and may be started minutes apart.
     let is_awaited =
@@ -118,6 +130,12 @@ async fn join_with_retry(
                     }
                     Some(Compatibility::Compatible) | None => {}
                 }
+            }
+            // An earlier release has no name, and would ignore the request.
+            if params.required_name().is_some()
+                && probe(link, address, None).await.is_some_and(|newest| newest < PROTOCOL_WITH_CLUSTER_NAMES)
+            {
+                return Err(start_error(params, address, JoinRejection::ClusterName { ours: None }));
             }
             let reason = match timeout_at(deadline, link.join(address, request.clone())).await {
                 Err(_) => "timed out".to_owned(),
@@ -206,6 +224,9 @@ fn start_error(params: &JoinParams<'_>, address: &str, rejection: JoinRejection)
     match rejection {
         JoinRejection::WrongCluster { ours } => {
             StartError::WrongCluster { address, theirs: ours, ours: params.cluster_id.clone().unwrap_or_default() }
+        }
+        JoinRejection::ClusterName { ours } => {
+            StartError::ClusterName { address, theirs: ours, ours: params.cluster_name.map(Into::into) }
         }
         JoinRejection::Partitions { ours } => StartError::Partitions { stored: ours, configured: params.partitions },
         JoinRejection::Placement(PlacementRejection::NameInUse { name }) => StartError::NameInUse { address, name },

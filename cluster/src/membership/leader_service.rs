@@ -54,6 +54,9 @@ impl LeaderService {
             | MembershipRequest::NewestProtocol
             | MembershipRequest::Pressure(_)
             | MembershipRequest::Probe(_)
+            | MembershipRequest::Verify(_)
+            | MembershipRequest::Synced(_)
+            | MembershipRequest::JoinNamed { .. }
             | MembershipRequest::Waiting
             | MembershipRequest::Survey
             | MembershipRequest::RestartPlacement { .. }

@@ -3,11 +3,17 @@
 //! They are sealed in an envelope like everything stored. The order of the variants gives their tags, and golden bytes pin them. Invalid
 //! messages are ignored, and cost no more than their length.
 
-use super::survivor_report::SurvivorReport;
+use super::{
+    survivor_report::SurvivorReport,
+    verification::message::{Evidence, Inquiry},
+};
 use crate::{
     base::pressure::Pressure,
     health::report::HealthReport,
-    protocol::envelope::{self, ContentKind},
+    protocol::{
+        envelope::{self, ContentKind},
+        messages::SyncPosition,
+    },
 };
 use bincode::{Decode, Encode};
 use rollcall_presence::{Applied, EventReport, JoiningNode, NodeName, PlacementCommand, PlacementRejection, codec};
@@ -101,6 +107,19 @@ pub(crate) enum MembershipRequest {
     Pressure(Pressure),
     /// Measures the round trip, and reports the health of the sender.
     Probe(Box<HealthReport>),
+    /// Requests the evidence by which a node verifies its peer.
+    Verify(Box<Inquiry>),
+    /// How far the sender has synced. Since protocol version 10.
+    Synced(SyncPosition),
+    /// The first [`Self::Join`] of a node that has a `cluster.name`.
+    JoinNamed {
+        /// That name.
+        cluster_name: String,
+        /// The number of partitions in its settings.
+        partitions: u16,
+        /// The node.
+        newcomer: JoiningNode,
+    },
 }
 
 /// A running process. Processes that started from copies of one data directory have the same cluster and Raft id.
@@ -177,6 +196,11 @@ pub(crate) enum JoinRejection {
         /// The address.
         peer: String,
     },
+    /// It has another `cluster.name`.
+    ClusterName {
+        /// That of the responding node.
+        ours: Option<String>,
+    },
 }
 
 /// A response.
@@ -207,6 +231,8 @@ pub(crate) enum MembershipResponse {
     Survey(Box<SurvivorReport>),
     /// To [`MembershipRequest::NewestProtocol`].
     NewestProtocol(u16),
+    /// To [`MembershipRequest::Verify`].
+    Evidence(Box<Evidence>),
 }
 
 impl MembershipRequest {
@@ -327,6 +353,10 @@ mod tests {
         let unadvertised = JoinRejection::Unadvertised { name: NodeName::new("n1").unwrap(), peer: "h:1".into() };
         let wanted = [&[1, 4][..], b"\x02n1\x03h:1"].concat();
         assert_eq!(MembershipResponse::Rejected(unadvertised).sealed()[envelope::HEADER_BYTES..], wanted);
+        let named = MembershipRequest::JoinNamed { cluster_name: "c".into(), partitions: 32, newcomer: newcomer() };
+        assert_eq!(named.sealed()[envelope::HEADER_BYTES..][..7], [17, 1, b'c', 32, 2, b'n', b'2']);
+        let other_name = MembershipResponse::Rejected(JoinRejection::ClusterName { ours: None });
+        assert_eq!(other_name.sealed()[envelope::HEADER_BYTES..], [1, 5, 0]);
         assert_eq!(MembershipResponse::Busy.sealed()[envelope::HEADER_BYTES..], [6]);
         assert_eq!(MembershipRequest::Waiting.sealed()[envelope::HEADER_BYTES..], [6]);
         assert_eq!(MembershipRequest::Identify.sealed()[envelope::HEADER_BYTES..], [7]);

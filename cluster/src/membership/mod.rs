@@ -8,7 +8,7 @@
 //! - Shared state: [`local_node`], [`quorum_contact`], [`removal`] and [`address_book`].
 //! - On the placement leader: [`placement_writer`], [`placement_leader`] and [`leader_service`].
 //! - Requests: [`leader_client`], [`admin`], [`upgrade`], [`event_reports`], [`survivor`] and [`server`].
-//! - Tasks of every node: [`registration`], [`heartbeat`], [`local_replicas`], [`reconciler`] and the monitors.
+//! - Tasks of every node: [`registration`], [`heartbeat`], [`local_replicas`], [`reconciler`], [`verification`] and the monitors.
 
 mod address_book;
 mod admin;
@@ -45,6 +45,7 @@ pub(crate) mod server;
 pub(crate) mod survivor;
 pub(crate) mod survivor_report;
 mod upgrade;
+pub(crate) mod verification;
 mod vote_probe;
 
 pub use admin::AdminError;

@@ -61,9 +61,15 @@ impl Registration {
         let mut placement = self.node.placement();
         let mut pause_ms = JOIN_BACKOFF_MS.0;
         let mut last_contact = Instant::now();
-        let mut is_address_known = false;
+        let (mut is_address_known, mut lacks_join) = (false, self.join.is_empty());
         loop {
             let now = placement.borrow_and_update().clone();
+            if now.members.len() > 1 && std::mem::take(&mut lacks_join) {
+                tracing::warn!(
+                    "this node has peers, but no cluster.join. If it loses its data directory, it founds a second, empty cluster: \
+                     set cluster.join to the peer addresses of the members"
+                );
+            }
             if let Some(new_cluster) = self.new_cluster
                 && !now.is_bootstrapped()
             {
@@ -183,6 +189,8 @@ impl Registration {
         while let Some((address, response)) = responses.next().await {
             match response {
                 Ok(Ok(bytes)) => match MembershipResponse::opened(&bytes) {
+                    // It says nothing about this node's cluster. The verifier warns of it.
+                    Some(MembershipResponse::Rejected(JoinRejection::WrongCluster { .. })) => {}
                     Some(response @ (MembershipResponse::Accepted(_) | MembershipResponse::Rejected(_))) => {
                         return Some(response);
                     }

@@ -11,54 +11,46 @@ use super::{
     local_node::LocalNode,
     message::{JoinRejection, MembershipRequest, MembershipResponse},
     survivor::Survivor,
+    verification::Verifier,
 };
 use crate::{
-    base::limits::{CONTROL_IN_FLIGHT, HEARTBEAT_TIMEOUT_MS, LEADER_REQUEST_TIMEOUT_MS},
+    base::limits::{HEARTBEAT_TIMEOUT_MS, LEADER_REQUEST_TIMEOUT_MS},
     health::detector::Detector,
     transport::interface::Peer,
 };
 use parking_lot::Mutex;
-use rollcall_presence::{Applied, PROTOCOL_VERSION};
+use rollcall_presence::{
+    Applied, JoiningNode, PROTOCOL_VERSION, PROTOCOL_WITH_CLUSTER_NAMES, PlacementRejection, Release,
+};
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::Semaphore, time::Instant};
 
 /// Passes each of a peer's control requests to the part that handles it.
 pub(crate) struct ControlServer {
-    node: Arc<LocalNode>,
-    addresses: Arc<AddressBook>,
-    client: Arc<LeaderClient>,
-    duplicates: Arc<DuplicateMonitor>,
-    survivor: Arc<Survivor>,
-    health: Arc<Mutex<Detector>>,
-    service: Arc<LeaderService>,
-    request_permits: Semaphore,
+    pub(super) node: Arc<LocalNode>,
+    pub(super) addresses: Arc<AddressBook>,
+    pub(super) client: Arc<LeaderClient>,
+    pub(super) duplicates: Arc<DuplicateMonitor>,
+    pub(super) survivor: Arc<Survivor>,
+    pub(super) health: Arc<Mutex<Detector>>,
+    pub(super) service: Arc<LeaderService>,
+    pub(super) verifier: Arc<Verifier>,
+    /// The setting `cluster.name`.
+    pub(super) cluster_name: Option<String>,
+    pub(super) request_permits: Semaphore,
 }
 
 impl ControlServer {
-    pub(super) fn new(
-        node: Arc<LocalNode>,
-        addresses: Arc<AddressBook>,
-        client: Arc<LeaderClient>,
-        duplicates: Arc<DuplicateMonitor>,
-        survivor: Arc<Survivor>,
-        health: Arc<Mutex<Detector>>,
-        service: Arc<LeaderService>,
-    ) -> Self {
-        Self {
-            node,
-            addresses,
-            client,
-            duplicates,
-            survivor,
-            health,
-            service,
-            request_permits: Semaphore::new(CONTROL_IN_FLIGHT),
-        }
-    }
-
     /// Handles a request from a member.
     pub(crate) async fn handle_member_request(&self, from: &Peer, request: Vec<u8>) -> Option<Vec<u8>> {
-        let request = MembershipRequest::opened(&request)?;
+        let request = match MembershipRequest::opened(&request)? {
+            MembershipRequest::Verify(inquiry) => return Some(self.verifier.respond(*inquiry)?.sealed()),
+            MembershipRequest::Synced(position) => {
+                self.verifier.copy.gate.state().observe(from.raft_id, position);
+                return Some(MembershipResponse::Done(Ok(Applied::Unchanged)).sealed());
+            }
+            request => request,
+        };
         if let MembershipRequest::Probe(report) = request {
             self.health.lock().record_report(from.name.clone(), from.generation, *report, Instant::now());
             return Some(MembershipResponse::Done(Ok(Applied::Unchanged)).sealed());
@@ -80,6 +72,17 @@ impl ControlServer {
         Some(self.service.handle_as_leader(Some(from), request).await.sealed())
     }
 
+    /// The rejection of a node with another `cluster.name`.
+    fn other_name(&self, newcomer: &JoiningNode) -> JoinRejection {
+        tracing::warn!(node = %newcomer.name, peer = newcomer.peer, "rejected a join request: the node has another cluster.name");
+        if Release::from_label(&newcomer.version, newcomer.protocol_version).protocol < PROTOCOL_WITH_CLUSTER_NAMES {
+            // It cannot decode a new kind of rejection, but prints the text of this one.
+            let advice = "this cluster has a cluster.name, so upgrade the node and set the same name";
+            return JoinRejection::Placement(PlacementRejection::BadAddress(advice.into()));
+        }
+        JoinRejection::ClusterName { ours: self.cluster_name.clone() }
+    }
+
     /// Forwards a heartbeat to the placement leader. A heartbeat that was already forwarded is not forwarded again.
     async fn forward(&self, request: &MembershipRequest) -> MembershipResponse {
         let Some(leader) = self.node.placement_leader().filter(|leader| leader != self.node.me()) else {
@@ -96,7 +99,21 @@ impl ControlServer {
     /// Handles a request from a node that has the cluster key but may not be a member. `is_remote` says that it runs on another
     /// machine.
     pub(crate) async fn handle_join_request(&self, request: Vec<u8>, is_remote: bool) -> Option<Vec<u8>> {
-        let request = MembershipRequest::opened(&request)?;
+        let (request, cluster_name) = match MembershipRequest::opened(&request)? {
+            MembershipRequest::Verify(inquiry) => return Some(self.verifier.respond(*inquiry)?.sealed()),
+            MembershipRequest::JoinNamed { cluster_name, partitions, newcomer } => {
+                (MembershipRequest::Join { cluster_id: None, partitions, newcomer }, Some(cluster_name))
+            }
+            request => (request, None),
+        };
+        if let MembershipRequest::Join { cluster_id: None, newcomer, .. } = &request {
+            if self.verifier.copy.foreign.is_suspended() {
+                return Some(MembershipResponse::Busy.sealed()); // the node tries its other addresses
+            }
+            if cluster_name != self.cluster_name {
+                return Some(MembershipResponse::Rejected(self.other_name(newcomer)).sealed());
+            }
+        }
         if request == MembershipRequest::Identify {
             return Some(MembershipResponse::Identity(self.duplicates.process_identity()).sealed());
         }

@@ -52,6 +52,10 @@ pub(crate) enum ContentKind {
     VotePromise = 15,
     /// The last checkpoint of the states.
     Checkpoint = 16,
+    /// The runs of a data directory.
+    Lineage = 17,
+    /// What a node remembers of its peers.
+    PeerRecords = 18,
 }
 
 /// Why bytes are not the expected envelope.

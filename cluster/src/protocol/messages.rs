@@ -1,10 +1,20 @@
 //! The requests and responses that the replicas of a group exchange.
 
 use super::{types::TypeConfig, wire::entry_bytes};
+use bincode::{Decode, Encode};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
     VoteResponse,
 };
+
+/// How far a node has synced its Raft logs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct SyncPosition {
+    /// Identifies one start of its data directory.
+    pub run: u64,
+    /// A batch that is durable, and is not before the last one that changed a log.
+    pub batch: u64,
+}
 
 /// A request of a group to a peer.
 #[derive(Debug)]
@@ -17,6 +27,8 @@ pub enum RaftRequest {
     PreVote(VoteRequest<TypeConfig>),
     /// Take over the leadership.
     TransferLeader(TransferLeaderRequest<TypeConfig>),
+    /// One of the above, with its sender's position. Since protocol version 10.
+    At(SyncPosition, Box<Self>),
 }
 
 impl RaftRequest {
@@ -25,7 +37,26 @@ impl RaftRequest {
     pub fn entry_bytes(&self) -> usize {
         match self {
             Self::Append(append) => append.entries.iter().map(entry_bytes).sum(),
+            Self::At(_, request) => request.entry_bytes(),
             _ => 0,
+        }
+    }
+
+    /// Adds the sender's position, if there is one.
+    #[must_use]
+    pub fn at(self, position: Option<SyncPosition>) -> Self {
+        match position {
+            Some(position) => Self::At(position, Box::new(self)),
+            None => self,
+        }
+    }
+
+    /// Separates the sender's position from the request.
+    #[must_use]
+    pub fn split(self) -> (Option<SyncPosition>, Self) {
+        match self {
+            Self::At(position, request) => (Some(position), *request),
+            request => (None, request),
         }
     }
 }
@@ -44,4 +75,26 @@ pub enum RaftResponse {
         /// How long it withholds its vote, ms.
         withheld_ms: u32,
     },
+    /// One of the above, with its sender's position. Since protocol version 10.
+    At(SyncPosition, Box<Self>),
+}
+
+impl RaftResponse {
+    /// Adds the sender's position, if there is one.
+    #[must_use]
+    pub fn at(self, position: Option<SyncPosition>) -> Self {
+        match position {
+            Some(position) => Self::At(position, Box::new(self)),
+            None => self,
+        }
+    }
+
+    /// Separates the sender's position from the response.
+    #[must_use]
+    pub fn split(self) -> (Option<SyncPosition>, Self) {
+        match self {
+            Self::At(position, response) => (Some(position), *response),
+            response => (None, response),
+        }
+    }
 }

@@ -6,6 +6,7 @@
 use super::{
     append_pieces::{AppendResult, end_of, send_in_pieces},
     append_stream::{FollowerLink, append_stream},
+    gate::Gate,
     read_lease::{ReadLease, VotePromise},
     snapshot_transfers::SnapshotTransfers,
 };
@@ -20,6 +21,7 @@ use crate::{
         types::{GroupMember, LogId, TypeConfig, Vote},
     },
     state::stream::SnapshotStream,
+    storage::writer::Writer,
     transport::{
         flow::budget::{Budgets, PeerBudgets},
         interface::{LinkError, PeerLink},
@@ -52,6 +54,8 @@ pub(crate) struct GroupNetwork {
     lease: Arc<ReadLease>,
     transfers: Arc<SnapshotTransfers>,
     budgets: Arc<Budgets>,
+    gate: Arc<Gate>,
+    writer: Arc<Writer>,
 }
 
 impl GroupNetwork {
@@ -63,8 +67,11 @@ impl GroupNetwork {
         lease: Arc<ReadLease>,
         transfers: Arc<SnapshotTransfers>,
         budgets: &Arc<Budgets>,
+        gate: &Arc<Gate>,
+        writer: &Arc<Writer>,
     ) -> Self {
-        Self { partition, link, lease, transfers, budgets: Arc::clone(budgets) }
+        let (budgets, gate, writer) = (Arc::clone(budgets), Arc::clone(gate), Arc::clone(writer));
+        Self { partition, link, lease, transfers, budgets, gate, writer }
     }
 }
 
@@ -80,6 +87,8 @@ impl RaftNetworkFactory<TypeConfig> for GroupNetwork {
             lease: Arc::clone(&self.lease),
             transfers: Arc::clone(&self.transfers),
             budgets: self.budgets.of(target),
+            gate: Arc::clone(&self.gate),
+            writer: Arc::clone(&self.writer),
             acknowledged: None,
         }
     }
@@ -94,6 +103,8 @@ pub(crate) struct MemberLink {
     lease: Arc<ReadLease>,
     transfers: Arc<SnapshotTransfers>,
     budgets: Arc<PeerBudgets>,
+    gate: Arc<Gate>,
+    writer: Arc<Writer>,
     /// The end of the last append, if that succeeded.
     acknowledged: Option<LogId>,
 }
@@ -112,10 +123,24 @@ impl MemberLink {
         }
     }
 
+    /// Sends a request through the gate, and lets its response in.
+    async fn exchange(&self, request: RaftRequest) -> Result<RaftResponse, LinkError> {
+        let peer = (&self.peer, self.raft_id);
+        if !self.gate.pass_outgoing(peer, self.partition, &request).await {
+            return Err(LinkError::Unreachable(self.peer.clone()));
+        }
+        let request = request.at(self.gate.position(self.writer.synced_batch()));
+        match self.link.request(&self.peer, self.partition, request).await?.split() {
+            (Some(position), _) if !self.gate.pass_response(peer, position).await => {
+                Err(LinkError::NoResponse(self.peer.clone()))
+            }
+            (_, response) => Ok(response),
+        }
+    }
+
     async fn request(&self, request: RaftRequest, max_wait: Duration) -> Result<RaftResponse, RPCError<TypeConfig>> {
         self.check().map_err(RPCError::Unreachable)?;
-        let pending = self.link.request(&self.peer, self.partition, request);
-        match tokio::time::timeout(max_wait, pending).await {
+        match tokio::time::timeout(max_wait, self.exchange(request)).await {
             Ok(Ok(response)) => Ok(response),
             Ok(Err(error)) => Err(RPCError::Unreachable(unreachable(error))),
             Err(_) => Err(RPCError::Unreachable(unreachable(format_args!("request to {} timed out", self.peer)))),
@@ -124,7 +149,7 @@ impl MemberLink {
 
     async fn request_while_linked(&self, request: RaftRequest) -> Result<RaftResponse, Unreachable<TypeConfig>> {
         self.check()?;
-        let mut pending = self.link.request(&self.peer, self.partition, request);
+        let mut pending = std::pin::pin!(self.exchange(request));
         for _ in 0..APPEND_MAX_MS / APPEND_CHECK_MS {
             match tokio::time::timeout(Duration::from_millis(APPEND_CHECK_MS), &mut pending).await {
                 Ok(response) => return response.map_err(unreachable),

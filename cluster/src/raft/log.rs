@@ -20,6 +20,7 @@ use crate::{
         disk::Disk,
         key,
         metadata::LogMetadata,
+        start_error::DISK_SNAPSHOTS_RUNBOOK,
         work::{Done, LogWork, SealedEntry, completion},
         writer::Writer,
     },
@@ -204,6 +205,22 @@ impl SharedLog {
     /// The last entry that the group has passed on to be applied.
     pub(crate) fn committed(&self) -> Option<u64> {
         self.ends.lock().committed.map(|id| id.index)
+    }
+
+    /// The last entry that is known to be committed, apart from a snapshot that is being installed.
+    pub(crate) fn committed_id(&self) -> Option<StoredLogId> {
+        let ends = self.ends.lock();
+        ends.committed.max(ends.purged)
+    }
+
+    /// The last entry.
+    pub(crate) fn last_id(&self) -> Option<StoredLogId> {
+        self.ends.lock().last
+    }
+
+    /// The entry at `index`, if it is in the log and can be read.
+    pub(crate) fn entry(&self, index: u64) -> Option<RaftEntry> {
+        self.read(index, index, usize::MAX).ok()?.pop().filter(|entry| entry.log_id.index == index)
     }
 
     /// Starts counting again.
@@ -393,6 +410,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             let first = after.map_or(0, |id| id.index + 1);
             if ends.last.is_none_or(|end| end.index < first) {
                 return Ok(());
+            }
+            // Replicas reject such a leader before openraft sees it. This is the last line of defense.
+            if let Some(committed) = ends.committed.filter(|id| id.index >= first && ends.purged < Some(*id)) {
+                let (partition, index) = (self.shared.partition, committed.index);
+                return Err(io::Error::other(format!(
+                    "refusing to truncate the log of partition {partition} at {first}, because it is committed up to {index}; see \
+                     {DISK_SNAPSHOTS_RUNBOOK}"
+                )));
             }
             ends.recent.split_off(&first);
             ends.sizes.retain(0, first);

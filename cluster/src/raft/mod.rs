@@ -2,7 +2,9 @@
 
 mod append_pieces;
 mod append_stream;
+pub(crate) mod commit_point;
 pub(crate) mod erasure;
+pub(crate) mod gate;
 pub(crate) mod incoming_snapshot;
 pub(crate) mod link;
 pub(crate) mod log;

@@ -92,14 +92,14 @@ pub fn downgrade(data_dir: &Path) -> Result<(), CompactError> {
     Ok(())
 }
 
-fn open(data_dir: &Path) -> Result<OpenedDir, CompactError> {
+pub(super) fn open(data_dir: &Path) -> Result<OpenedDir, CompactError> {
     if matches!(data_dir.join("watermark").try_exists(), Ok(false)) {
         return Err(CompactError::NoData(data_dir.to_owned()));
     }
     Ok(data_dir::open(data_dir, Engines::new(RECOVER_CACHE_BYTES), None)?)
 }
 
-fn close(data_dir: &Path, opened: &OpenedDir) {
+pub(super) fn close(data_dir: &Path, opened: &OpenedDir) {
     opened.disks.close();
     // Opening may have released the reserve. If this fails, the next start restores it.
     let _ = reserve::maintain(&data_dir.join("store"), Headroom::default());

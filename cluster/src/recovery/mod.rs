@@ -2,6 +2,7 @@
 
 pub mod backup;
 pub mod compact;
+pub mod readmit;
 pub mod recover;
 pub mod repair;
 pub(crate) mod scrub;

@@ -32,6 +32,7 @@ use crate::{
     },
     state::{apply_placement::placement, shared_state::SharedState},
     storage::{
+        copy_markers,
         data_dir::{self, OpenedDir},
         key,
         layout::Engines,
@@ -130,7 +131,8 @@ async fn force_recovery(data_dir: &Path) -> Result<SurvivingData, StartError> {
     become_sole_voter(data_dir, opened).await?;
     rebuild_placement(data_dir, open(data_dir).await?, &surviving).await?;
     raise_versions::raise_versions(data_dir, open(data_dir).await?, fatal()).await?;
-    data_dir::end_recovery(data_dir).map_err(|source| StartError::Io { path: data_dir.to_owned(), source })?;
+    let ended = copy_markers::clear(data_dir).and_then(|()| data_dir::end_recovery(data_dir));
+    ended.map_err(|source| StartError::Io { path: data_dir.to_owned(), source })?;
     Ok(surviving)
 }
 
@@ -249,6 +251,7 @@ async fn rebuild_placement(data_dir: &Path, opened: OpenedDir, surviving: &Survi
         raft_id: identity.raft_id,
         generation: identity.generation,
         budgets: Arc::default(),
+        gate: Arc::default(),
         clock_jumps: ClockJumps::new(Vec::new(), None),
         disks: disks.clone(),
         writer: Arc::clone(&writer),

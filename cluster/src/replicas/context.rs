@@ -3,7 +3,7 @@
 use crate::{
     base::time::{clock_jumps::ClockJumps, cluster_time::ClusterTime},
     health::capacity::Capacity,
-    raft::observer::Observer,
+    raft::{gate::Gate, observer::Observer},
     state::resident::budget::ResidentBudget,
     storage::{disk::Disks, writer::Writer},
     transport::{flow::budget::Budgets, interface::PeerLink},
@@ -23,6 +23,7 @@ pub(crate) struct ReplicaContext {
     pub(crate) writer: Arc<Writer>,
     pub(crate) link: Arc<dyn PeerLink>,
     pub(crate) budgets: Arc<Budgets>,
+    pub(crate) gate: Arc<Gate>,
     pub(crate) observer: Arc<dyn Observer>,
     pub(crate) config: Arc<Config>,
     pub(crate) policy: watch::Receiver<Policy>,

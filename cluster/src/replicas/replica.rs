@@ -20,6 +20,7 @@ use crate::{
         wire::StoredLogId,
     },
     raft::{
+        commit_point::{self, Agreement, CommitPoint},
         link::GroupNetwork,
         log::{LogStore, SharedLog},
         machine::{ApplyReceiver, StateMachine},
@@ -61,6 +62,8 @@ pub(crate) struct Replica {
     group: Group,
     state: Arc<SharedState>,
     log: Arc<SharedLog>,
+    /// The log may not have recorded that this entry is committed.
+    applied_at_start: Option<StoredLogId>,
     writer: Arc<Writer>,
     proposer: Proposer,
     writers: WriterTracker,
@@ -97,6 +100,7 @@ impl Replica {
         context: &ReplicaContext,
     ) -> Result<Self, String> {
         let OnDisk { state, log, log_summary } = on_disk;
+        let applied_at_start = state.applied;
         let probation = Probation::new(log_summary.on_probation || (log.last.is_none() && log.purged.is_none()));
         let probation = Arc::new(probation);
         // Before the restart this node may have confirmed a leader, which reads under its lease without another round trip. Until that
@@ -114,7 +118,8 @@ impl Replica {
                 .map_err(|e| e.to_string())?;
         let promised_ms = vote_promise::promised_ms(&context.config);
         let lease = Arc::new(ReadLease::new(context.raft_id, promised_ms, Arc::clone(&context.clock_jumps)));
-        let links = GroupNetwork::new(id, Arc::clone(&context.link), Arc::clone(&lease), transfers, &context.budgets);
+        let ReplicaContext { link, budgets, gate, writer, .. } = context;
+        let links = GroupNetwork::new(id, Arc::clone(link), Arc::clone(&lease), transfers, budgets, gate, writer);
         // Set before the group starts, so that it holds from the first tick on.
         let enable_elect = probation.is_over() && withhold_vote_until.is_none();
         let config = Config { enable_elect, ..Config::clone(&context.config) };
@@ -126,33 +131,26 @@ impl Replica {
         // The only voter of a group has no other leader's lease to wait for.
         let alone = group.metrics().borrow_watched().membership_config.voter_ids().eq([context.raft_id]);
         if alone && probation.is_over() {
+            gate.state().participate();
             withhold_vote_until = None;
             group.runtime_config().elect(true);
             group.trigger().elect(false).await.map_err(|e| e.to_string())?;
         }
         if let Some(until) = withhold_vote_until {
-            let (group, probation) = (group.clone(), Arc::clone(&probation));
-            // Spread out, so that replicas which start together do not start an election together.
-            let campaign_at =
-                until + Duration::from_millis(jitter(context.raft_id, id, context.config.election_timeout_min));
-            spawn_boxed(async move {
-                tokio::time::sleep_until(campaign_at).await;
-                if probation.is_over() {
-                    group.runtime_config().elect(true);
-                }
-            });
+            allow_campaigns_after(until, id, group.clone(), Arc::clone(&probation), context);
         }
         let entry_context = EntryContext { policy: context.policy.clone(), placement };
         let time = PartitionTime::new(Arc::clone(&context.cluster_time), Arc::clone(&state));
         let proposer = Proposer::start(group.clone(), entry_context, time, context.writes_in_flight);
         let install_permit = Arc::new(Semaphore::new(1));
         let (ending, closed) = (watch::Sender::new(false), AtomicBool::new(false));
-        let writer = Arc::clone(&context.writer);
+        let writer = Arc::clone(writer);
         let replica = Self {
             id,
             group,
             state,
             log,
+            applied_at_start,
             writer,
             proposer,
             writers,
@@ -291,6 +289,52 @@ impl Replica {
             && (holds_lease || self.group.ensure_linearizable(ReadPolicy::ReadIndex).await.is_ok())
     }
 
+    fn committed(&self) -> Option<StoredLogId> {
+        self.log.committed_id().max(self.applied_at_start)
+    }
+
+    /// The last entry that this replica knows to be committed.
+    pub(crate) fn commit_point(&self) -> Option<CommitPoint> {
+        let id = self.committed()?;
+        let entry = self.log.entry(id.index).as_ref().map(CommitPoint::from);
+        Some(entry.filter(|entry| entry.id == id).unwrap_or(CommitPoint { id, at: None }))
+    }
+
+    /// Looks for the commit point of another replica in this one's log.
+    pub(crate) fn compare(&self, theirs: CommitPoint) -> Agreement {
+        let read = |index| self.log.entry(index).as_ref().map(CommitPoint::from);
+        self.committed().map_or(Agreement::Consistent, |committed| commit_point::compare(committed, theirs, read))
+    }
+
+    /// Whether a leader of `term` whose log has the entries `ids` lacks one that this replica knows to be committed. A deposed leader may.
+    pub(crate) fn is_contradicted(&self, term: u64, mut ids: impl Iterator<Item = StoredLogId>) -> bool {
+        self.committed().is_some_and(|committed| {
+            ids.any(|id| commit_point::contradict(committed, id))
+                && committed.term <= term
+                && self.log.last_voted_in(term)
+        })
+    }
+
+    /// Whether this replica leads a quorum, or follows a leader of which it has committed an entry.
+    pub(crate) fn is_serving(&self, config: &Config) -> bool {
+        let term = self.group.server_metrics().borrow_watched().vote.leader_id.term;
+        let follows = self.last_append.is_within(Duration::from_millis(config.election_timeout_max));
+        self.holds_lease(term) || (follows && self.committed().is_some_and(|committed| committed.term == term))
+    }
+
+    /// The last entry, if this replica can be elected.
+    pub(crate) fn electable_end(&self) -> Option<StoredLogId> {
+        let server = self.group.server_metrics();
+        let server = server.borrow_watched();
+        let is_voter = server.membership_config.voter_ids().any(|id| id == server.id);
+        self.log.last_id().filter(|_| is_voter && self.is_participating() && !self.is_closed())
+    }
+
+    /// Whether the group, as this replica knows it, has the node `raft_id`.
+    pub(crate) fn has_member(&self, raft_id: u64) -> bool {
+        self.group.server_metrics().borrow_watched().membership_config.membership().get_node(&raft_id).is_some()
+    }
+
     /// When this replica last accepted an append of its leader.
     pub(crate) fn last_append(&self) -> &LastAppend {
         &self.last_append
@@ -346,6 +390,24 @@ impl Replica {
         }
         self.writers.all_dropped().await;
     }
+}
+
+/// Lets a restarted replica start elections soon after `until`.
+fn allow_campaigns_after(
+    until: Instant,
+    id: PartitionId,
+    group: Group,
+    probation: Arc<Probation>,
+    context: &ReplicaContext,
+) {
+    // Spread out, so that replicas which start together do not start an election together.
+    let campaign_at = until + Duration::from_millis(jitter(context.raft_id, id, context.config.election_timeout_min));
+    spawn_boxed(async move {
+        tokio::time::sleep_until(campaign_at).await;
+        if probation.is_over() {
+            group.runtime_config().elect(true);
+        }
+    });
 }
 
 /// A number below `below` that differs between nodes and partitions.

@@ -20,14 +20,16 @@ use super::{
 use crate::{
     base::{
         group_ids::{PLACEMENT, name_of},
+        injected::{self, InjectedClusterBug},
         limits::{self, PLACEMENT_WRITES_IN_FLIGHT, REPLICA_STOP_TIMEOUT_MS},
         tasks::spawn_boxed,
     },
     protocol::{
         messages::{RaftRequest, RaftResponse},
-        types::{GroupMember, TypeConfig},
+        types::{GroupMember, LogId, TypeConfig},
     },
     raft::{
+        gate::Closure,
         incoming_snapshot::{delete_range, stage},
         machine::ApplyReceiver,
         placement_watch::PlacementWatch,
@@ -106,8 +108,7 @@ pub(crate) fn config(heartbeat_ms: u64, election_ms: u64) -> Result<Arc<Config>,
         enable_leader_restore: Some(false),
         enable_pre_vote: Some(true),
         // A replica can be dropped and opened again while its leader still sends to it. Without this setting the leader would panic. A
-        // voter that loses its log would be dangerous, but there is none: only replicas that are no longer members are dropped, and a
-        // store that lost data does not start.
+        // voter that loses its log is dangerous, and this setting hides it: the gate fences it, and `keeps_commits` protects the others.
         allow_log_reversion: Some(true),
         // `maintenance` triggers the snapshots, one group at a time.
         snapshot_policy: SnapshotPolicy::Never,
@@ -406,12 +407,32 @@ impl ReplicaSet {
 
     /// The response of the group `id` to a peer; `None` if the group does not run here, or the request names another node as its sender.
     pub(crate) async fn raft(&self, from: &Peer, id: PartitionId, request: RaftRequest) -> Option<RaftResponse> {
+        let (ReplicaContext { gate, writer, .. }, (position, request)) = (&self.context, request.split());
+        self.open_replica(id)?;
+        gate.pass_incoming((&from.name, from.raft_id), position, id, &request).await.then_some(())?;
+        let response = self.respond(from, id, request).await?;
+        // Taken afterward, so that it includes what the response acknowledges.
+        Some(response.at(gate.position(writer.synced_batch())))
+    }
+
+    /// Whether `replica` can follow the leader `from` of `term`, whose log has the entries `ids`. Otherwise this node has diverged.
+    fn keeps_commits(&self, replica: &Replica, from: &Peer, term: u64, ids: impl Iterator<Item = LogId>) -> bool {
+        let is_lost = replica.is_contradicted(term, ids.map(Into::into))
+            && !injected::is_active(InjectedClusterBug::CommittedEntriesGivenUp);
+        if is_lost {
+            self.context.gate.close(Closure::Diverged(replica.id(), from.name.clone()));
+        }
+        !is_lost
+    }
+
+    async fn respond(&self, from: &Peer, id: PartitionId, request: RaftRequest) -> Option<RaftResponse> {
         let replica = self.open_replica(id)?;
         let group = replica.group();
         let sender = match &request {
             RaftRequest::Append(rpc) => rpc.vote.leader_id.voted_for,
             RaftRequest::Vote(rpc) | RaftRequest::PreVote(rpc) => rpc.vote.leader_id.voted_for,
             RaftRequest::TransferLeader(rpc) => rpc.from_leader().leader_id.voted_for,
+            RaftRequest::At(..) => return None,
         };
         if sender != from.raft_id {
             return None;
@@ -422,7 +443,12 @@ impl ReplicaSet {
             {
                 None
             }
-            RaftRequest::Append(rpc) => replica.append(rpc).await.map(|response| self.with_promise(response)),
+            RaftRequest::Append(rpc) => {
+                let ids = rpc.prev_log_id.into_iter().chain(rpc.entries.iter().map(|entry| entry.log_id));
+                self.keeps_commits(&replica, from, rpc.vote.leader_id.term, ids).then_some(())?;
+                replica.append(rpc).await.map(|response| self.with_promise(response))
+            }
+            RaftRequest::At(..) => None,
             _ if !replica.is_participating() => None,
             RaftRequest::TransferLeader(rpc) => {
                 group.handle_transfer_leader(rpc).await.ok().map(RaftResponse::TransferLeader)
@@ -467,8 +493,11 @@ impl ReplicaSet {
             return None;
         }
         let turn = self.transfers.turn_to_receive(id).await;
+        self.context.gate.pass_snapshot((&from.name, from.raft_id), from.generation, id).await.then_some(())?;
         // The replica may have been closed meanwhile.
-        self.open_replica(id)?;
+        let (replica, last) = (self.open_replica(id)?, snapshot.meta.last_log_id);
+        self.keeps_commits(&replica, from, vote.leader_id.term, last.into_iter()).then_some(())?;
+        drop(replica);
         let install = self.slots.get(&id)?.partition.begin_install()?;
         install.replica.record_probation();
         let writer = Arc::clone(&self.context.writer);

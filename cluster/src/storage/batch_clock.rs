@@ -1,4 +1,4 @@
-//! Measures how long the writer's current batch has been running, and counts the batches.
+//! Measures how long the writer's current batch has been running, counts the batches, and tells how far the logs are synced.
 
 use super::sync_times::SyncTimes;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,6 +11,8 @@ pub(super) struct BatchClock {
     /// The start of the batch, in milliseconds since `origin` plus one; 0 between batches.
     since_ms: AtomicU64,
     batches: AtomicU64,
+    /// A durable batch that is not before the last one that changed a log.
+    pub(super) synced: AtomicU64,
     pub(super) syncs: SyncTimes,
 }
 
@@ -20,6 +22,7 @@ impl BatchClock {
             origin: Instant::now(),
             since_ms: AtomicU64::new(0),
             batches: AtomicU64::new(0),
+            synced: AtomicU64::new(0),
             syncs: SyncTimes::default(),
         }
     }

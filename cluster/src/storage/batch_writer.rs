@@ -26,7 +26,7 @@ use rollcall_presence::PartitionId;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
 use tokio::sync::OwnedSemaphorePermit;
@@ -64,6 +64,7 @@ pub(super) struct BatchWriter {
 pub(super) struct PendingBatch {
     batch: Batch,
     touched: BTreeSet<PartitionId>,
+    changes_logs: bool,
     /// The first entry that this batch appends, by partition. It is not on disk yet.
     appended: BTreeMap<PartitionId, u64>,
     done: Vec<Done>,
@@ -156,6 +157,7 @@ impl BatchWriter {
         if !self.has_deletions() {
             self.pacer.reset();
         }
+        pending.changes_logs = !pending.touched.is_empty();
         for partition in std::mem::take(&mut pending.touched) {
             let sealed = self.position.logs.entry(partition).or_default().sealed();
             self.put_metadata(&mut pending.batch, key::log_metadata(partition), sealed);
@@ -179,7 +181,15 @@ impl BatchWriter {
         let began = Instant::now();
         self.make_durable()?;
         clock.syncs.record(began.into());
+        self.publish_synced(pending, clock);
         self.raise_watermark()
+    }
+
+    /// Other batches do not count. Peers store this number, so two idle nodes would otherwise keep each other writing.
+    pub(super) fn publish_synced(&self, pending: &PendingBatch, clock: &BatchClock) {
+        if pending.changes_logs {
+            clock.synced.store(self.position.last_batch.number, Ordering::Release);
+        }
     }
 
     pub(super) fn apply(&self, pending: &mut PendingBatch) -> io::Result<()> {

@@ -8,6 +8,7 @@ use super::{
     batch_writer::WriterState,
     checkpoint_row::CheckpointRow,
     checks::{self, ExpectedNode},
+    copy_markers::{self, write_marker},
     disk::{Disk, Disks, OpenDisk, is_full},
     fjall_disk, key,
     layout::{self, Engines, Layout, STATE_DIR, TEMPORARY_DIR, indexes},
@@ -251,6 +252,9 @@ fn lock_directory(path: &Path, starts: bool) -> Result<DirectoryLock, StartError
     if path.join(REMOVED).exists() {
         return Err(StartError::Removed(path.to_owned()));
     }
+    if starts && copy_markers::is_old_copy(path) {
+        return Err(StartError::OldCopy { path: path.to_owned(), witness: None });
+    }
     if starts && path.join(DUPLICATE).exists() {
         return Err(StartError::MarkedDuplicate { path: path.to_owned() });
     }
@@ -343,12 +347,6 @@ fn mark_if_damaged(store: &Path) {
     if let Err(error) = marked {
         tracing::warn!(%error, "cannot determine or record whether the log store needs a rebuild");
     }
-}
-
-/// Durably creates the empty file `name` in the directory `path`.
-fn write_marker(path: &Path, name: &str) -> io::Result<()> {
-    File::create(path.join(name))?.sync_all()?;
-    File::open(path)?.sync_all()
 }
 
 /// Creates a directory that only its owner can open, if there is none: sled makes its files readable for every user.

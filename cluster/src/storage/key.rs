@@ -19,6 +19,10 @@ pub(crate) const LAST_BATCH: &[u8] = &[TAG_META, b'r'];
 
 /// The longest promise of this node to withhold its vote that may still be in force.
 pub(crate) const VOTE_PROMISE: &[u8] = &[TAG_META, b'w'];
+/// The runs of this data directory.
+pub(crate) const LINEAGE: &[u8] = &[TAG_META, b'n'];
+/// What this node remembers of its peers.
+pub(crate) const PEER_RECORDS: &[u8] = &[TAG_META, b'o'];
 /// The last checkpoint that the log store has recorded. In the state store, its number follows.
 pub(crate) const CHECKPOINT: &[u8] = &[TAG_META, b'c'];
 /// The prefix of all logs.

@@ -38,7 +38,10 @@ pub(crate) fn rebuild_if_marked(path: &Path, opened: OpenedDir, cache_bytes: u64
         .and_then(|()| fs::remove_file(store.join(REBUILD_REQUIRED)));
     match replaced {
         Ok(()) => {
-            tracing::info!("rebuilt the log store, whose file had a torn or damaged segment; all its rows are intact")
+            tracing::warn!(
+                "rebuilt the log store, whose file had a torn or damaged segment; all its rows are intact. Unless the node had \
+                 crashed or lost power, check its disk"
+            );
         }
         Err(error) => warn(error.into()),
     }

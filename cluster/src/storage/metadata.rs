@@ -63,6 +63,8 @@ impl StoredIdentity {
     pub(crate) const REVERSIBLE: u8 = 4;
     /// The format from protocol version 10.
     pub(crate) const FINALIZED: u8 = 5;
+    /// The first format of a node whose peers all carry sync positions.
+    pub(crate) const WITH_SYNC_POSITIONS: u8 = 5;
 }
 
 /// Marks a replica as being on probation.

@@ -39,6 +39,7 @@ impl BatchWriter {
                 sleep(pace(BatchPhase::Sync)?).await;
                 self.make_durable()?;
                 clock.syncs.record(began);
+                self.publish_synced(&batch, clock);
                 sleep(pace(BatchPhase::Watermark)?).await;
                 self.raise_watermark()?;
                 sleep(pace(BatchPhase::Acknowledge)?).await;

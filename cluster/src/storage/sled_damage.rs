@@ -29,8 +29,8 @@ pub(super) fn has_damaged_segment(db: &Path) -> io::Result<bool> {
     };
     let (mut segment, mut segments) = (Vec::with_capacity(SEGMENT_BYTES), Vec::new());
     while (&mut file).take(SEGMENT_BYTES as u64).read_to_end(&mut segment)? > 0 {
-        // sled zeroes the header of a free segment.
-        if segment.iter().take(SEGMENT_HEADER_BYTES).any(|byte| *byte != 0) {
+        // When sled zeroes a free segment, it zeroes all of it. It skips any other segment without a valid header.
+        if segment.iter().any(|byte| *byte != 0) {
             let Some(number) = segment_number(&segment) else { return Ok(true) };
             segments.push((number, is_intact(&segment, number)));
         }

@@ -101,6 +101,12 @@ fn only_damage_before_the_newest_segment_counts() {
         assert_eq!(has_damaged_segment(&db).unwrap(), counts, "at {offset}");
         flip(&db, offset);
     }
+    for (len, counts) in [(SEGMENT_HEADER_BYTES, true), (SEGMENT_BYTES, false)] {
+        let mut zeroed = bytes.clone();
+        zeroed[oldest..][..len].fill(0);
+        fs::write(&db, zeroed).unwrap();
+        assert_eq!(has_damaged_segment(&db).unwrap(), counts, "with {len} zeros");
+    }
     let mut truncated = bytes[newest..].to_vec();
     truncated.resize(SEGMENT_BYTES, 0);
     truncated.extend(&bytes[oldest..][..999]);

@@ -13,9 +13,12 @@ pub(super) const REMOVED: &str = "removed";
 /// This file exists after the node exited because another process had its identity.
 pub(super) const DUPLICATE: &str = "duplicate";
 
+/// The runbook for old copies of data directories.
+pub const DISK_SNAPSHOTS_RUNBOOK: &str = "docs/operations/disk-snapshots.md";
+
 /// What to do with a directory that is corrupt.
-const CORRUPTION_ADVICE: &str = "restore this directory from a backup, or move it away and start the node as a new member, which replicates all \
- data from its peers";
+const CORRUPTION_ADVICE: &str = "move this directory away and start the node as a new member, which replicates all data from its peers. \
+ Before you put an earlier copy in its place, read";
 
 /// Why a node does not start from a data directory. Unless the error says otherwise, nothing in the directory was
 /// changed.
@@ -33,7 +36,7 @@ pub enum StartError {
         source: io::Error,
     },
     /// The database or its watermark is missing, corrupt, or lacks data that was acknowledged.
-    #[error("the store in {} is corrupt or incomplete: {reason}. The node was not started. To continue, {CORRUPTION_ADVICE}", path.display())]
+    #[error("the store in {} is corrupt or incomplete: {reason}. The node was not started. To continue, {CORRUPTION_ADVICE} {DISK_SNAPSHOTS_RUNBOOK}", path.display())]
     Corrupt {
         /// The directory.
         path: PathBuf,
@@ -135,6 +138,48 @@ pub enum StartError {
         /// The data directory.
         path: PathBuf,
     },
+    /// The directory lacks something that the node had synced, as after the restore of a disk snapshot.
+    #[error(
+        "{} is an old copy of this node's data directory: {} has seen the node further on. It would lose acknowledged writes, so \
+         it takes no part in the cluster. If most nodes have their current data, remove this node and let it join with an empty \
+         directory. Otherwise, see {DISK_SNAPSHOTS_RUNBOOK}",
+        path.display(),
+        witness.as_ref().map_or("a member", NodeName::as_str)
+    )]
+    OldCopy {
+        /// The data directory.
+        path: PathBuf,
+        /// The member that has seen it; `None` if an earlier start found that.
+        witness: Option<NodeName>,
+    },
+    /// The cluster has gone on without entries that this node knows to be committed.
+    #[error(
+        "this node has diverged from its cluster{}: old copies of data directories have formed a quorum without entries that \
+         this node knows to be committed. {} still has them, and may be their only copy, so keep it and see {DISK_SNAPSHOTS_RUNBOOK}",
+        conflict.as_ref().map(|(group, peer)| format!(" in {group}, according to {peer}")).unwrap_or_default(),
+        path.display()
+    )]
+    Diverged {
+        /// The data directory.
+        path: PathBuf,
+        /// The group, and the peer that lacks its entries; `None` if an earlier start found that.
+        conflict: Option<(String, NodeName)>,
+    },
+    /// The member that received the join request has another `cluster.name`.
+    #[error(
+        "cluster.name is {} on this node, but {} at {address}; correct cluster.join if that is the wrong cluster, or else set the \
+         same name",
+        quoted(ours.as_deref()),
+        quoted(theirs.as_deref())
+    )]
+    ClusterName {
+        /// The address of the node that was contacted.
+        address: String,
+        /// The name in this node's settings.
+        ours: Option<String>,
+        /// The name in that node's settings.
+        theirs: Option<String>,
+    },
     /// This release is too old or too new for the cluster.
     #[error("this version of Rollcall is incompatible with the cluster at {address}: {reason}")]
     Incompatible {
@@ -201,6 +246,10 @@ fn duplicate_advice(path: &Path) -> String {
          delete the file {path}/{DUPLICATE} and start again",
         path = path.display()
     )
+}
+
+fn quoted(name: Option<&str>) -> String {
+    name.map_or_else(|| "not set".into(), |name| format!("{name:?}"))
 }
 
 fn explain(path: &Path, error: &io::Error) -> String {

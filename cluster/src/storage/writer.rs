@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 use std::{
     io,
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     thread::JoinHandle,
     time::Duration,
 };
@@ -53,7 +53,7 @@ impl Writer {
     ) -> io::Result<Arc<Self>> {
         let lag = if disks.log.detects_loss() { WATERMARK_LAG_MS } else { 0 };
         let marker = WatermarkWriter::start(watermark, position.last_batch.number, Duration::from_millis(lag))?;
-        let writer = Self::new(on_fatal, None);
+        let writer = Self::new(on_fatal, None, &position);
         let mut checkpoints = Checkpointer::new(disks.state, position.checkpoint);
         let mut batches = BatchWriter::new(disks.log, marker, position);
         writer.spawn("rollcall-writer", move |writer| batches.run(&writer.queue, &writer.log_clock))?;
@@ -96,7 +96,7 @@ impl Writer {
         pace: DiskPace,
     ) -> Arc<Self> {
         let (ended, ends) = watch::channel(false);
-        let writer = Self::new(on_fatal, Some(ends));
+        let writer = Self::new(on_fatal, Some(ends), &position);
         let mut checkpoints = Checkpointer::new(disks.state, position.checkpoint);
         let mut batches = BatchWriter::new(disks.log, WatermarkWriter::inline(watermark), position);
         let own = Arc::clone(&writer);
@@ -110,10 +110,12 @@ impl Writer {
         writer
     }
 
-    fn new(on_fatal: OnFatal, ended: Option<watch::Receiver<bool>>) -> Arc<Self> {
+    fn new(on_fatal: OnFatal, ended: Option<watch::Receiver<bool>>, position: &WriterState) -> Arc<Self> {
+        let log_clock = BatchClock::new();
+        log_clock.synced.store(position.last_batch.number, Ordering::Release);
         Arc::new(Self {
             queue: WorkQueue::default(),
-            log_clock: BatchClock::new(),
+            log_clock,
             state_clock: BatchClock::new(),
             on_fatal,
             append_room: Arc::new(Semaphore::new(APPEND_QUEUE_MAX_BYTES)),
@@ -148,6 +150,12 @@ impl Writer {
     /// How long the syncs of the logs take.
     pub(crate) fn sync_times(&self) -> &SyncTimes {
         &self.log_clock.syncs
+    }
+
+    /// A durable batch that has everything that the logs have acknowledged.
+    #[must_use]
+    pub(crate) fn synced_batch(&self) -> u64 {
+        self.log_clock.synced.load(Ordering::Acquire)
     }
 
     /// How many batches were written.

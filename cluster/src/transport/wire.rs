@@ -6,7 +6,7 @@
 use super::interface::{GroupSnapshot, GroupSnapshotResponse, LeaderVote};
 use crate::{
     protocol::{
-        messages::{RaftRequest, RaftResponse},
+        messages::{RaftRequest, RaftResponse, SyncPosition},
         types::{RaftEntry, SnapshotMeta, TypeConfig},
         wire::{StoredLogId, StoredMembers, StoredVote, decode_entry, encode_entry},
     },
@@ -56,6 +56,7 @@ enum WireRequest {
 enum WireLaneRequest {
     Group(PartitionId, WireRequest),
     Control(Vec<u8>),
+    GroupAt(PartitionId, SyncPosition, WireRequest),
 }
 
 /// A request on the Raft lane.
@@ -73,6 +74,9 @@ impl RaftLaneRequest {
     pub(crate) fn encoded(self) -> Vec<u8> {
         codec::encode(&match self {
             Self::Control(request) => WireLaneRequest::Control(request),
+            Self::Group(partition, RaftRequest::At(position, request)) => {
+                WireLaneRequest::GroupAt(partition, position, (*request).into())
+            }
             Self::Group(partition, request) => WireLaneRequest::Group(partition, request.into()),
         })
     }
@@ -85,6 +89,9 @@ impl RaftLaneRequest {
         Ok(match codec::decode(bytes)? {
             WireLaneRequest::Control(request) => Self::Control(request),
             WireLaneRequest::Group(partition, form) => Self::Group(partition, form.request()?),
+            WireLaneRequest::GroupAt(partition, position, form) => {
+                Self::Group(partition, form.request()?.at(Some(position)))
+            }
         })
     }
 }
@@ -98,6 +105,7 @@ impl From<RaftRequest> for WireRequest {
                 commit: request.leader_commit.map(Into::into),
                 entries: request.entries.iter().map(encode_entry).collect(),
             },
+            RaftRequest::At(_, request) => (*request).into(),
             RaftRequest::Vote(request) => Self::Vote(request.into()),
             RaftRequest::PreVote(request) => Self::PreVote(request.into()),
             RaftRequest::TransferLeader(request) => Self::TransferLeader {
@@ -143,10 +151,21 @@ enum WireResponse {
     Promised { withheld_ms: u32 },
 }
 
+/// The first byte of a response with a position: the tag after those of [`WireResponse`]. The position and the response follow.
+const RESPONSE_AT: u8 = 9;
+
 /// Encodes a response on the Raft lane.
 #[must_use]
 pub(crate) fn encode_response(response: RaftResponse) -> Vec<u8> {
-    codec::encode(&match response {
+    match response.split() {
+        (Some(position), response) => codec::encode(&(RESPONSE_AT, position, wire_response(response))),
+        (None, response) => codec::encode(&wire_response(response)),
+    }
+}
+
+fn wire_response(response: RaftResponse) -> WireResponse {
+    match response {
+        RaftResponse::At(_, response) => wire_response(*response),
         RaftResponse::Append(AppendEntriesResponse::Success) => WireResponse::Appended,
         RaftResponse::Append(AppendEntriesResponse::PartialSuccess(last)) => {
             WireResponse::AppendedUpTo(last.map(Into::into))
@@ -166,7 +185,7 @@ pub(crate) fn encode_response(response: RaftResponse) -> Vec<u8> {
         RaftResponse::TransferLeader(Err(TransferLeaderError::LogNotFlushed { expected, actual })) => {
             WireResponse::LogNotFlushed { expected: expected.map(Into::into), actual: actual.map(Into::into) }
         }
-    })
+    }
 }
 
 /// Decodes the response of a group.
@@ -174,7 +193,11 @@ pub(crate) fn encode_response(response: RaftResponse) -> Vec<u8> {
 /// # Errors
 /// When the bytes are not a valid response.
 pub(crate) fn decode_response(bytes: &[u8]) -> Result<RaftResponse, CodecError> {
-    Ok(match codec::decode(bytes)? {
+    let (position, response) = match bytes {
+        [RESPONSE_AT, rest @ ..] => codec::decode(rest).map(|(position, response)| (Some(position), response))?,
+        _ => (None, codec::decode(bytes)?),
+    };
+    let response = match response {
         WireResponse::Appended => RaftResponse::Append(AppendEntriesResponse::Success),
         WireResponse::AppendedUpTo(last) => {
             RaftResponse::Append(AppendEntriesResponse::PartialSuccess(last.map(Into::into)))
@@ -200,7 +223,8 @@ pub(crate) fn decode_response(bytes: &[u8]) -> Result<RaftResponse, CodecError> 
                 actual: actual.map(Into::into),
             }))
         }
-    })
+    };
+    Ok(response.at(position))
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -321,6 +345,7 @@ mod tests {
             (RaftResponse::Append(AppendEntriesResponse::HigherVote(one)), &[3, 2, 7, 1]),
             (RaftResponse::Vote(VoteResponse::new(other, Some(id(2, 4)), true)), &[4, 3, 8, 0, 1, 1, 2, 4]),
             (RaftResponse::TransferLeader(Ok(())), &[5]),
+            (RaftResponse::TransferLeader(Ok(())).at(Some(SyncPosition { run: 3, batch: 4 })), &[9, 3, 4, 5]),
             (RaftResponse::TransferLeader(Err(changed)), &[6, 2, 7, 1, 3, 8, 0]),
             (RaftResponse::TransferLeader(Err(unflushed)), &[7, 1, 2, 4, 0]),
             (RaftResponse::Promised { withheld_ms: 1_200 }, &[8, 251, 176, 4]),

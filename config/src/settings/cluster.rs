@@ -8,6 +8,10 @@ use std::path::PathBuf;
 section! {
     /// Cluster membership and replication.
     Cluster as "cluster" {
+        /// Name of the cluster. A new node joins only through a member with the same name, and a node without one only through a member
+        /// without one.
+        name: Option<String> = None, Constraint::OptionalName { example: "production" },
+            "Keeps a node out of the wrong cluster, even if both have the same key";
         /// Number of partitions. Fixed when the cluster is created.
         partitions: u16 = 32, Constraint::Integer { min: 1, max: limits::PARTITIONS_MAX as u64, unit: "" },
             "Each partition adds idle cost, but the count limits how many nodes can lead one. 32 is enough for \

@@ -70,6 +70,10 @@ impl PeerLinks for ClusterLinks {
         placement.is_bootstrapped().then_some(placement.awaits_restore)
     }
 
+    fn is_suspended(&self) -> bool {
+        self.cluster.is_suspended()
+    }
+
     fn is_removed(&self) -> bool {
         self.cluster.is_removed()
     }

@@ -16,7 +16,7 @@ use super::{
         key_file,
         secret_files::{self, local_key},
     },
-    pressure_warnings,
+    peer_warnings, pressure_warnings,
     reload::{FileStamps, Reloader, SettingsSource},
     service::NodeService,
     signals, upgrade,
@@ -236,6 +236,7 @@ fn start_monitors(core: &NodeCore, settings: &Settings) {
     let (cluster, warnings) = (core.cluster.clone(), core.node().warnings.clone());
     let pressure = pressure_warnings::run(cluster.clone(), warnings.clone());
     core.adopt([spawn_critical("monitoring memory and disk pressure", &core.assembled.on_fatal, pressure)]);
+    core.adopt([peer_warnings::spawn(&cluster, core.node())]);
     core.adopt(unawaited_restore::spawn(settings, &cluster, &warnings));
     core.adopt([spawn_supervised("monitoring clocks", move || clock_warnings::run(cluster.clone(), warnings.clone()))]);
 }
@@ -366,6 +367,7 @@ async fn options(
         resident_bytes: settings.limits.resident_bytes,
         memory_bytes: settings.limits.memory_bytes,
         join: settings.cluster.join.clone(),
+        cluster_name: settings.cluster.name.clone(),
         replication: settings.cluster.replication,
         peer_listen: resolve(&settings.peer.listen).await?,
         peer_advertise: settings.peer.advertise.clone(),

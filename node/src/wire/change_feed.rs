@@ -57,6 +57,8 @@ pub enum ChangesRequest {
     },
     /// Protocol 9: raises the revision to the floor, unless it has jumped before. The response is `At`.
     RaiseRevision,
+    /// Protocol 10: the same, even if it has jumped before.
+    RaiseRevisionAgain,
 }
 
 /// The response of a home.

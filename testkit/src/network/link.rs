@@ -164,9 +164,11 @@ impl PeerLink for Link {
             let (handler, from) = (other.handler.clone(), self.endpoint.peer.clone());
             let bytes = request.entry_bytes();
             let handling = async move { handler?.raft(&from, partition, request).await };
-            Ok(match self.raft_round_trip(&other, bytes, handling).await? {
-                RaftResponse::Promised { .. } if strips => RaftResponse::Append(AppendEntriesResponse::Success),
-                response => response,
+            Ok(match self.raft_round_trip(&other, bytes, handling).await?.split() {
+                (position, RaftResponse::Promised { .. }) if strips => {
+                    RaftResponse::Append(AppendEntriesResponse::Success).at(position)
+                }
+                (position, response) => response.at(position),
             })
         })
     }

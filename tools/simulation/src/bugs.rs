@@ -7,7 +7,7 @@ use super::{
     batch::{Variant, replay_command, run_in_subprocess},
     lock,
     nodes::Features,
-    repairs, slow_node,
+    repairs, reverts, slow_node,
     world::{
         OUTAGE_SEEDS, Scope, cuts_links, has_five_replicas, has_gateways, has_groups, has_room_reads, has_room_webhook,
     },
@@ -47,7 +47,11 @@ const NODE_BUGS: [Expectation; injected_bugs::ALL.len()] = [
     ("successor-not-searched", &["majority-serves"]),
 ];
 
-const CONSENSUS_BUGS: [Expectation; rollcall_cluster::injected::ALL.len()] = [
+/// Bugs of the cluster layer that only a reverted disk exposes, which takes whole nodes.
+const REVERT_BUGS: [Expectation; 2] =
+    [("old-copy-not-fenced", &["old-copy-is-fenced"]), ("committed-entries-given-up", &["committed-is-kept"])];
+
+const CONSENSUS_BUGS: [Expectation; rollcall_cluster::injected::ALL.len() - REVERT_BUGS.len()] = [
     ("no-sync-data", &["starts-again", "acknowledged-is-kept"]),
     ("purge-before-checkpoint", &["starts-again"]),
     ("no-term-fence", &["one-home"]),
@@ -66,7 +70,7 @@ const CONSENSUS_BUGS: [Expectation; rollcall_cluster::injected::ALL.len()] = [
 
 /// Whether all bugs of this scope are caught. Each core searches for one at a time, since the first seed is often enough.
 pub(crate) fn are_caught(scope: Scope) -> Result<bool, String> {
-    let bugs: &[Expectation] = if scope == Scope::WholeNodes { &NODE_BUGS } else { &CONSENSUS_BUGS };
+    let bugs = if scope == Scope::WholeNodes { [&NODE_BUGS[..], &REVERT_BUGS].concat() } else { CONSENSUS_BUGS.into() };
     let (left, results) = (Mutex::new(bugs.iter()), Mutex::new(Vec::new()));
     let next = || lock(&left).next();
     thread::scope(|threads| {
@@ -105,6 +109,8 @@ fn is_caught(expectation @ (bug, checks): &Expectation, scope: Scope) -> io::Res
 fn candidates((bug, checks): &Expectation) -> Vec<u64> {
     let can_expose: fn(u64) -> bool = match *bug {
         "retry-storm" => slow_node::is_drawn,
+        "old-copy-not-fenced" => |seed| reverts::is_drawn(seed) && reverts::Plan::of(seed).must_fence(),
+        "committed-entries-given-up" => |seed| reverts::is_drawn(seed) && reverts::Plan::of(seed).may_fork(),
         "node-losses-ignored" => has_room_reads,
         "resume-ignores-lists" => |seed| Features::of(seed).missed_blocks,
         "tombstones-ignored" => |seed| Features::of(seed).lockouts,

@@ -14,6 +14,7 @@
 //! - `leaders-balanced`: after the last fault the preferred leaders are spread evenly, and each leads its partitions.
 //! - `serves-in-a-cut`: while single links are cut, every group with a majority has a leader, and each node knows whether it reaches one.
 //! - [`slow_node`](super::slow_node) has the checks for a node behind a thin link.
+//! - [`reverts`](super::reverts) has the checks for disks that go back in time.
 //! - `runs-on`, `no-panic`, `forms`: no node ends itself, nothing panics, and undisturbed nodes form a cluster.
 
 use super::{
@@ -46,6 +47,8 @@ pub(crate) struct RunRecord {
     /// The partitions that may have lost their quorum permanently. A repair commits its source's whole log, which may differ from what the
     /// lost replicas committed. No home serves those versions: they are raised before a leader is ready.
     pub(crate) forked: BTreeSet<PartitionId>,
+    /// The checks that still count once a quorum may have forgotten committed entries. All others assume a single history.
+    pub(crate) only_checks: Option<&'static [&'static str]>,
     log: Log,
 }
 
@@ -89,6 +92,9 @@ impl RunRecord {
 
     /// Records a violation.
     pub(crate) fn record_violation(&mut self, at: u64, check: &'static str, reason: String) {
+        if self.only_checks.is_some_and(|checks| !checks.contains(&check)) {
+            return;
+        }
         self.note(at, format_args!("VIOLATION {check}: {reason}"));
         if self.violations.len() < VIOLATIONS_MAX {
             self.violations.push((check, reason));

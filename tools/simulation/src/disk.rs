@@ -60,6 +60,12 @@ impl SimDisk {
         lock(&self.0).since.len()
     }
 
+    /// What a snapshot of the disk has: everything that was written, or with `is_synced` only what was synced.
+    pub(crate) fn image(&self, is_synced: bool) -> DiskImage {
+        let state = lock(&self.0);
+        DiskImage(if is_synced { state.synced.clone() } else { state.rows.clone() })
+    }
+
     /// Ends the use of the disk by a killed process. Everything that was written stays.
     pub(crate) fn kill(&self) -> DiskImage {
         let mut state = lock(&self.0);

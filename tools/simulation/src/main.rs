@@ -23,6 +23,7 @@ mod incarnation;
 mod nodes;
 mod repairs;
 mod replication;
+mod reverts;
 mod run;
 mod runtime;
 mod slow_node;

@@ -5,7 +5,7 @@ use super::{
     clients::{self, Client},
     cuts, faults,
     history::{self, WriteOutcome},
-    lock, nodes, repairs, replication, runtime, slow_node, timeouts,
+    lock, nodes, repairs, replication, reverts, runtime, slow_node, timeouts,
     world::{Scope, World, name},
 };
 use rollcall_cluster::{Cluster, Role};
@@ -86,8 +86,12 @@ async fn one(seed: u64, scope: Scope, root: &Path, verbose: bool) -> Report {
     let RunStats { faults, healed_ms, counts } = match (within(FORMING_MAX, || is_settled(&world)).await, scope) {
         (Some(_), Scope::Consensus) => run_consensus(&world, seed).await,
         (Some(_), Scope::WholeNodes) => {
-            let stats = nodes::run(&world).await;
+            let mut stats = nodes::run(&world).await;
             check_leaders(&world).await;
+            reverts::check_no_findings(&world);
+            if reverts::is_drawn(seed) && lock(&world.seen).violations.is_empty() {
+                stats.counts.extend(reverts::revert_and_check(&world, seed).await);
+            }
             stats
         }
         (None, _) => {
@@ -133,6 +137,7 @@ async fn run_consensus(world: &Arc<World>, seed: u64) -> RunStats {
         settle(world, &users).await;
     }
     check_final_state(world, &users);
+    reverts::check_no_findings(world);
     if slow_node::is_drawn(seed) {
         slow_node::catch_up(world, &users).await;
     }

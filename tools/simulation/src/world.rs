@@ -58,6 +58,20 @@ struct Host {
     skew_ms: i64,
 }
 
+/// A snapshot of a node's disk.
+pub(crate) struct DiskCopy {
+    images: [DiskImage; 2],
+    /// The files beside the stores.
+    dir: PathBuf,
+}
+
+/// Why a node has refused to take part in its cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Refusal {
+    OldCopy,
+    Diverged,
+}
+
 /// All nodes of a run, and everything that they share.
 pub(crate) struct World {
     pub(crate) scope: Scope,
@@ -105,6 +119,8 @@ pub(crate) struct World {
     hosts: Mutex<BTreeMap<u64, Host>>,
     /// Nodes that are being removed.
     leaving: Mutex<BTreeSet<u64>>,
+    /// The nodes whose latest start has ended in a refusal. `None` until a disk was reverted.
+    pub(crate) refusals: Mutex<Option<BTreeMap<u64, Refusal>>>,
     /// The number of the next node that joins.
     next: AtomicU64,
 }
@@ -212,6 +228,7 @@ impl World {
             root: root.to_owned(),
             hosts: Mutex::default(),
             leaving: Mutex::default(),
+            refusals: Mutex::default(),
             next: AtomicU64::new(nodes_at_first + 1),
         })
     }
@@ -322,7 +339,10 @@ impl World {
                 Err(error) => {
                     let is_expected = matches!(error, ServeError::Start(StartError::JoinTimedOut { .. }));
                     // A node that is being removed may be rejected when it starts.
-                    if !is_expected && !lock(&world.leaving).contains(&n) {
+                    if !world.record_refusal(n, &error.to_string())
+                        && !is_expected
+                        && !lock(&world.leaving).contains(&n)
+                    {
                         world.record_violation("starts-again", format!("n{n} failed to start: {error}"));
                     }
                     world.end(n, &incarnation, None);
@@ -335,6 +355,45 @@ impl World {
         });
     }
 
+    /// Records the exit of node `n` if its `reason` is a refusal, and returns whether it is.
+    fn record_refusal(&self, n: u64, reason: &str) -> bool {
+        let known = [("is an old copy", Refusal::OldCopy), ("has diverged", Refusal::Diverged)];
+        let Some((_, refusal)) = known.into_iter().find(|(text, _)| reason.contains(text)) else { return false };
+        self.note(format_args!("n{n} exits: {refusal:?}"));
+        if lock(&self.refusals).as_mut().map(|refusals| refusals.insert(n, refusal)).is_none() {
+            self.record_violation("fenced-only-after-a-revert", format!("n{n}: {reason}"));
+        }
+        true
+    }
+
+    /// Takes a snapshot of the disk of the running node `n`. With `is_synced`, it lacks what is only in the page cache.
+    pub(crate) fn copy_disk(&self, n: u64, is_synced: bool) -> Option<DiskCopy> {
+        let (incarnation, dir) = (self.incarnation(n)?, self.root.join(format!("n{n}-copy")));
+        std::fs::create_dir_all(&dir).ok()?;
+        copy_files(&incarnation.dir, &dir);
+        self.note(format_args!("the disk of n{n} is copied"));
+        Some(DiskCopy { images: incarnation.disks.each_ref().map(|disk| disk.image(is_synced)), dir })
+    }
+
+    /// Kills node `n`, and puts `copy` in the place of its disk.
+    pub(crate) fn revert_disk(&self, n: u64, copy: DiskCopy) {
+        self.kill(n, false);
+        lock(&self.refusals).get_or_insert_default();
+        let dir = self.next_dir(n);
+        let files = std::fs::read_dir(&dir).into_iter().flatten().flatten().filter(|entry| entry.path().is_file());
+        files.for_each(|file| drop(std::fs::remove_file(file.path())));
+        copy_files(&copy.dir, &dir);
+        if let Some(host) = lock(&self.hosts).get_mut(&n) {
+            host.disk_images = copy.images;
+        }
+        self.note(format_args!("the disk of n{n} is reverted"));
+    }
+
+    /// The data directory with which the stopped node `n` starts next.
+    pub(crate) fn next_dir(&self, n: u64) -> PathBuf {
+        self.dir(n, lock(&self.hosts).get(&n).map_or(0, |host| host.incarnations))
+    }
+
     fn begin_incarnation(&self, n: u64) -> Option<Arc<Incarnation>> {
         let mut hosts = lock(&self.hosts);
         let fresh =
@@ -342,6 +401,9 @@ impl World {
         let host = hosts.entry(n).or_insert_with(fresh);
         if host.incarnation.is_some() {
             return None;
+        }
+        if let Some(refusals) = &mut *lock(&self.refusals) {
+            refusals.remove(&n);
         }
         let dir = self.dir(n, host.incarnations);
         let incarnation = Incarnation::new(n, host.disk_images.clone().map(SimDisk::new), dir);
@@ -410,7 +472,9 @@ impl World {
         let (dying, own) = (Arc::clone(self), Arc::clone(incarnation));
         let on_fatal = move |reason: &str| {
             if own.is_alive() {
-                dying.record_violation("runs-on", format!("n{n} exited with a fatal error: {reason}"));
+                if !dying.record_refusal(n, reason) {
+                    dying.record_violation("runs-on", format!("n{n} exited with a fatal error: {reason}"));
+                }
                 dying.end(n, &own, Some(false));
             }
         };

@@ -11,6 +11,9 @@ mod raft;
 mod startup;
 mod state;
 mod store;
+mod verification;
 
 pub use self::startup::DISK_AVAILABLE_MIN_PERCENT;
-pub(crate) use self::{capacity::*, flow::*, health::*, membership::*, raft::*, startup::*, state::*, store::*};
+pub(crate) use self::{
+    capacity::*, flow::*, health::*, membership::*, raft::*, startup::*, state::*, store::*, verification::*,
+};

@@ -154,8 +154,15 @@ async fn a_home_that_reaches_only_one_of_three_other_voters_is_replaced() {
 async fn a_node_with_the_same_name_but_another_raft_id_is_not_mistaken_for_the_member() {
     let three = TestGroup::spread(P).await;
     let leadership = Arc::new(ReadLease::new(1, ELECTION_MS, ClockJumps::new(Vec::new(), None)));
-    let mut links =
-        GroupNetwork::new(P, Arc::clone(&three.nodes[&1].link), leadership, Arc::default(), &Arc::default());
+    let mut links = GroupNetwork::new(
+        P,
+        Arc::clone(&three.nodes[&1].link),
+        leadership,
+        Arc::default(),
+        &Arc::default(),
+        &Arc::default(),
+        &three.nodes[&1].writer,
+    );
     let request = || VoteRequest::new(Vote::new(1, 1), None);
     let option = || RPCOption::new(DEADLINE);
     let mut member = links.new_client(2, &GroupMember { name: name(2) }).await;

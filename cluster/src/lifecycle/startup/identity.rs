@@ -26,22 +26,35 @@ pub struct NodeIdentity {
     pub generation: u64,
     /// Whether the data directory was new.
     pub is_first_start: bool,
+    /// Whether `rollcall readmit` has admitted the data directory as an old copy.
+    pub is_readmitted: bool,
 }
 
 /// The identity of this start. A node without a cluster bootstraps one, unless it has addresses to join. Then it has no cluster until it is
 /// admitted.
 ///
 /// No setting is binding before admission. Only the Raft id carries over, so that a join whose response was lost yields one member.
-pub(super) fn next_identity(found: Option<StoredIdentity>, options: &Options, now_ms: UnixMs) -> StoredIdentity {
+pub(super) fn next_identity(
+    found: Option<StoredIdentity>,
+    options: &Options,
+    now_ms: UnixMs,
+    is_readmitted: bool,
+) -> StoredIdentity {
+    // Nodes start less often than once a second, so no earlier start under this name has a higher generation.
+    let above_all = (now_ms / 1_000).max(1);
     // An identity with a cluster has passed the check against both settings.
     let mut identity = match found.filter(|found| found.node == options.node) {
-        Some(found) => StoredIdentity { generation: found.generation + 1, partitions: options.partitions, ..found },
+        Some(found) => {
+            // Peers may have seen starts that an old copy lacks.
+            let generation = if is_readmitted { above_all.max(found.generation) + 1 } else { found.generation + 1 };
+            StoredIdentity { generation, partitions: options.partitions, ..found }
+        }
         None => StoredIdentity {
             cluster_id: String::new(),
             node: options.node.clone(),
             raft_id: random_u64(),
-            // Another node may have had this name, and peers remember its latest start. Nodes start less often than once a second.
-            generation: (now_ms / 1_000).max(1),
+            // Another node may have had this name, and peers remember its latest start.
+            generation: above_all,
             partitions: options.partitions,
             bootstraps: false,
             format: StoredIdentity::REVERSIBLE,
@@ -59,8 +72,18 @@ pub(super) async fn write_identity(
     identity: &StoredIdentity,
     options: &Options,
 ) -> Result<(), StartError> {
+    write_row(writer, key::IDENTITY, identity, options).await
+}
+
+/// Waits until a metadata row is durable.
+pub(super) async fn write_row(
+    writer: &Writer,
+    key: &[u8],
+    row: &(impl MetadataRow + Sync),
+    options: &Options,
+) -> Result<(), StartError> {
     let (done, wait) = completion();
-    writer.queue().log(LogWork::PutMetadata(key::IDENTITY.to_vec(), identity.sealed(), done));
+    writer.queue().log(LogWork::PutMetadata(key.to_vec(), row.sealed(), done));
     wait.await.map_err(|_| disk_failed(options))
 }
 

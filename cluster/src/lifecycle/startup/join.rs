@@ -9,10 +9,12 @@ use crate::{
     },
     lifecycle::options::Options,
     membership::{
-        DuplicateSearch, JoinOutcome, JoinParams, WaitingNode, fenced_nodes::is_fenced, join, verify_cluster,
+        DuplicateSearch, JoinOutcome, JoinParams, WaitingNode, fenced_nodes::is_fenced, join, verification::LocalCopy,
+        verify_cluster,
     },
+    raft::gate::Closure,
     state::{apply_placement::placement, shared_state::SharedState},
-    storage::{data_dir, metadata::StoredIdentity, start_error::StartError, writer::Writer},
+    storage::{copy_markers, data_dir, metadata::StoredIdentity, start_error::StartError, writer::Writer},
     transport::interface::PeerAddress,
 };
 use futures::future::try_join;
@@ -42,13 +44,69 @@ pub(super) async fn ensure_membership(
     store: &mut Store,
     links: &StartedLinks,
     this_node: &JoiningNode,
-) -> Result<(), StartError> {
-    let unique = reject_duplicate(options, store, links, this_node);
+) -> Result<Arc<LocalCopy>, StartError> {
     if must_join(store) {
-        unique.await?;
-        return join_or_bootstrap(options, store, links, this_node).await;
+        reject_duplicate(options, store, links, this_node).await?;
+        if !store.identity.cluster_id.is_empty() {
+            // It may be a copy from the moment after the node was admitted.
+            reject_old_copy(options, store, links, &local_copy(store)).await?;
+        }
+        join_or_bootstrap(options, store, links, this_node).await?;
+        return Ok(local_copy(store));
     }
-    try_join(unique, verify_membership(options, store, links, this_node)).await.map(drop)
+    let copy = local_copy(store);
+    if copy_markers::is_diverged(&options.data_dir) {
+        return Err(report_divergence(options, store, links, &copy).await);
+    }
+    links.handler.set_copy(&copy);
+    let unique = reject_duplicate(options, store, links, this_node);
+    let is_member = try_join(unique, verify_membership(options, store, links, this_node));
+    let (is_member, is_current) = tokio::join!(is_member, reject_old_copy(options, store, links, &copy));
+    // A duplicate or a removed node may be an old copy too, but needs other advice.
+    is_member.and(is_current).map(|()| copy)
+}
+
+fn local_copy(store: &Store) -> Arc<LocalCopy> {
+    let (identity, lineage) = (store.identity.clone(), store.lineage.clone());
+    Arc::new(LocalCopy::new(identity, lineage, Arc::clone(&store.writer), Arc::clone(&store.gate)))
+}
+
+/// Asks the stored members and the addresses in `cluster.join` how far they have seen this node.
+async fn ask_members(
+    options: &Options,
+    store: &Store,
+    links: &StartedLinks,
+    copy: &LocalCopy,
+) -> Result<(), StartError> {
+    let known = stored_placement(options, store)?;
+    let others = known.members.into_iter().filter(|(name, _)| *name != store.identity.node);
+    let listed = options.join.iter().map(|address| (address.clone(), None));
+    let addresses = listed.chain(others.map(|(name, member)| (member.peer, Some(name)))).collect();
+    copy.ask_by_address(&*links.link, addresses, Duration::from_millis(STARTUP_PROBE_MS)).await;
+    Ok(())
+}
+
+/// Fails if a member has seen this node further on than its data directory is.
+async fn reject_old_copy(
+    options: &Options,
+    store: &Store,
+    links: &StartedLinks,
+    copy: &LocalCopy,
+) -> Result<(), StartError> {
+    ask_members(options, store, links, copy).await?;
+    match store.gate.state().closure.clone() {
+        Some(Closure::OldCopy(witness)) => {
+            Err(StartError::OldCopy { path: options.data_dir.clone(), witness: Some(witness) })
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Reports again that this node has diverged, in case no member has heard of it. Returns why the node does not start.
+async fn report_divergence(options: &Options, store: &Store, links: &StartedLinks, copy: &LocalCopy) -> StartError {
+    store.gate.state().records.diverged.insert(store.identity.raft_id);
+    let asked = ask_members(options, store, links, copy).await;
+    asked.err().unwrap_or_else(|| StartError::Diverged { path: options.data_dir.clone(), conflict: None })
 }
 
 /// Whether this node knows nothing of its cluster yet. A node that was admitted, and stopped before it received the placement, joins again.
@@ -85,6 +143,11 @@ async fn reject_duplicate(
     }
 }
 
+fn join_params<'a>(options: &'a Options, cluster_id: Option<String>, newcomer: &'a JoiningNode) -> JoinParams<'a> {
+    let (cluster_name, partitions) = (options.cluster_name.as_deref(), options.partitions);
+    JoinParams { addresses: &options.join, cluster_id, cluster_name, partitions, newcomer }
+}
+
 /// Joins a cluster or bootstraps it, and records that on disk.
 async fn join_or_bootstrap(
     options: &Options,
@@ -93,8 +156,7 @@ async fn join_or_bootstrap(
     this_node: &JoiningNode,
 ) -> Result<(), StartError> {
     let cluster_id = Some(store.identity.cluster_id.clone()).filter(|id| !id.is_empty());
-    let params =
-        JoinParams { addresses: &options.join, cluster_id, partitions: options.partitions, newcomer: this_node };
+    let params = join_params(options, cluster_id, this_node);
     if params.cluster_id.is_none() {
         links.handler.set_waiting(Some(WaitingNode { raft_id: this_node.raft_id, join: options.join.clone() }));
     }
@@ -123,7 +185,7 @@ async fn join_or_bootstrap(
     Ok(())
 }
 
-/// Makes sure that the addresses in `cluster.join` do not belong to another cluster, and that no repair has fenced this node.
+/// Makes sure that no repair has fenced this node, and that a node without peers is not meant to join another cluster.
 async fn verify_membership(
     options: &Options,
     store: &Store,
@@ -131,11 +193,13 @@ async fn verify_membership(
     this_node: &JoiningNode,
 ) -> Result<(), StartError> {
     let cluster_id = Some(store.identity.cluster_id.clone());
-    let params =
-        JoinParams { addresses: &options.join, cluster_id, partitions: options.partitions, newcomer: this_node };
-    verify_cluster(&*links.link, &params, Duration::from_millis(STARTUP_PROBE_MS)).await?;
-    let (path, max_wait) = (options.data_dir.clone(), Duration::from_millis(FENCE_START_MS));
+    let params = join_params(options, cluster_id, this_node);
     let known = stored_placement(options, store)?;
+    // A listed address may have lost its data, and must not keep the other members from starting.
+    if known.members.len() <= 1 && store.gate.state().records.positions.is_empty() {
+        verify_cluster(&*links.link, &params, Duration::from_millis(STARTUP_PROBE_MS)).await?;
+    }
+    let (path, max_wait) = (options.data_dir.clone(), Duration::from_millis(FENCE_START_MS));
     if is_fenced(&*links.link, &known, this_node.raft_id, &options.join, max_wait).await {
         data_dir::mark_removed(&path).map_err(|source| StartError::Io { path: path.clone(), source })?;
         return Err(StartError::Removed(path));

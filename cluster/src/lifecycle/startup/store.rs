@@ -1,26 +1,34 @@
 //! Opens the store at startup: checks, migrates and compacts the data directory, starts the writer, and resumes interrupted cleanup.
 
 use super::{
-    identity::{disk_failed, next_identity, write_identity},
+    identity::{disk_failed, next_identity, write_identity, write_row},
     protocol::reject_outdated_cluster,
 };
 use crate::{
     base::{
         limits::{COMPACTION_ADVICE_MIN_BYTES, COMPACTION_MIN_BYTES, SCRUB_POLL_MS, STARTUP_CHECK_BYTES},
+        random::random_u64,
         tasks::OnFatal,
         time::wall_clock::unix_ms,
     },
     health::capacity::Capacity,
     lifecycle::options::{Environment, Options},
-    raft::incoming_snapshot::delete_range,
+    raft::{
+        gate::{Gate, GateState, Standing},
+        incoming_snapshot::delete_range,
+    },
     recovery::scrub::Scrubber,
     replicas::on_disk::StoredGroups,
     storage::{
+        batch_writer::WriterState,
         checks::ExpectedNode,
         compaction::Compaction,
+        copy_markers,
         data_dir::{self, OpenTimes, OpenedDir},
         disk::Disks,
+        key,
         layout::Engines,
+        lineage::{self, Lineage},
         lock::DirectoryLock,
         log_rebuild::rebuild_if_marked,
         metadata::StoredIdentity,
@@ -48,6 +56,8 @@ pub(super) struct Store {
     pub(super) found: StoredGroups,
     pub(super) identity: StoredIdentity,
     pub(super) is_first_start: bool,
+    pub(super) lineage: Lineage,
+    pub(super) gate: Arc<Gate>,
     pub(super) scrubber: Scrubber,
     pub(super) capacity: Capacity,
 }
@@ -88,6 +98,7 @@ pub(super) async fn open_store(
         advice: watch::Sender::new(None),
         on_fatal: Arc::clone(on_fatal),
     };
+    let (lineage, gate) = begin_run(options, &position, identity.as_ref())?;
     let (own_disks, on_fatal) = (disks.clone(), Arc::clone(on_fatal));
     let writer = match environment.pace.take() {
         None => Writer::start(own_disks, watermark, position, on_fatal),
@@ -96,8 +107,9 @@ pub(super) async fn open_store(
     let writer = writer.map_err(|source| StartError::Io { path: options.data_dir.clone(), source })?;
     let now_ms = environment.wall_clock.as_ref().map_or_else(unix_ms, |clock| clock());
     let is_first_start = identity.is_none();
-    let identity = next_identity(identity, options, now_ms);
+    let identity = next_identity(identity, options, now_ms, gate.state().standing == Standing::Readmitted);
     write_identity(&writer, &identity, options).await?;
+    write_row(&writer, key::LINEAGE, &lineage, options).await?;
     for (partition, log) in &found.logs {
         // Resumes a purge that a stop interrupted. In an idle group nothing else would do it.
         if let Some(purged) = log.purged.filter(|purged| log.first <= purged.index) {
@@ -111,7 +123,28 @@ pub(super) async fn open_store(
         delete_range(&writer, from, to).await.map_err(|_| disk_failed(options))?;
     }
     let capacity = start_capacity(options, &writer, &disks)?;
-    Ok(Store { writer, disks, failed_read, lock, found, identity, is_first_start, scrubber, capacity })
+    Ok(Store { writer, disks, failed_read, lock, found, identity, is_first_start, lineage, gate, scrubber, capacity })
+}
+
+/// Begins a new run of the data directory. Returns the lineage to store, and the gate with what the node remembers of its peers.
+fn begin_run(
+    options: &Options,
+    position: &WriterState,
+    found: Option<&StoredIdentity>,
+) -> Result<(Lineage, Arc<Gate>), StartError> {
+    let path = &options.data_dir;
+    let (mut lineage, records) = lineage::read(&position.metadata)
+        .map_err(|error| StartError::Corrupt { path: path.clone(), reason: format!("its lineage: {error}") })?;
+    lineage.begin(random_u64(), position.last_batch.number);
+    let state = GateState {
+        is_enforced: found.is_some_and(|identity| identity.format >= StoredIdentity::WITH_SYNC_POSITIONS),
+        standing: if copy_markers::is_readmitted(path) { Standing::Readmitted } else { Standing::Starting },
+        is_held: found.is_some(),
+        records,
+        ..GateState::default()
+    };
+    let gate = Gate::new(lineage.run(), state);
+    Ok((lineage, Arc::new(gate)))
 }
 
 fn start_capacity(options: &Options, writer: &Writer, disks: &Disks) -> Result<Capacity, StartError> {

@@ -141,7 +141,7 @@ impl PeerHandler for TestHandler {
                     self.0.voting.acquire().await.unwrap().forget();
                     Some(RaftResponse::Vote(VoteResponse::new(request.vote, None, true)))
                 }
-                RaftRequest::PreVote(_) | RaftRequest::TransferLeader(_) => None,
+                RaftRequest::PreVote(_) | RaftRequest::TransferLeader(_) | RaftRequest::At(..) => None,
             }
         })
     }

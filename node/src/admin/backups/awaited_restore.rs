@@ -30,10 +30,15 @@ pub(crate) fn admit_client(node: &Node) -> Result<(), ServiceError> {
 /// Keeps a scheduled backup of an incomplete cluster from becoming the newest one.
 ///
 /// # Errors
-/// `Conflict` if the cluster awaits a restore, and `Unavailable` if this node cannot know that yet.
+/// `Conflict` if the cluster awaits a restore or is a second one, and `Unavailable` if this node cannot know that yet.
 pub(crate) fn admit_backup(node: &Node) -> Result<(), ServiceError> {
     if node.homes.peers().placement().awaits_restore {
         let why = "the cluster awaits a restore, so a backup would be incomplete; run `rollcall restore FILE` first";
+        return Err(ServiceError::Conflict(why.into()));
+    }
+    if node.homes.peers().links().is_suspended() {
+        let why =
+            "this node has founded a second cluster, so a backup would be empty; see the warning `foreign_cluster`";
         return Err(ServiceError::Conflict(why.into()));
     }
     admit_client(node)

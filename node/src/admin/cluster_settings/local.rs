@@ -219,7 +219,14 @@ mod tests {
     fn the_generated_key_is_reported_as_by_a_node_without_the_monitor_scope() {
         let keys = Arc::new(Keys::load(&Auth::default(), Some(&[b'k'; 32])).unwrap());
         let node = NodeName::new("n1").unwrap();
-        let identity = NodeIdentity { cluster_id: "c".into(), node, raft_id: 1, generation: 1, is_first_start: true };
+        let identity = NodeIdentity {
+            cluster_id: "c".into(),
+            node,
+            raft_id: 1,
+            generation: 1,
+            is_first_start: true,
+            is_readmitted: false,
+        };
         let report = LocalSettings::new(Settings::default(), identity, keys, Vec::new()).report();
         assert_eq!(report.values[&format!("{LOCAL_KEY} (scopes)")], r#"["admin", "service", "user"]"#);
     }

@@ -57,7 +57,10 @@ impl ChangeFeed {
         self.replica.confirm_lease().await?;
         let reply = match request {
             ChangesRequest::Now => ChangesReply::At(self.revision()?),
-            ChangesRequest::RaiseRevision => ChangesReply::At(self.raise_revision().await?),
+            ChangesRequest::RaiseRevision if self.is_raised() => ChangesReply::At(self.revision()?),
+            ChangesRequest::RaiseRevision | ChangesRequest::RaiseRevisionAgain => {
+                ChangesReply::At(self.raise_revision().await?)
+            }
             ChangesRequest::After(revision) => self.changes_after(revision).await?,
             ChangesRequest::UpdateWebhook { webhook, update } => {
                 ChangesReply::At(self.webhooks.serve_webhook_update(&webhook, update).await?)
@@ -104,12 +107,10 @@ impl ChangeFeed {
     }
 
     async fn raise_revision(&self) -> Result<u64, HomeError> {
-        if !self.is_raised() {
-            if !self.webhooks.propose_for_webhook(self.replica.term(), Intent::RaiseRevision).await {
-                return Err(HomeError::OutcomeUnknown);
-            }
-            self.webhooks.table.notify();
+        if !self.webhooks.propose_for_webhook(self.replica.term(), Intent::RaiseRevision).await {
+            return Err(HomeError::OutcomeUnknown);
         }
+        self.webhooks.table.notify();
         self.revision()
     }
 

@@ -1,8 +1,11 @@
-//! `rollcall compact` and `rollcall downgrade`, which work on the database of a stopped node.
+//! `rollcall compact`, `rollcall downgrade` and `rollcall readmit`, which work on the database of a stopped node.
 
 use crate::process::data_dir;
 use clap::Args;
-use rollcall_cluster::compact::{self, CompactError, Compacted};
+use rollcall_cluster::{
+    compact::{self, CompactError, Compacted},
+    readmit,
+};
 use std::{
     io::{self, Write as _},
     os::unix::fs::MetadataExt as _,
@@ -30,6 +33,19 @@ pub struct CompactOptions {
      Stop the node first, and run the command as the user that the node runs as.\n\nExamples:\n  sudo -u rollcall rollcall downgrade --data-dir /var/lib/rollcall"
 )]
 pub struct DowngradeOptions {
+    /// Data directory of the stopped node
+    #[arg(long, value_name = "DIR", default_value = "rollcall-data")]
+    pub data_dir: PathBuf,
+}
+
+/// Which old copy is admitted.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Use this only if most or all nodes were restored from disk snapshots: writes that no remaining copy has are lost. \
+     Replace a single such node instead. Run it on every restored node, as the user that the node runs as, and then start all \
+     nodes. See docs/operations/disk-snapshots.md.\n\nExamples:\n  sudo -u rollcall rollcall readmit --data-dir /var/lib/rollcall"
+)]
+pub struct ReadmitOptions {
     /// Data directory of the stopped node
     #[arg(long, value_name = "DIR", default_value = "rollcall-data")]
     pub data_dir: PathBuf,
@@ -78,6 +94,18 @@ pub fn downgrade(options: &DowngradeOptions) -> Result<(), CompactCommandError> 
     check_owner(&options.data_dir, rustix::process::geteuid().as_raw())?;
     compact::downgrade(&options.data_dir)?;
     writeln!(anstream::stdout(), "the previous release can start from this database; it needs no conversion")
+        .map_err(CompactCommandError::Output)
+}
+
+/// Lets the node start from this directory although it is an old copy.
+///
+/// # Errors
+/// [`CompactCommandError`].
+pub fn readmit(options: &ReadmitOptions) -> Result<(), CompactCommandError> {
+    data_dir::set_private_umask();
+    check_owner(&options.data_dir, rustix::process::geteuid().as_raw())?;
+    let node = readmit::readmit(&options.data_dir)?;
+    writeln!(anstream::stdout(), "{node} is readmitted; at its next start it waits for all other members")
         .map_err(CompactCommandError::Output)
 }
 

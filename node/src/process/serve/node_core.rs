@@ -19,7 +19,7 @@ use crate::{
         cluster_links::ClusterLinks,
         guest_expiry,
         lane::LaneServer,
-        last_seen_file,
+        last_seen_file, readmission,
         service::NodeService,
         upgrade,
     },
@@ -161,6 +161,14 @@ impl NodeCore {
     /// # Errors
     /// This node was removed from the cluster. It has stopped then.
     pub async fn wait_ready(&self) -> Result<(), ServeError> {
+        if self.cluster.identity().is_readmitted {
+            let raising = readmission::raise_versions(self.node().homes.clone(), self.data_dir.clone());
+            let mut raising = rollcall_cluster::spawn_boxed(raising);
+            // Clients that connect earlier keep low versions until their next change.
+            if timeout(Duration::from_millis(HOMES_WAIT_MS), &mut raising).await.is_err() {
+                self.adopt([raising]);
+            }
+        }
         if wait_ready(self.node(), &self.cluster, &self.cluster_settings).await {
             return Ok(());
         }

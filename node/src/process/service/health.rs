@@ -1,7 +1,7 @@
 //! The readiness, metrics and memory of this node.
 
 use super::NodeService;
-use crate::admin::backups::awaited_restore;
+use crate::{admin::backups::awaited_restore, base::limits::RETRY_AFTER_MS};
 use futures::future::BoxFuture;
 use rollcall_api::{
     SocketMemory,
@@ -11,8 +11,13 @@ use rollcall_api::{
 use rollcall_cluster::{Pressure, Role};
 use rollcall_presence::MemberState;
 
+const SUSPENDED: &str = "this node has founded a second cluster, and lacks the data of the one that it belonged to";
+
 impl HealthService for NodeService {
     fn admit_client(&self) -> Result<(), ServiceError> {
+        if self.node.homes.peers().links().is_suspended() {
+            return Err(ServiceError::Unavailable { why: SUSPENDED, after_ms: RETRY_AFTER_MS });
+        }
         awaited_restore::admit_client(&self.node)
     }
 
@@ -33,6 +38,9 @@ impl HealthService for NodeService {
             let homes = &self.node.homes;
             if homes.peers().links().is_removed() {
                 return Err("this node was removed from the cluster");
+            }
+            if homes.peers().links().is_suspended() {
+                return Err(SUSPENDED);
             }
             if !*homes.peers().links().reaches_majority().borrow() {
                 return Err("this node cannot reach a majority of the cluster");

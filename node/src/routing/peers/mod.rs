@@ -53,6 +53,11 @@ pub trait PeerLinks: Send + Sync + 'static {
         Some(false)
     }
 
+    /// Whether this node rejects clients, because it runs a cluster of its own while another one calls it as its member.
+    fn is_suspended(&self) -> bool {
+        false
+    }
+
     /// Whether this node has learned that it is no longer a member.
     fn is_removed(&self) -> bool {
         false

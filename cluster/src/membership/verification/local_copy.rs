@@ -1,0 +1,193 @@
+//! This node's data directory as its peers see it: it gives evidence, asks for theirs, and stores what it has learned.
+//!
+//! All of that works before the groups run, so that nodes which start together verify each other.
+
+use super::{
+    foreign::{ForeignPeer, ForeignPeers},
+    message::{Evidence, Inquiry, ReplicaEvidence},
+};
+use crate::{
+    base::injected::{self, InjectedClusterBug},
+    membership::message::{JoinRejection, MembershipRequest, MembershipResponse},
+    protocol::messages::SyncPosition,
+    raft::{commit_point::Agreement, gate::Gate},
+    replicas::replica_set::ReplicaSet,
+    storage::{
+        key,
+        lineage::{Lineage, PeerRecords},
+        metadata::{MetadataRow, StoredIdentity},
+        work::LogWork,
+        writer::Writer,
+    },
+    transport::interface::PeerLink,
+};
+use futures::{StreamExt, stream::FuturesUnordered};
+use parking_lot::Mutex;
+use rollcall_presence::{NodeName, limits::MEMBERS_MAX};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+use tokio::time::timeout;
+
+/// This node's data directory, once it belongs to a cluster.
+pub(crate) struct LocalCopy {
+    pub(super) identity: StoredIdentity,
+    lineage: Lineage,
+    pub(super) writer: Arc<Writer>,
+    pub(crate) gate: Arc<Gate>,
+    pub(crate) foreign: ForeignPeers,
+    /// The records as they were last handed to the writer.
+    stored: Mutex<PeerRecords>,
+}
+
+impl LocalCopy {
+    pub(crate) fn new(identity: StoredIdentity, lineage: Lineage, writer: Arc<Writer>, gate: Arc<Gate>) -> Self {
+        let stored = Mutex::new(gate.state().records.clone());
+        Self { identity, lineage, writer, gate, foreign: ForeignPeers::default(), stored }
+    }
+
+    /// The request for the evidence of the member `to`. `replicas` is `None` while the groups do not run.
+    pub(super) fn inquiry(
+        &self,
+        to: Option<NodeName>,
+        seen: Option<SyncPosition>,
+        replicas: Option<&ReplicaSet>,
+    ) -> Vec<u8> {
+        let replicas = replicas.map(ReplicaSet::replicas).unwrap_or_default();
+        let commits = replicas.iter().filter_map(|(id, replica)| Some((*id, replica.commit_point()?))).collect();
+        let (StoredIdentity { cluster_id, node: from, raft_id, .. }, state) =
+            (self.identity.clone(), self.gate.state());
+        let (is_enforced, diverged) = (state.is_enforced, state.records.diverged.clone());
+        MembershipRequest::Verify(Box::new(Inquiry {
+            cluster_id,
+            from,
+            raft_id,
+            to,
+            seen,
+            is_enforced,
+            diverged,
+            commits,
+        }))
+        .sealed()
+    }
+
+    /// The response to `inquiry`. `is_lone_founder` is asked only if the caller has another past than this node.
+    pub(crate) fn respond(
+        &self,
+        inquiry: Inquiry,
+        replicas: Option<&ReplicaSet>,
+        is_lone_founder: impl FnOnce() -> bool,
+    ) -> Option<MembershipResponse> {
+        let StoredIdentity { cluster_id, node: name, raft_id, generation, .. } = self.identity.clone();
+        let caller =
+            || ForeignPeer { name: inquiry.from.clone(), cluster_id: inquiry.cluster_id.clone(), is_caller: true };
+        if inquiry.cluster_id != cluster_id {
+            // Under another name, the caller has only found an address that was reused.
+            inquiry.to.as_ref().filter(|to| **to == name)?;
+            self.foreign.record(caller(), is_lone_founder());
+            return Some(MembershipResponse::Rejected(JoinRejection::WrongCluster { ours: cluster_id }));
+        }
+        // A copy from before the first join knows no peer that could fence it, and runs as a cluster of its own.
+        if inquiry.to.as_ref() == Some(&name) && self.is_behind(inquiry.seen) && is_lone_founder() {
+            self.foreign.record(caller(), true);
+        }
+        self.learn(inquiry.is_enforced, &inquiry.diverged);
+        let replicas = replicas.map(|set| {
+            let evidence = set.replicas().into_iter().filter_map(|(id, replica)| {
+                let agreement = inquiry.commits.get(&id).map_or(Agreement::Consistent, |it| replica.compare(*it));
+                let is_serving = replica.is_serving(&set.context().config) && replica.has_member(inquiry.raft_id);
+                Some((
+                    id,
+                    ReplicaEvidence {
+                        commit: replica.commit_point()?,
+                        last: replica.electable_end(),
+                        is_serving,
+                        agreement,
+                    },
+                ))
+            });
+            evidence.collect()
+        });
+        let state = self.gate.state();
+        // A diverged node remembers a history that the cluster has left.
+        let is_witness = !state.records.diverged.contains(&raft_id);
+        Some(MembershipResponse::Evidence(Box::new(Evidence {
+            name,
+            raft_id,
+            generation,
+            standing: state.standing,
+            lineage: self.lineage.clone(),
+            synced: self.writer.synced_batch(),
+            seen: state.records.positions.get(&inquiry.raft_id).copied().filter(|_| is_witness),
+            is_enforced: state.is_enforced,
+            diverged: state.records.diverged.clone(),
+            replicas: replicas.filter(|_| state.closure.is_none()),
+        })))
+    }
+
+    /// Adopts what a peer knows of the cluster. Only this node can tell whether it has diverged itself.
+    fn learn(&self, is_enforced: bool, diverged: &BTreeSet<u64>) {
+        let mut state = self.gate.state();
+        state.is_enforced |= is_enforced;
+        let room = MEMBERS_MAX.saturating_sub(state.records.diverged.len());
+        let others = diverged.iter().filter(|id| **id != self.identity.raft_id && !state.records.diverged.contains(id));
+        let others: Vec<u64> = others.copied().take(room).collect();
+        state.records.diverged.extend(others);
+    }
+
+    /// Fences this node if `evidence` shows that it is an old copy.
+    pub(super) fn check_own_past(&self, evidence: &Evidence) {
+        self.learn(evidence.is_enforced, &evidence.diverged);
+        if self.is_behind(evidence.seen) {
+            self.gate.fence(evidence.name.clone());
+        }
+    }
+
+    /// Whether this directory lacks something that it had when a peer saw it at `seen`.
+    fn is_behind(&self, seen: Option<SyncPosition>) -> bool {
+        seen.is_some_and(|seen| !self.lineage.covers(seen, self.writer.synced_batch()))
+            && !injected::is_active(InjectedClusterBug::OldCopyNotFenced)
+    }
+
+    /// Asks the nodes at `addresses` how far they have seen this one, for at most `max_wait`, and closes the gate if it is an old copy.
+    /// Returns whether a member has responded.
+    pub(crate) async fn ask_by_address(
+        &self,
+        link: &dyn PeerLink,
+        addresses: BTreeMap<String, Option<NodeName>>,
+        max_wait: Duration,
+    ) -> bool {
+        let ask =
+            |(address, to): (String, _)| async move { link.join(&address, self.inquiry(to, None, None)).await.ok() };
+        let mut responses: FuturesUnordered<_> = addresses.into_iter().map(ask).collect();
+        let mut has_response = false;
+        let asking = async {
+            while let Some(response) = responses.next().await {
+                if let Some(MembershipResponse::Evidence(evidence)) =
+                    response.and_then(|it| MembershipResponse::opened(&it))
+                {
+                    has_response |= evidence.raft_id != self.identity.raft_id;
+                    self.check_own_past(&evidence);
+                }
+            }
+        };
+        let _ = timeout(max_wait, asking).await; // an address that stays silent proves nothing
+        has_response
+    }
+
+    /// Hands the records of the peers to the writer, if they have changed.
+    pub(crate) fn store_records(&self) {
+        let mut stored = self.stored.lock();
+        let records = self.gate.state().records.clone();
+        if *stored != records {
+            self.writer.queue().log(LogWork::PutMetadata(
+                key::PEER_RECORDS.to_vec(),
+                records.sealed(),
+                Box::new(|| {}),
+            ));
+            *stored = records;
+        }
+    }
+}

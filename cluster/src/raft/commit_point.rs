@@ -1,0 +1,118 @@
+//! Compares what two replicas of a group know to be committed.
+//!
+//! Raft guarantees that one is a prefix of the other, as long as no disk goes back in time. Otherwise a quorum can forget entries, and
+//! commit others in their place, even in the same term. openraft assumes that this cannot happen, and does not check.
+
+use crate::{
+    base::limits::REPAIR_TERM_GAP,
+    protocol::{
+        types::{Proposal, RaftEntry},
+        wire::StoredLogId,
+    },
+};
+use bincode::{Decode, Encode};
+use openraft::EntryPayload;
+use rollcall_presence::UnixMs;
+
+/// An entry that a replica knows to be committed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct CommitPoint {
+    pub(crate) id: StoredLogId,
+    /// When it was proposed, if it has a time and is still in the log. That tells apart the entries of a term that was used twice. Unlike
+    /// a checksum, it does not depend on how a release encodes the entry.
+    pub(crate) at: Option<UnixMs>,
+}
+
+/// What a replica finds when it looks for a peer's commit point in its own log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub(crate) enum Agreement {
+    /// It has that entry, or has not got that far.
+    Consistent,
+    /// It has purged that part of its log.
+    Unknown,
+    /// It has committed something else.
+    Conflict,
+}
+
+impl From<&RaftEntry> for CommitPoint {
+    fn from(entry: &RaftEntry) -> Self {
+        let at = match &entry.payload {
+            EntryPayload::Normal(Proposal::Presence(entry)) => entry.commands.first().map(|command| command.at),
+            EntryPayload::Normal(Proposal::Timed(entry)) => Some(entry.at),
+            _ => None,
+        };
+        Self { id: entry.log_id.into(), at }
+    }
+}
+
+/// Whether a repair lies between two entries. It may give up committed entries.
+fn spans_repair(one: StoredLogId, other: StoredLogId) -> bool {
+    one.term.abs_diff(other.term) >= REPAIR_TERM_GAP
+}
+
+/// Whether no log can have both entries: terms never decrease within a log.
+pub(crate) fn contradict(one: StoredLogId, other: StoredLogId) -> bool {
+    let (earlier, later) = (one.min(other), one.max(other));
+    earlier.term < later.term && earlier.index >= later.index && !spans_repair(one, other)
+}
+
+/// Compares a peer's commit point with a log that is committed up to `committed`. `read` returns its entry at an index.
+pub(crate) fn compare(
+    committed: StoredLogId,
+    theirs: CommitPoint,
+    read: impl Fn(u64) -> Option<CommitPoint>,
+) -> Agreement {
+    if contradict(committed, theirs.id) {
+        return Agreement::Conflict;
+    }
+    if theirs.id.index > committed.index || spans_repair(committed, theirs.id) {
+        return Agreement::Consistent;
+    }
+    // While a snapshot is installed, the log may still have entries that the snapshot replaces.
+    let is_current = read(committed.index).is_some_and(|last| last.id == committed);
+    match read(theirs.id.index).filter(|_| is_current) {
+        Some(ours) if ours.id == theirs.id && (theirs.at.is_none() || ours.at == theirs.at) => Agreement::Consistent,
+        Some(_) => Agreement::Conflict,
+        None if theirs.id == committed => Agreement::Consistent,
+        None => Agreement::Unknown,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Agreement::*, *};
+
+    fn point(term: u64, index: u64, at: Option<u64>) -> CommitPoint {
+        CommitPoint { id: StoredLogId { term, index }, at }
+    }
+
+    /// Compares with a log of the entries 10 to 30, in term 2 up to 19 and then in term 4. Each was proposed at its index.
+    fn compared(term: u64, index: u64, at: Option<u64>) -> Agreement {
+        let read =
+            |index| (10..=30).contains(&index).then(|| point(if index < 20 { 2 } else { 4 }, index, Some(index)));
+        compare(StoredLogId { term: 4, index: 30 }, point(term, index, at), read)
+    }
+
+    #[test]
+    fn a_replica_that_is_behind_or_ahead_is_consistent() {
+        for (term, index, at) in [(2, 15, Some(15)), (2, 15, None), (4, 30, Some(30)), (4, 31, None), (5, 31, None)] {
+            assert_eq!(compared(term, index, at), Consistent, "{term}, {index}");
+        }
+    }
+
+    #[test]
+    fn another_entry_at_a_committed_index_conflicts() {
+        for (term, index) in [(5, 30), (5, 3), (3, 30), (3, 99), (2, 25), (3, 15)] {
+            assert_eq!(compared(term, index, None), Conflict, "{term}, {index}");
+        }
+        assert_eq!(compared(4, 25, Some(7_000)), Conflict, "the term was used twice");
+    }
+
+    #[test]
+    fn a_purged_entry_proves_nothing_and_a_repair_may_give_up_entries() {
+        assert_eq!(compared(2, 9, None), Unknown);
+        assert_eq!(compared(4 + REPAIR_TERM_GAP, 25, None), Consistent);
+        let replaced_log = |index| Some(point(1, index, None));
+        assert_eq!(compare(StoredLogId { term: 4, index: 30 }, point(2, 15, None), replaced_log), Unknown);
+    }
+}

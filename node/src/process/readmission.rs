@@ -1,0 +1,29 @@
+//! Completes the readmission of an old copy: raises the versions, and ends the exemption from fencing.
+//!
+//! Open apps may hold versions from after the copy was taken, and would discard every presence below them.
+
+use crate::{base::limits::RETRY_AFTER_MS, routing::homes::Homes, wire::change_feed::ChangesRequest};
+use rollcall_cluster::{off_worker, readmit};
+use rollcall_presence::PROTOCOL_WITH_SYNC_POSITIONS;
+use std::{path::PathBuf, sync::Arc, time::Duration};
+use tokio::time::sleep;
+
+/// Returns once the revision of every partition is above the clock's floor.
+pub(super) async fn raise_versions(homes: Arc<Homes>, data_dir: PathBuf) {
+    tracing::warn!("this node was readmitted with an old copy of its data directory, and waits for all members");
+    for partition in homes.partitions() {
+        let request = || match homes.peers().protocol_version() {
+            ..PROTOCOL_WITH_SYNC_POSITIONS => ChangesRequest::RaiseRevision,
+            _ => ChangesRequest::RaiseRevisionAgain,
+        };
+        while homes.request_changes(partition.id(), request()).await.is_err() {
+            sleep(Duration::from_millis(RETRY_AFTER_MS)).await;
+        }
+    }
+    match off_worker(|| readmit::complete(&data_dir)) {
+        Ok(()) => tracing::info!("the readmission of this node is complete"),
+        Err(error) => {
+            tracing::warn!(%error, "cannot delete the file `readmitted` in the data directory; delete it by hand")
+        }
+    }
+}
