@@ -22,11 +22,12 @@ const OTHER: u32 = 0o007;
 const STICKY_BIT: u32 = 0o1000;
 
 /// The files and directories in a node's data directory.
-const NODE_FILES: [&str; 14] = [
+const NODE_FILES: [&str; 15] = [
     "alive-until",
     "auth.key",
     "check-required",
     "cluster.key",
+    "config-source",
     "duplicate",
     "expects-restore",
     "key-sets",

@@ -9,6 +9,7 @@ pub mod commands;
 pub mod data_dir;
 pub(crate) mod delivery;
 pub mod draining;
+pub mod empty_config;
 mod grace_pauses;
 mod guest_expiry;
 mod key_sets;

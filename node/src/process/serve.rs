@@ -190,6 +190,7 @@ pub(super) async fn start_from(
         core = NodeCore::start(&settings, options, keys, surroundings, Instruments::default()) => core?,
         never = starting => match never {},
     };
+    source.record_start(&data_dir);
     core.adopt([key_sets::start(&core.keys, &data_dir, &core.node().warnings)]);
     let service = core.service().with_webhooks(webhooks.clone()).with_certificates(in_use.clone());
     let api = api(&settings, sockets_max, service, &core.keys, certificates.clone());

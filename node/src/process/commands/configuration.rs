@@ -2,6 +2,7 @@
 
 use super::serve::{ServeOptions, load};
 use crate::process::{
+    empty_config::{self, EmptyConfig},
     logging,
     serve::{ServeError, check_files},
 };
@@ -27,6 +28,9 @@ pub enum ConfigError {
     /// The settings are not valid.
     #[error(transparent)]
     Settings(#[from] LoadError),
+    /// The configuration file has lost its settings.
+    #[error(transparent)]
+    EmptyConfig(#[from] EmptyConfig),
     /// `log.filter` is not valid.
     #[error("log.filter: {0}")]
     Log(#[from] ParseError),
@@ -45,6 +49,13 @@ pub enum ConfigError {
 pub fn print(options: &ConfigOptions) -> Result<(), ConfigError> {
     let mut loaded = load(&options.serve)?;
     if options.check {
+        empty_config::check(options.serve.config.as_deref(), &loaded)?;
+        // The node may have another working directory or environment than this check.
+        if loaded.is_file_empty {
+            loaded
+                .warnings
+                .push("the configuration file is empty: if it had settings, restore it before the next start".into());
+        }
         logging::filter(&loaded.settings.log)?;
         for warning in check_files(&loaded.settings).map_err(ConfigError::Files)?.into_iter().chain(loaded.warnings) {
             writeln!(anstream::stderr(), "{}", printable::message(&warning))?;

@@ -3,7 +3,9 @@
 //! Owns the options that are settings. Their values override the environment and the settings file.
 
 use crate::process::{
-    data_dir, logging,
+    data_dir,
+    empty_config::{self, EmptyConfig},
+    logging,
     reload::SettingsSource,
     runtimes::Runtimes,
     serve::{self, ServeError},
@@ -54,6 +56,9 @@ pub enum ServeCommandError {
     /// The settings are not valid.
     #[error(transparent)]
     Settings(#[from] LoadError),
+    /// The configuration file has lost its settings.
+    #[error(transparent)]
+    EmptyConfig(#[from] EmptyConfig),
     /// `log.filter` is not valid.
     #[error("log.filter: {0}")]
     Log(#[from] ParseError),
@@ -73,7 +78,7 @@ impl ServeCommandError {
     #[must_use]
     pub fn is_configuration(&self) -> bool {
         match self {
-            Self::Settings(_) | Self::Log(_) => true,
+            Self::Settings(_) | Self::EmptyConfig(_) | Self::Log(_) => true,
             Self::Threads(_) => false,
             Self::Serve(error) => error.is_configuration(),
             Self::Logged(error) => error.is_configuration(),
@@ -135,6 +140,7 @@ pub fn run(options: &ServeOptions) -> Result<(), ServeCommandError> {
 }
 
 fn serve(options: &ServeOptions, loaded: Loaded) -> Result<(), ServeCommandError> {
+    empty_config::check(options.config.as_deref(), &loaded)?;
     data_dir::set_private_umask();
     if std::env::var_os(EXAMPLES_KEY_VARIABLE).is_some() && loaded.settings.auth.key_file.is_none() {
         tracing::warn!(

@@ -1,6 +1,9 @@
 //! Reads the settings of a running node again, and rejects a file that is valid but has probably lost content.
 
-use crate::process::keys::{cluster_key, secret_files::local_key};
+use crate::process::{
+    empty_config,
+    keys::{cluster_key, secret_files::local_key},
+};
 use rollcall_config::{LoadError, Loaded, Settings};
 use std::{
     fs,
@@ -15,8 +18,8 @@ pub(crate) enum Rejection {
     #[error(transparent)]
     Invalid(#[from] LoadError),
     #[error(
-        "the configuration file is empty: it has lost all its settings. Restore it before the next start, which would use the \
-         defaults, and the generated key unless auth.key_file is set. To return to the defaults, keep one setting"
+        "the configuration file is empty: it has lost all its settings. Restore it before the next start. To return to the \
+         defaults, keep one setting"
     )]
     Empty,
     #[error(
@@ -63,7 +66,12 @@ impl SettingsSource {
         Self { requested, ..self }
     }
 
-    /// Reads the settings that should replace those `in_effect`.
+    /// Records for the next start whether this one had settings from a file. The node must hold the lock of `data_dir`.
+    pub(crate) fn record_start(&self, data_dir: &Path) {
+        empty_config::record(data_dir, self.file.is_some() && !self.started_empty);
+    }
+
+    /// Reads the settings that should replace those `in_effect`, and records for the next start whether the file has any.
     pub(super) fn read(&self, in_effect: &Settings) -> Result<Settings, Rejection> {
         let Loaded { settings, is_file_empty, warnings, .. } = (self.load)()?;
         if is_file_empty && !(self.started_empty && settings == *in_effect) {
@@ -78,6 +86,7 @@ impl SettingsSource {
             return Err(Rejection::GeneratedKey("cluster.key_file"));
         }
         warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+        empty_config::record(&in_effect.node.data_dir, self.file.is_some() && !is_file_empty);
         Ok(settings)
     }
 }

@@ -2,6 +2,7 @@
 
 mod config_check;
 mod differing_settings;
+mod empty_file;
 mod key_reloads;
 pub(crate) mod reload_mistakes;
 mod reload_model;

@@ -77,7 +77,8 @@ async fn a_rotation_keeps_live_tokens_and_the_generated_key_returns_only_by_name
         assert!(node.reload(slip).await.contains(r#"result="failed""#));
         assert_eq!(statuses().await, [401, 200]);
         assert_eq!(warned_nodes(&new, "reload_failed").await, ["n1"]);
-        assert!(new.get("/v1/cluster/status").await.body.contains("auth.key_file"));
+        let advice = if slip.contains('=') { "auth.key_file" } else { "the configuration file is empty" };
+        assert!(new.get("/v1/cluster/status").await.body.contains(advice));
     }
     node.reload(&generated).await;
     assert_eq!(statuses().await, [200, 401]);
