@@ -233,6 +233,9 @@ def kubernetes():
 def systemd():
     """Runs systemd-analyze with the local binary. The Debian package must not start the units."""
     assert "--no-enable --no-start" in (HERE / "debian/rules").read_text(), "installing the package would create a single-node cluster"
+    for page in (HERE / "../docs").rglob("*.md"):
+        waits = re.search(r"systemctl start rollcall-backup(?!\.timer)", page.read_text())
+        assert not waits, f"{page.name}: after a failed backup, `systemctl start` waits for RestartSec; use `systemctl restart`"
     analyze = tool("systemd-analyze", "systemd")
     with tempfile.TemporaryDirectory() as place:
         for unit in (HERE / "systemd").iterdir():
