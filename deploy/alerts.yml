@@ -262,13 +262,14 @@ groups:
           summary: "The last complete backup was {{ $value | humanizeDuration }} ago"
           action: "Read the log of the backup job: `journalctl -u rollcall-backup`, or the pods of the CronJob."
 
-      # The uptime gives a new cluster time for its first backup. It counts only on nodes that have the backup metric, because older
-      # nodes cannot record a backup during a rolling upgrade.
+      # A new cluster has 26 hours for its first backup. Its age shows in samples that old, which restarts do not reset, or in the uptime
+      # if Prometheus is newer. Only nodes with the backup metric count: older ones cannot record a backup during a rolling upgrade.
       - alert: RollcallBackupMissing
         expr: >-
           max by (job) (rollcall_last_backup_timestamp_seconds{job="rollcall"}) == 0
           and on (job) (
-          rollcall_uptime_seconds{job="rollcall"} > 26 * 3600
+          last_over_time(rollcall_last_backup_timestamp_seconds{job="rollcall"}[1d] offset 26h) == 0
+          or rollcall_uptime_seconds{job="rollcall"} > 26 * 3600
           and on (job, instance) rollcall_last_backup_timestamp_seconds{job="rollcall"})
         for: 5m
         labels:

@@ -404,6 +404,30 @@ tests:
           - labels: '{alertname="RollcallBackupMissing"}'
             value: 1
 
+  - name: a cluster without a backup gets a new pod after 20 hours, and its first backup after 28
+    interval: 60s1ms
+    input_series:
+      - series: 'rollcall_uptime_seconds{job="rollcall", instance="old"}'
+        values: "0+60x1199 stale"
+      - series: 'rollcall_last_backup_timestamp_seconds{job="rollcall", instance="old"}'
+        values: "0x1199 stale"
+      - series: 'rollcall_uptime_seconds{job="rollcall", instance="new"}'
+        values: "_x1210 0+60x480"
+      - series: 'rollcall_last_backup_timestamp_seconds{job="rollcall", instance="new"}'
+        values: "_x1210 0x469 100800x10"
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertname=~"RollcallBackup.*"})
+        eval_time: 25h59m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertname=~"RollcallBackup.*", alertstate="firing"})
+        eval_time: 26h10m
+        exp_samples:
+          - labels: '{alertname="RollcallBackupMissing"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertname=~"RollcallBackup.*"})
+        eval_time: 28h5m
+        exp_samples: []
+
   - name: during a rolling upgrade, only an old node without the backup metric has been up for 26 hours
     interval: 60s1ms
     input_series:

@@ -1,5 +1,6 @@
 // Shows the cluster as a whole: its health, warnings, key metrics, webhooks and details.
 import { badge, byId, element, render, renderOptional, withCode } from './elements.js';
+import { clusterAgeMs } from './events.js';
 import * as format from './format.js';
 import { assessHealth, assessPartitions, isDrained, isMissing } from './health.js';
 
@@ -76,9 +77,10 @@ function webhookWarnings({ webhooks = [] }) {
   }));
 }
 
-/** Without any backup, the longest uptime counts, which gives a new cluster time for its first. @param {ClusterStatus} status */
+/** Without any backup, the cluster's age counts, which gives a new one time for its first. @param {ClusterStatus} status */
 function isBackupOverdue({ last_backup_at: at, nodes }) {
-  if (at === null) return nodes.some(({ uptime_s: uptime }) => (uptime ?? 0) > BACKUP_OVERDUE_S);
+  const ageS = Math.max(clusterAgeMs() / 1000, ...nodes.map(({ uptime_s: uptime }) => uptime ?? 0));
+  if (at === null) return ageS > BACKUP_OVERDUE_S;
   return at !== undefined && Date.now() - at > BACKUP_OVERDUE_S * 1000;
 }
 

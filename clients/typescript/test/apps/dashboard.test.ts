@@ -267,6 +267,13 @@ describe.runIf(executablePath)('the dashboard', () => {
     expect(await warnings.count()).toBe(0);
   });
 
+  test('warns of a missing backup although all nodes have restarted', async () => {
+    const page = await signIn();
+    const created = { id: 1, at: Date.now() - 27 * HOUR_S * 1000, kind: 'cluster_created', message: 'Created' };
+    await page.route('**/v1/cluster/events?*', (route) => route.fulfill({ json: { events: [created] } }));
+    await page.getByText('no record of a backup').waitFor();
+  });
+
   test('names the drained nodes that leave no spare', async () => {
     const page = await signIn();
     await overrideStatus(page, {}, (name) => (name === 'n1' ? {} : { state: 'drained' }));
