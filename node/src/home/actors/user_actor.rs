@@ -56,6 +56,8 @@ pub(super) struct UserState {
     displaceable: Vec<Displaceable>,
     /// Whether no request other than a heartbeat has arrived since the actor was asked to passivate.
     may_passivate: bool,
+    /// Whether the user's deletion was proposed since nothing was in flight: the record may not show it yet.
+    is_deleting: bool,
 }
 
 /// The actor of a user.
@@ -76,6 +78,7 @@ impl Actor for UserActor {
             changing: Vec::new(),
             displaceable: Vec::new(),
             may_passivate: false,
+            is_deleting: false,
         })
     }
 
@@ -112,7 +115,7 @@ impl Actor for UserActor {
             }
         }
         if state.in_flight == 0 {
-            state.changing = Vec::new();
+            (state.changing, state.is_deleting) = (Vec::new(), false);
             if state.may_passivate || state.record.sessions.is_empty() {
                 state.report_idle();
             }
@@ -125,6 +128,13 @@ impl UserState {
     fn refresh(&mut self) -> Result<(), HomeError> {
         self.record = self.args.home.record(&self.args.user)?;
         Ok(())
+    }
+
+    /// Whether the user was deleted, and has not returned. That is known for as long as the deletion's group mark is stored.
+    fn is_deleted(&self) -> bool {
+        let groups = || self.args.home.group.read(|view| view.user_groups(&self.args.user));
+        *self.record == UserRecord::unknown()
+            && matches!(groups(), Ok(Ok(groups)) if groups.mark.is_some_and(|mark| mark.is_deletion))
     }
 
     /// Only the partition's actor knows whether another request is on its way, so it decides whether this one stops.
@@ -154,6 +164,10 @@ impl UserState {
         {
             self.changing.push(session.clone());
         }
+        let deletes = matches!(intent, Intent::DeleteUser | Intent::DeleteInactive { .. });
+        let follows_deletion =
+            !deletes && !matches!(intent, Intent::DropRemains) && (self.is_deleting || self.is_deleted());
+        self.is_deleting |= deletes;
         let at = home.clock.unix_ms();
         let intent = with_quiet_window(intent.displacing(&self.displaceable), &self.record, at);
         let command = Command { user: user.clone(), term, at, key, intent };
@@ -173,6 +187,10 @@ impl UserState {
             }
         });
         group.propose_then(command, on_outcome);
+        if follows_deletion {
+            // Connections and timers act after a deletion, too. Their entries name the user, so the log must be erased past them.
+            self.propose(Intent::DropRemains, None, AfterCommit::Reply(Responder::new().0));
+        }
     }
 
     /// Handles the result of a proposal. Responses go through the partition's actor, which has published the change by then.

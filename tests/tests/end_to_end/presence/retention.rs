@@ -109,6 +109,41 @@ async fn data_left_after_a_deletion_is_removed_on_time_and_never_returns() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_close_of_a_deleted_users_socket_is_erased_from_the_log() {
+    let mut node = Node::start(Vec::new()).await;
+    let mut socket = node.client("id-gone").connect("watch=none").await;
+    node.write("DELETE", "/v1/users/id-gone", None, None).await;
+    socket.ended().await;
+    node.after(Duration::ZERO, &[], &[], &["id-gone"]).await;
+    node.0.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_frames_of_a_deleted_users_gateway_stream_are_erased_from_the_log() {
+    let mut node = Node::start(Vec::new()).await;
+    let mut gateway = node.client("gateway").gateway("").await;
+    let opened = gateway.ask(json!({"type": "open", "streams": [{"stream": 1, "user": "id-gone"}]})).await;
+    assert_eq!(opened["new"], json!([1]));
+    node.write("DELETE", "/v1/users/id-gone", None, None).await;
+    gateway.until(|frame| frame["type"] == "closed").await;
+    gateway.close(Some(1000)).await;
+    node.after(Duration::ZERO, &[], &[], &["id-gone"]).await;
+    node.0.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn late_requests_for_a_deleted_user_are_erased_from_the_log() {
+    let mut node = Node::start(Vec::new()).await;
+    let session = node.client("id-gone").open("web", "active").await;
+    node.write("DELETE", "/v1/users/id-gone", None, None).await;
+    for path in [format!("/v1/users/id-gone/sessions/{session}"), "/v1/rooms/lobby/users/id-gone".into()] {
+        node.write("DELETE", &path, None, None).await;
+        node.after(Duration::ZERO, &[], &[], &["id-gone"]).await;
+    }
+    node.0.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idempotency_keys_and_excess_history_of_an_inactive_user_are_dropped() {
     let mut node = Node::start(Vec::new()).await;
     for text in ["first-text", "second-text", "third-text"] {
