@@ -174,7 +174,7 @@ async fn a_room_membership_record_is_removed_once_the_webhook_accepts_the_exit()
     node.write("DELETE", "/v1/users/id-caller", None, None).await;
     socket.ended().await;
     eventually("the exit", async || is_posted(r#""present":false"#)).await;
-    node.after(Duration::ZERO, &[], &["call-private"], &[]).await;
+    node.after(Duration::ZERO, &[], &["call-private"], &["call-private", "id-caller"]).await;
     node.after(HOUR * 25, &[], &["id-caller"], &[]).await;
     node.0.stop().await;
 }
