@@ -15,8 +15,6 @@ use siphasher::sip::SipHasher13;
 
 /// The first protocol version with snoozes, quiet hours, and texts that stay while offline.
 pub const PROTOCOL_WITH_DND: u16 = 8;
-/// The first protocol version in which a time zone may be a fixed offset.
-pub const PROTOCOL_WITH_FIXED_OFFSETS: u16 = 9;
 
 /// The times of a [`Period`] are below this.
 pub const MINUTES_PER_DAY: u16 = 24 * 60;

@@ -8,9 +8,6 @@ use bincode::{
     error::{DecodeError, EncodeError},
 };
 
-/// The first protocol version in which writes have a [`WriteStamp`].
-pub const PROTOCOL_WITH_WRITE_STAMPS: u16 = 9;
-
 /// Identifies all copies of a write that one node sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct WriteStamp {

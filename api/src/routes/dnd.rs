@@ -101,7 +101,8 @@ fn read_period(json: &str) -> Result<Period, Problem> {
 }
 
 fn read_schedule(mut body: ObjectMembers<'_>, has_time_zone: impl Fn(&str) -> bool) -> Result<Schedule, Problem> {
-    const ZONE: &str = r#"must be the exact name of an IANA time zone, such as "Europe/Berlin", or from protocol version 9 an offset such as "+05:30""#;
+    const ZONE: &str =
+        r#"must be the exact name of an IANA time zone, such as "Europe/Berlin", or an offset such as "+05:30""#;
     let time_zone = body.text("time_zone")?.filter(|name| has_time_zone(name));
     let time_zone = time_zone.ok_or_else(|| Problem::invalid("time_zone", ZONE))?.into();
     let periods = body.elements("periods", DND_PERIODS_MAX)?;

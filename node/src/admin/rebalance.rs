@@ -8,7 +8,7 @@ use crate::{
     wire::{
         announcement::HeldSession,
         peer::{PeerReply, PeerRequest},
-        rebalance::{PROTOCOL_WITH_FREE_SOCKETS, RebalanceShare},
+        rebalance::RebalanceShare,
     },
 };
 use futures::future::join_all;
@@ -118,9 +118,6 @@ fn check_settings(node: &Node, status: &ClusterStatus) -> Result<(), ServiceErro
 /// How many sockets the nodes below the mean can take until the first is full. A balancer that prefers the emptiest node would send every
 /// further client to that one.
 async fn room(reporter: &Reporter, counts: &SocketCounts) -> Result<u64, ServiceError> {
-    if reporter.node.homes.peers().protocol_version() < PROTOCOL_WITH_FREE_SOCKETS {
-        return Ok(u64::MAX);
-    }
     let free = reporter.collect(PeerRequest::FreeSockets, |reply| match reply {
         PeerReply::FreeSockets(free) => Some(free),
         _ => None,

@@ -24,8 +24,6 @@ use tokio::{
 const FILE: &str = "expects-restore";
 /// How long a cluster counts as new, ms. Nodes that are added later usually have the setting only as a precaution.
 const NEW_CLUSTER_MS: u64 = 3_600_000;
-/// The first protocol version with [`EventReport::RestoreCompleted`], which clears the warning.
-const PROTOCOL_WITH_COMPLETION_REPORTS: u16 = 9;
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const DETAIL: &str = "the node joined with cluster.await_restore, but the cluster was created without it and admits clients. A \
     restore skips users who have connected. Set it on every node and start over with empty data directories, or run \
@@ -61,7 +59,7 @@ async fn maintain_warning(cluster: Arc<Cluster>, warnings: Warnings, marker: Pat
 fn is_unawaited(cluster: &Cluster) -> Option<bool> {
     let (placement, this) = (cluster.placement().borrow().clone(), cluster.identity());
     placement.members.get(&this.node).filter(|member| member.raft_id == this.raft_id)?;
-    if placement.awaits_restore || placement.protocol_version < PROTOCOL_WITH_COMPLETION_REPORTS {
+    if placement.awaits_restore {
         return Some(false);
     }
     let events = cluster.events(PAGE_MAX)?;

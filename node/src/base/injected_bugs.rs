@@ -47,7 +47,7 @@ pub enum InjectedBug {
     GatewaysNotAwaited,
     /// Room reads are fresh as soon as the live nodes have announced their members, although a node was just lost.
     NodeLossesIgnored,
-    /// A home does not read the tombstone of an announced session that has ended, so the connection's node guesses the reason.
+    /// A home does not read the tombstone of an announced session that has ended, so a revoked one counts as expired.
     TombstonesIgnored,
     /// Writes have no stamp, so a node's retry takes effect again once its key is evicted.
     WritesNotStamped,

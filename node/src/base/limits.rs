@@ -123,8 +123,7 @@ pub const LAST_SEEN_SLICE: u32 = 1_000;
 pub const PAUSE_THRESHOLD_MS: u64 = 4_000;
 /// How long after a pause a node may take to learn that it was declared dead, ms: links are dialed again within seconds.
 pub const PAUSE_RECOVERY_MS: u64 = 10_000;
-/// How long the end of a connection waits until the node knows whether it was declared dead, ms: one request to the placement leader, or
-/// an election.
+/// How long an administrative call waits until its change has reached this node or its peers, ms. That may take an election.
 pub const CATCH_UP_MS: u64 = 3_000;
 /// How often a home sends last-seen times to its replicas, ms. `last_seen` loses at most this much when a home dies.
 pub const LAST_SEEN_INTERVAL_MS: u64 = 10_000;

@@ -2,7 +2,6 @@
 
 use crate::{
     admin::operations::{Admin, AdminRejection},
-    base::limits::CATCH_UP_MS,
     routing::peers::PeerLinks,
 };
 use futures::future::BoxFuture;
@@ -108,10 +107,6 @@ impl PeerLinks for ClusterLinks {
 
     fn report(&self, report: EventReport) -> BoxFuture<'_, ()> {
         self.cluster.report(report)
-    }
-
-    fn catch_up(&self) -> BoxFuture<'_, bool> {
-        Box::pin(self.cluster.catch_up(Duration::from_millis(CATCH_UP_MS)))
     }
 }
 

@@ -5,7 +5,7 @@ use crate::{
     base::limits::{GRACE_PAUSE_PERIODS, OUTAGE_MIN_MS, TICK_MS},
     edge::node::Node,
     wire::{
-        grace::{PROTOCOL_WITH_PAST_PAUSES, PastPause},
+        grace::PastPause,
         peer::{PeerReply, PeerRequest},
     },
 };
@@ -60,9 +60,6 @@ async fn inherit(node: &Node) {
     let peers = node.homes.peers();
     while !node.grace.exchange(peers.this(), false, node.clock.monotonic_ms()).is_settled {
         aligned_sleep(Duration::from_millis(TICK_MS)).await;
-    }
-    if peers.protocol_version() < PROTOCOL_WITH_PAST_PAUSES {
-        return;
     }
     let replies = request_all(node, &PeerRequest::PastPauses).await;
     let lists = replies.filter_map(|it| if let PeerReply::PastPauses(pauses) = it { Some(pauses) } else { None });

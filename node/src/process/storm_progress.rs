@@ -2,11 +2,7 @@
 //!
 //! Progress is a new low in the number of sessions that wait for a resume. So a few clients that reconnect in a loop sustain none.
 
-use crate::{
-    base::limits::STORM_CHECK_MS,
-    edge::node::Node,
-    wire::{grace::PROTOCOL_WITH_STORM_PROGRESS, peer::PeerMessage},
-};
+use crate::{base::limits::STORM_CHECK_MS, edge::node::Node, wire::peer::PeerMessage};
 use futures::future::join_all;
 use rollcall_cluster::aligned_sleep;
 use std::{sync::Arc, time::Duration};
@@ -59,10 +55,8 @@ pub(super) async fn run(node: &Arc<Node>) {
             (backlog, counted_terms) = (Backlog::default(), terms); // counts of other leader terms are not comparable
         } else if sums.is_some_and(|(waiting, unresumed)| backlog.observe(waiting, unresumed)) {
             node.grace.record_progress(node.clock.monotonic_ms());
-            if peers.protocol_version() >= PROTOCOL_WITH_STORM_PROGRESS {
-                for other in peers.live().into_iter().skip(1) {
-                    peers.send(&other.node, &PeerMessage::StormProgress);
-                }
+            for other in peers.live().into_iter().skip(1) {
+                peers.send(&other.node, &PeerMessage::StormProgress);
             }
         }
     }

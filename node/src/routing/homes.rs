@@ -6,7 +6,6 @@
 
 use super::{
     leader_lookup::LeaderLookup,
-    lost_writes::{LostWrites, Path},
     open_rounds::{OpenRounds, RoundKey},
     peers::{PeerError, PeerNodes},
     subscribe_rounds::SubscribeRounds,
@@ -30,8 +29,7 @@ use parking_lot::Mutex;
 use rollcall_api::{FailedRequest, NotifyHome, admission::bulk, record_failed_home, record_home_wait, service::Caller};
 use rollcall_cluster::Role;
 use rollcall_presence::{
-    NodeName, PartitionId, Rejection, RoomId, UserId, partition_of, partition_of_room,
-    request_key::{PROTOCOL_WITH_WRITE_STAMPS, WriteStamp},
+    NodeName, PartitionId, Rejection, RoomId, UserId, partition_of, partition_of_room, request_key::WriteStamp,
 };
 use std::{
     sync::{
@@ -88,17 +86,11 @@ struct Attempts {
     began: Instant,
     /// Whether another node was used to relay the request. One try is enough to get around a broken link.
     relayed: bool,
-    is_stamped: bool,
     /// Whether an attempt of a write got no response.
     may_have_applied: bool,
-    lost_writes: LostWrites,
 }
 
 impl Attempts {
-    fn may_send(&self, home: &NodeName, path: Path) -> bool {
-        self.is_stamped || self.lost_writes.allows(home, path)
-    }
-
     /// The final result. A later attempt that failed says nothing about an earlier one.
     fn conclude(&self, reply: Result<HomeReply, HomeError>) -> Result<HomeReply, HomeError> {
         match reply {
@@ -313,14 +305,14 @@ impl Homes {
         })
     }
 
-    /// Gives a write with an idempotency key the next stamp, if the protocol version permits that. Returns whether it did.
-    fn stamp(&self, request: &mut HomeRequest) -> bool {
-        let key = request.key_mut().filter(|_| self.peers.protocol_version() >= PROTOCOL_WITH_WRITE_STAMPS);
-        let Some(key) = key.filter(|_| !injected_bugs::is_active(InjectedBug::WritesNotStamped)) else { return false };
+    /// Gives a write with an idempotency key the next stamp.
+    fn stamp(&self, request: &mut HomeRequest) {
+        let Some(key) = request.key_mut().filter(|_| !injected_bugs::is_active(InjectedBug::WritesNotStamped)) else {
+            return;
+        };
         let mut latest = self.stamp.lock();
         latest.get_or_insert_with(|| WriteStamp { origin: rand::random(), sequence: 0 }).sequence += 1;
         key.stamp = *latest;
-        true
     }
 
     async fn request_with_retry(
@@ -329,9 +321,8 @@ impl Homes {
         mut request: HomeRequest,
         began: Instant,
     ) -> Result<HomeReply, HomeError> {
-        let is_stamped = self.stamp(&mut request);
-        let mut tries =
-            Attempts { began, relayed: false, is_stamped, may_have_applied: false, lost_writes: LostWrites::default() };
+        self.stamp(&mut request);
+        let mut tries = Attempts { began, relayed: false, may_have_applied: false };
         let wait_ms = self.wait_ms(&request);
         let mut role = partition.role_changes();
         loop {
@@ -394,9 +385,6 @@ impl Homes {
             let Some(node) = at.take().filter(|node| *node != self.peers.this().node) else {
                 return Attempt::NoLeader;
             };
-            if !tries.may_send(&node, Path::Direct) {
-                return Attempt::NoLeader;
-            }
             match self.request_node(&node, partition.id(), request, tries).await {
                 Ok(PeerReply::Home(reply)) => {
                     remember_leader(partition, node);
@@ -407,24 +395,12 @@ impl Homes {
                     partition.group().set_leader_hint(hint.clone());
                     at = hint;
                 }
-                Ok(_) | Err(PeerError::NoResponse) => {
-                    tries.lost_writes.record(request, node, Path::Direct);
-                    return Attempt::NoResponse;
-                }
+                Ok(_) | Err(PeerError::NoResponse) => return Attempt::NoResponse,
                 Err(PeerError::Busy) => return Attempt::Responded(Err(HomeError::Busy)),
-                Err(PeerError::Unreachable) if !tries.may_send(&node, Path::Relayed) => {
-                    return Attempt::NoLeader;
-                }
                 Err(PeerError::Unreachable) if std::mem::replace(&mut tries.relayed, true) => {
                     return Attempt::NoLeader;
                 }
-                Err(PeerError::Unreachable) => {
-                    let attempt = self.relay(&node, partition, request, tries).await;
-                    if matches!(attempt, Attempt::NoResponse) {
-                        tries.lost_writes.record(request, node, Path::Relayed);
-                    }
-                    return attempt;
-                }
+                Err(PeerError::Unreachable) => return self.relay(&node, partition, request, tries).await,
             }
         }
         Attempt::NoLeader

@@ -6,7 +6,6 @@ pub(crate) mod changes;
 mod errors;
 pub(crate) mod homes;
 mod leader_lookup;
-mod lost_writes;
 mod open_rounds;
 pub mod peers;
 mod server;

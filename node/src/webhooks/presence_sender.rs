@@ -20,7 +20,7 @@ use rollcall_api::wire::EncodedPresence;
 use rollcall_config::WebhookEvents;
 use rollcall_presence::{
     PublicPresence, UserId,
-    webhook::{PROTOCOL_WITH_WEBHOOK_USERS, RejectedUser, WebhookState, WebhookUpdate},
+    webhook::{RejectedUser, WebhookState, WebhookUpdate},
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{
@@ -108,9 +108,7 @@ impl Sender for PresenceSender {
     async fn maintain(&mut self, _: &WebhookState) -> Option<bool> {
         // The settings of the home decide, as for rooms.
         let users = self.stream.receiver.settings.users.as_deref().unwrap_or_default();
-        if self.stored_users.as_deref() == Some(users)
-            || self.context.homes.peers().protocol_version() < PROTOCOL_WITH_WEBHOOK_USERS
-        {
+        if self.stored_users.as_deref() == Some(users) {
             return Some(false);
         }
         self.stored_users = Some(users.into());

@@ -1,6 +1,6 @@
 //! The parts of an announcement, the home's corrections to them, and the digests that both sides compare.
 
-use super::permission::Permission;
+use super::{permission::Permission, retired::Retired};
 use bincode::{Decode, Encode};
 use rollcall_presence::{PublicPresence, SessionId, UnixMs, UserId};
 
@@ -79,8 +79,8 @@ pub struct ConnectionCorrection {
 /// What the node must do about a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum ConnectionFix {
-    /// Close it: its session has ended, and the home does not know why. Only under protocol version 8.
-    Ended,
+    /// Reserves its tag.
+    Ended(Retired),
     /// Close it: a newer connection has taken over its session.
     Replaced,
     /// Fetch its user's contacts again: those that it knows are outdated.

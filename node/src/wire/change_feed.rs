@@ -55,7 +55,7 @@ pub enum ChangesRequest {
         /// Only deletions after this revision.
         after: u64,
     },
-    /// Protocol 9: raises the revision to the floor, unless it has jumped before. The response is `At`.
+    /// Raises the revision to the floor, unless it has jumped before. The response is `At`.
     RaiseRevision,
 }
 

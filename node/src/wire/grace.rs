@@ -9,12 +9,6 @@ use bincode::{Decode, Encode};
 use rollcall_presence::{ConnectionRef, NodeInstance, NodeName, UnixMs, UserId};
 use std::collections::BTreeMap;
 
-/// The first protocol version in which nodes report the progress of a reconnect storm to each other.
-pub(crate) const PROTOCOL_WITH_STORM_PROGRESS: u16 = 9;
-
-/// The first protocol version in which a node that starts gets the past pauses from its peers.
-pub(crate) const PROTOCOL_WITH_PAST_PAUSES: u16 = 9;
-
 /// A connection that was lost a grace period ago, and may have held a session.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct LostConnection {

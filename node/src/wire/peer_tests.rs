@@ -609,8 +609,8 @@ fn shared_opens_have_pinned_bytes_and_a_size_limit() {
 #[test]
 fn the_tags_of_connection_fixes_are_pinned() {
     use ConnectionFix::*;
-    let all = [Ended, Replaced, Follow, CheckBlocks, Revoked, Expired];
-    assert_eq!(rollcall_presence::codec::encode(&all), [0, 1, 2, 3, 4, 5]);
+    let all = [Replaced, Follow, CheckBlocks, Revoked, Expired];
+    assert_eq!(rollcall_presence::codec::encode(&all), [1, 2, 3, 4, 5]);
 }
 
 #[test]

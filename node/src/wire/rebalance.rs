@@ -2,9 +2,6 @@
 
 use bincode::{Decode, Encode};
 
-/// The first protocol version in which nodes report how many more sockets they accept.
-pub(crate) const PROTOCOL_WITH_FREE_SOCKETS: u16 = 9;
-
 /// Tells a node to close the sockets that it has above the mean.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct RebalanceShare {

@@ -5,9 +5,6 @@ use bincode::{Decode, Encode};
 use rollcall_presence::{Device, MemberId, Meta, NodeInstance, RoomId, SessionId, UnixMs, UserId};
 use sha2::{Digest, Sha256};
 
-/// The first protocol version in which a query can name the users of rooms.
-pub(crate) const PROTOCOL_WITH_ROOM_USERS: u16 = 9;
-
 /// What a message about a room takes beside its members, bytes: ids of up to 128 bytes.
 const UPDATE_BYTES: usize = 512;
 
@@ -369,7 +366,7 @@ pub enum RoomRequest {
     Incomplete,
     /// A `Report` or `StreamReport` of a member that has joined before. If the home lacks it, it may have been removed.
     Update(RoomReport, Option<HeldSession>),
-    /// Like `Totals`, with the first users of each room. Since [`PROTOCOL_WITH_ROOM_USERS`].
+    /// Like `Totals`, with the first users of each room.
     Users(Vec<RoomId>),
 }
 

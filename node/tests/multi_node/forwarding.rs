@@ -225,38 +225,6 @@ async fn a_write_with_a_key_is_repeated_on_the_direct_path() {
     stage.end().await;
 }
 
-#[tokio::test(start_paused = true)]
-async fn without_stamps_a_write_in_transit_is_not_overtaken_through_a_relay() {
-    let stage = Stage::new().await;
-    stage.set_protocol(8);
-    let user = Stage::user_at(0, 0);
-    stage.net.lose_responses(&node_name(0), &node_name(2));
-    assert_eq!(write_with_key(&stage, &user, || stage.net.cut(&node_name(2), &node_name(0))).await, (false, 0));
-    assert_eq!(write_with_key(&stage, &user, || ()).await, (true, 1), "the client's own retry is relayed");
-    assert_eq!(stage.reasons(0, &user).await.len(), 1);
-    stage.end().await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn without_stamps_a_relayed_write_in_transit_is_repeated_only_at_a_new_home() {
-    for has_new_home in [false, true] {
-        let stage = Stage::new().await;
-        stage.set_protocol(8);
-        let user = Stage::user_at(0, 0);
-        stage.net.cut(&node_name(2), &node_name(0));
-        stage.net.lose_responses(&node_name(0), &node_name(1));
-        let recover = || {
-            stage.net.heal_all();
-            if has_new_home {
-                stage.make_home(partition_of(&user, PARTITIONS), 1);
-            }
-        };
-        assert_eq!(write_with_key(&stage, &user, recover).await, (has_new_home, 1));
-        assert_eq!(stage.reasons(2, &user).await.len(), 1);
-        stage.end().await;
-    }
-}
-
 fn key(name: impl ToString) -> Option<RequestKey> {
     Some(RequestKey { key: name.to_string().into(), digest: [7; 32], stamp: None })
 }
@@ -274,28 +242,24 @@ fn is_unknown<T>(result: &Result<T, ServiceError>) -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn a_nodes_retry_has_no_effect_after_its_key_was_evicted() {
-    // Version 8 is the control: there, the retries replace the later writes.
-    for (protocol, text, activity) in [(8, "first", Activity::Idle), (9, "later", Activity::Active)] {
-        let stage = Stage::new().await;
-        stage.set_protocol(protocol);
-        let ((user, session), caller) = (http_session(&stage).await, Caller::EXEMPT);
-        let heartbeat = |at, activity, key| {
-            let update = SessionUpdate { activity: Some(activity), ..Default::default() };
-            stage.service(at).heartbeat(&caller, &user, &session, update, key)
-        };
-        stage.net.lose_responses(&node_name(0), &node_name(2));
-        let write = stage.service(2).write(&caller, &user, status("first"), key("write"));
-        let mut both = Box::pin(futures::future::join(write, heartbeat(2, Activity::Idle, key("heartbeat"))));
-        assert!(tokio::time::timeout(Duration::from_millis(500), &mut both).await.is_err()); // the clock is paused
-        heartbeat(0, Activity::Active, None).await.unwrap();
-        evict_keys(&stage, 0, &user).await;
-        stage.make_home(partition_of(&user, PARTITIONS), 1);
-        let (written, beaten) = both.await;
-        assert_eq!([is_unknown(&written), is_unknown(&beaten)], [protocol == 9; 2], "{written:?} {beaten:?}");
-        assert_eq!(stage.service(0).status(&caller, &user).await.unwrap().0.text.as_deref(), Some(text));
-        assert_eq!(stage.service(0).sessions(&caller, &user).await.unwrap()[0].activity, activity);
-        stage.end().await;
-    }
+    let stage = Stage::new().await;
+    let ((user, session), caller) = (http_session(&stage).await, Caller::EXEMPT);
+    let heartbeat = |at, activity, key| {
+        let update = SessionUpdate { activity: Some(activity), ..Default::default() };
+        stage.service(at).heartbeat(&caller, &user, &session, update, key)
+    };
+    stage.net.lose_responses(&node_name(0), &node_name(2));
+    let write = stage.service(2).write(&caller, &user, status("first"), key("write"));
+    let mut both = Box::pin(futures::future::join(write, heartbeat(2, Activity::Idle, key("heartbeat"))));
+    assert!(tokio::time::timeout(Duration::from_millis(500), &mut both).await.is_err()); // the clock is paused
+    heartbeat(0, Activity::Active, None).await.unwrap();
+    evict_keys(&stage, 0, &user).await;
+    stage.make_home(partition_of(&user, PARTITIONS), 1);
+    let (written, beaten) = both.await;
+    assert_eq!([is_unknown(&written), is_unknown(&beaten)], [true; 2], "{written:?} {beaten:?}");
+    assert_eq!(stage.service(0).status(&caller, &user).await.unwrap().0.text.as_deref(), Some("later"));
+    assert_eq!(stage.service(0).sessions(&caller, &user).await.unwrap()[0].activity, Activity::Active);
+    stage.end().await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -28,8 +28,8 @@ pub struct StagedLinks {
     pub link: Arc<dyn PeerLink>,
     pub placement: watch::Sender<Arc<Placement>>,
     pub confirmed: watch::Sender<bool>,
-    /// How often the placement has declared this node dead, and how many of these deaths the node knows of.
-    pub deaths: [AtomicU64; 2],
+    /// How often the placement has declared this node dead.
+    pub deaths: AtomicU64,
     /// Everything that the node has sent, in order.
     pub sent: Mutex<Vec<(NodeName, Sent)>>,
     /// A live node whose link this one knows to be down.
@@ -68,11 +68,6 @@ impl PeerLinks for StagedLinks {
     }
 
     fn deaths(&self) -> u64 {
-        self.deaths[1].load(Ordering::SeqCst)
-    }
-
-    fn catch_up(&self) -> BoxFuture<'_, bool> {
-        self.deaths[1].store(self.deaths[0].load(Ordering::SeqCst), Ordering::SeqCst);
-        Box::pin(std::future::ready(true))
+        self.deaths.load(Ordering::SeqCst)
     }
 }

@@ -13,11 +13,9 @@ use futures::{StreamExt, TryStreamExt, stream};
 use rollcall_api::service::{RestoreCounts, ServiceError};
 use rollcall_cluster::backup::{Item, Wrapper};
 use rollcall_presence::{
-    EventReport, Intent, PROTOCOL_WITH_VERSION_FLOOR, RequestKey, RestoreOutcome, RestorePart, UnixMs, UserId,
-    dnd::{PROTOCOL_WITH_FIXED_OFFSETS, fixed_offset_s},
+    EventReport, Intent, RequestKey, RestoreOutcome, RestorePart, UnixMs, UserId,
     restored::SKIPPED_USERS_NAMED_MAX,
     restrictions::{RestrictionChange, Restrictions},
-    scheduled::PROTOCOL_WITH_SCHEDULED_STATUSES,
 };
 use std::collections::BTreeMap;
 
@@ -34,14 +32,6 @@ pub(crate) async fn restore(
     key: Option<&RequestKey>,
 ) -> Result<RestoreCounts, ServiceError> {
     let users = users(body, overwrite, node.clock.unix_ms()).map_err(ServiceError::Malformed)?;
-    let schedules =
-        users.iter().flat_map(|it| &it.parts).filter_map(|it| it.last.as_ref()?.extension.dnd.schedule.as_ref());
-    if schedules.into_iter().any(|schedule| fixed_offset_s(&schedule.time_zone).is_some()) {
-        node.require_protocol(PROTOCOL_WITH_FIXED_OFFSETS)?;
-    }
-    if users.iter().flat_map(|it| &it.parts).any(RestorePart::has_scheduled_statuses) {
-        node.require_protocol(PROTOCOL_WITH_SCHEDULED_STATUSES)?;
-    }
     if !users.is_empty() {
         node.homes.peers().links().report(EventReport::Restoring { overwrite }).await;
     }
@@ -60,9 +50,6 @@ pub(crate) async fn restore(
 
 /// Raises the partitions in which no user was restored, so that their new users get versions above those of a previous cluster too.
 pub(crate) async fn raise_revisions(homes: &Homes) -> Result<(), ServiceError> {
-    if homes.peers().protocol_version() < PROTOCOL_WITH_VERSION_FLOOR {
-        return Ok(());
-    }
     let low = Vec::from_iter(homes.partitions().iter().filter(|it| !it.change_feed.is_raised()).map(|it| Ok(it.id())));
     let raise = |id| async move { homes.request_changes(id, ChangesRequest::RaiseRevision).await.map(drop) };
     stream::iter(low).try_for_each_concurrent(RESTORE_CONCURRENCY, raise).await.map_err(|_| ServiceError::Unavailable {

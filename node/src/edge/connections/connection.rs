@@ -43,7 +43,7 @@ use rollcall_api::{
 };
 use rollcall_presence::{
     ConnectionRef, Device, EndCause, GroupId, Intent, Meta, RoomId, Session, SessionUpdate, UnixMs, UserId,
-    gateway::StreamCommand, room_removals::PROTOCOL_WITH_ROOM_REMOVALS,
+    gateway::StreamCommand,
 };
 use std::{
     collections::BTreeMap,
@@ -233,9 +233,6 @@ impl LiveConnection {
         join: Join,
         observes: bool,
     ) -> Result<RoomList, ServiceError> {
-        if join == Join::Recreate {
-            self.node.require_protocol(PROTOCOL_WITH_ROOM_REMOVALS)?;
-        }
         if !self.rooms().contains(&room) {
             self.node.admit_growth(self.is_restoring())?;
         }

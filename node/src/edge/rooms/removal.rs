@@ -58,18 +58,12 @@ impl Rooms {
         let partition = self.registry.rooms().partition_of(id);
         // Members whose node has stopped or died exist only at the home. They are removed even if a node does not respond.
         let evict = || self.read_rooms(partition, call::evict_from_room(id.clone(), user.clone()), None);
-        let (home, stored) = futures::join!(evict(), self.store_removal(id, user));
+        let store = self.homes.request(user, call::write(user.clone(), Intent::RemoveFromRoom(id.clone()), None));
+        let (home, stored) = futures::join!(evict(), store);
         let is_confirmed = self.remove_on_all_nodes(id, user).await;
         // A home that has taken over meanwhile may have accepted a rejoin.
         let is_done = home? == evict().await? && is_confirmed && stored.is_ok();
         if is_done { Ok(()) } else { Err(HomeError::OutcomeUnknown.into()) }
-    }
-
-    async fn store_removal(&self, id: &RoomId, user: &UserId) -> Result<(), HomeError> {
-        if self.sync.stores_removals() {
-            self.homes.request(user, call::write(user.clone(), Intent::RemoveFromRoom(id.clone()), None)).await?;
-        }
-        Ok(())
     }
 
     /// Returns whether all live nodes have confirmed the removal.

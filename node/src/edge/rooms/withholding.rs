@@ -11,7 +11,7 @@ use crate::{
 };
 use futures::future::join_all;
 use rollcall_api::service::ServiceError;
-use rollcall_presence::{PartitionId, RoomId, UserId, room_removals::PROTOCOL_WITH_ROOM_REMOVALS};
+use rollcall_presence::{PartitionId, RoomId, UserId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
@@ -19,10 +19,6 @@ use std::{
 use tokio::time::timeout;
 
 impl HomeSync {
-    pub(super) fn stores_removals(&self) -> bool {
-        self.homes.peers().protocol_version() >= PROTOCOL_WITH_ROOM_REMOVALS
-    }
-
     /// The snapshots of those `users` whose homes respond soon.
     async fn read_users(&self, users: BTreeSet<UserId>) -> BTreeMap<UserId, UserSnapshot> {
         let mut by_partition: BTreeMap<_, Vec<_>> = BTreeMap::new();
@@ -43,9 +39,6 @@ impl HomeSync {
     /// Withholds or releases each of the `doubtful` members, given with whether it is missing from its room. Returns whether the home of
     /// any user has failed to respond. A member that is not known to be missing is released then, because a new home would drop it.
     pub(super) async fn withhold_removed(&self, doubtful: Vec<(&ReportedMember, bool)>) -> bool {
-        if !self.stores_removals() {
-            return false;
-        }
         let snapshots = self.read_users(doubtful.iter().map(|(member, _)| member.user.clone()).collect()).await;
         for (member, is_missing) in &doubtful {
             let may_stay =
@@ -68,7 +61,7 @@ impl HomeSync {
     /// Fails if `member` was removed from `room` while this node was absent, or may have been. A state update would list it again.
     pub(super) async fn check_not_removed(&self, room: &RoomId, member: &LocalMember) -> Result<(), ServiceError> {
         let is_unsure = member.is_withheld || self.may_have_been_absent();
-        let Some(session) = member.session.as_ref().filter(|_| is_unsure && self.stores_removals()) else {
+        let Some(session) = member.session.as_ref().filter(|_| is_unsure) else {
             return Ok(());
         };
         let user = self.track(std::slice::from_ref(&member.user)).await?.pop().unwrap_or_default();

@@ -75,7 +75,7 @@ impl Announcing<'_> {
             let Some(changes) = changes else { return Ok(None) };
             self.stale |= changes.stale;
             recheck.extend(self.sync.registry.apply_changes(&changes));
-            self.correct_connections(changes.connections).await;
+            self.correct_connections(changes.connections);
         }
         self.send_subjects(&recheck).await?;
         Ok(Some(below))
@@ -100,7 +100,7 @@ impl Announcing<'_> {
             self.stale |= corrections.stale;
             let connections = std::mem::take(&mut corrections.connections);
             self.sync.registry.correct_subjects(announced, corrections);
-            self.correct_connections(connections).await;
+            self.correct_connections(connections);
         }
         Ok(())
     }
@@ -125,13 +125,10 @@ impl Announcing<'_> {
         homes.send_with_unsubscribes(disconnects.collect::<Vec<_>>());
     }
 
-    async fn correct_connections(&mut self, corrections: Vec<ConnectionCorrection>) {
-        let has_ended = corrections.iter().any(|correction| correction.fix == ConnectionFix::Ended);
-        let ended = if has_ended { self.sync.ended().await } else { GoodbyeReason::Revoked };
+    fn correct_connections(&mut self, corrections: Vec<ConnectionCorrection>) {
         for correction in corrections {
             let close = |reason| self.sync.registry.close_connection(correction.number, reason);
             match correction.fix {
-                ConnectionFix::Ended => close(ended),
                 ConnectionFix::Revoked => close(GoodbyeReason::Revoked),
                 ConnectionFix::Expired => close(GoodbyeReason::Isolated),
                 ConnectionFix::Replaced => close(GoodbyeReason::Replaced),
@@ -229,7 +226,7 @@ impl HomeSync {
                 // If a change has overtaken the response, the announcement is repeated.
                 outbox.follow_all(contacts, revision).then_some(()).ok_or(HomeLost)
             }
-            ConnectionFix::Ended | ConnectionFix::Revoked | ConnectionFix::Expired | ConnectionFix::Replaced => Ok(()),
+            ConnectionFix::Revoked | ConnectionFix::Expired | ConnectionFix::Replaced => Ok(()),
         }
     }
 

@@ -23,7 +23,6 @@ use crate::{
 };
 use futures::FutureExt as _;
 use parking_lot::{Mutex, MutexGuard};
-use rollcall_api::service::GoodbyeReason;
 use rollcall_cluster::{Pressure, Role, off_worker, panic_text, spawn_boxed};
 use rollcall_presence::{NodeName, PartitionId, UserId};
 use std::{
@@ -292,8 +291,7 @@ impl HomeSync {
         self.homes.flush_queues();
     }
 
-    /// Other nodes may have declared this node dead. Until everything is announced, sessions that ended may have ended because of that,
-    /// not because their clients ended them.
+    /// Other nodes may have declared this node dead, so it counts as absent until everything is announced.
     fn mark_resumed(&self, now: u64) {
         self.resumed_at.store(now, Ordering::Relaxed);
         self.was_isolated.store(true, Ordering::Release);
@@ -309,21 +307,6 @@ impl HomeSync {
             self.mark_resumed(self.clock.monotonic_ms());
             self.registry.rooms().set_outdated();
         }
-    }
-
-    /// The reason to give to a connection whose session no longer exists. A client whose session was revoked must not reconnect. A client
-    /// whose session ended because this node was declared dead must reconnect. This node may see the effects before it learns that it was
-    /// declared dead, so catch up with the placement first. Only protocol version 8 needs this guess, because it has no tombstones.
-    pub(super) async fn ended(&self) -> GoodbyeReason {
-        let was_isolated = || self.was_isolated.load(Ordering::Acquire);
-        if !was_isolated() {
-            let is_caught_up = self.homes.peers().links().catch_up().await;
-            self.check_declared_dead();
-            if is_caught_up && !was_isolated() {
-                return GoodbyeReason::Revoked;
-            }
-        }
-        GoodbyeReason::Isolated
     }
 
     fn execute(self: &Arc<Self>, partition: PartitionId, effect: SyncEffect) {

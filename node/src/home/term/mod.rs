@@ -56,6 +56,8 @@ pub(crate) enum Verdict {
     Keep,
     /// Its node must close it.
     Close(ConnectionFix),
+    /// Its session has ended. A tombstone in the store says whether it was revoked.
+    Ended,
     /// Its user was deleted, and an update closes it.
     Deleted,
 }
@@ -383,7 +385,7 @@ impl TermState {
             }
             Some(_) => Verdict::Close(ConnectionFix::Replaced),
             None if stale => Verdict::Keep,
-            None if record.is_some() => Verdict::Close(ConnectionFix::Ended),
+            None if record.is_some() => Verdict::Ended,
             None => {
                 // If the node only learned that the session has ended, it might treat it as lost: the client would reconnect, and create
                 // the user again.
@@ -391,7 +393,7 @@ impl TermState {
                 Verdict::Deleted
             }
         };
-        if matches!(verdict, Verdict::Close(_)) {
+        if matches!(verdict, Verdict::Close(_) | Verdict::Ended) {
             self.connections.remove(&entry.user, &at);
         }
         (verdict, std::mem::take(&mut self.effects))

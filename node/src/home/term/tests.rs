@@ -383,7 +383,7 @@ fn only_a_home_with_a_lease_closes_an_announced_connection() {
     };
     let (held, resumed, ended) = (online(Some(at("n2", 4)), 1), online(Some(at("n3", 1)), 2), UserRecord::unknown());
     let records = [Some(&*held), Some(&*resumed), Some(&ended), None];
-    let (replaced, closed) = (Verdict::Close(ConnectionFix::Replaced), Verdict::Close(ConnectionFix::Ended));
+    let (replaced, closed) = (Verdict::Close(ConnectionFix::Replaced), Verdict::Ended);
     assert_eq!(records.map(|record| verdict(record, false)), [Verdict::Keep, replaced, closed, Verdict::Deleted]);
     assert_eq!(records.map(|record| verdict(record, true)), [Verdict::Keep; 4]);
 }

@@ -22,10 +22,7 @@ use crate::{
     },
 };
 use rollcall_cluster::{ChangesSince, ReadError, Role, UserChange, View};
-use rollcall_presence::{
-    ListKind, NodeInstance, UserId, UserRecord, Viewer, idempotency::PROTOCOL_WITH_SESSION_TOMBSTONES,
-    limits::CONTACTS_MAX,
-};
+use rollcall_presence::{ListKind, NodeInstance, UserId, UserRecord, Viewer, limits::CONTACTS_MAX};
 use std::sync::Arc;
 
 /// Handles one step of the announcement of `instance`.
@@ -96,6 +93,7 @@ impl ReviewedConnection {
                 [lacks_contacts.then_some(ConnectionFix::Follow), has_blocks.then_some(ConnectionFix::CheckBlocks)]
             }
             Verdict::Close(fix) => [Some(fix), None],
+            Verdict::Ended => [Some(ConnectionFix::Expired), None],
             Verdict::Deleted => [None, None],
         };
         let number = self.entry.number;
@@ -123,12 +121,11 @@ async fn register(
             let record = read(&store, |view| view.record(&entry.user))?;
             let (mut verdict, more) = state.announce_connection(&instance, &entry, record.as_ref(), stale, cx);
             effects.extend(more);
-            if let (Verdict::Close(fix @ ConnectionFix::Ended), Some(held)) = (&mut verdict, &entry.session)
-                && cx.nodes.protocol_version() >= PROTOCOL_WITH_SESSION_TOMBSTONES
+            if let (Verdict::Ended, Some(held)) = (verdict, &entry.session)
                 && !injected_bugs::is_active(InjectedBug::TombstonesIgnored)
+                && read(&store, |view| view.is_revoked(&entry.user, &held.id))?
             {
-                let is_revoked = read(&store, |view| view.is_revoked(&entry.user, &held.id))?;
-                *fix = if is_revoked { ConnectionFix::Revoked } else { ConnectionFix::Expired };
+                verdict = Verdict::Close(ConnectionFix::Revoked);
             }
             Some(ReviewedConnection { entry, verdict, record })
         };

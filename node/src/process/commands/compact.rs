@@ -26,7 +26,7 @@ pub struct CompactOptions {
 /// Which node's database is checked for the previous release.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Release 0.4.0 has the same storage format, so nothing is converted. The command fails once the upgrade is finalized. \
+    after_help = "Release 0.5.0 has the same storage format, so nothing is converted. The command fails once the upgrade is finalized. \
      Stop the node first, and run the command as the user that the node runs as.\n\nExamples:\n  sudo -u rollcall rollcall downgrade --data-dir /var/lib/rollcall"
 )]
 pub struct DowngradeOptions {

@@ -1,7 +1,6 @@
 //! Rooms and their members.
 
 use super::NodeService;
-use crate::wire::room::PROTOCOL_WITH_ROOM_USERS;
 use rollcall_api::{
     rooms::{MemberPage, RoomPage, RoomSummary, RoomTotal},
     service::{RoomService, ServiceFuture},
@@ -40,9 +39,6 @@ impl RoomService for NodeService {
     fn room_totals<'a>(&'a self, rooms: &'a [RoomId], with_users: bool) -> ServiceFuture<'a, Vec<RoomSummary>> {
         Box::pin(async move {
             self.node.admission.admit_request()?;
-            if with_users {
-                self.node.require_protocol(PROTOCOL_WITH_ROOM_USERS)?;
-            }
             self.node.rooms.room_totals(rooms, with_users).await
         })
     }

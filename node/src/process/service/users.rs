@@ -6,13 +6,13 @@ use crate::{
     wire::{call, private_data::PrivateDataReply, request::ListedSession},
 };
 use rollcall_api::service::{
-    Caller, ClusterService, DndState, HistoryQuery, LiveSession, Page, PrivateData, ServiceError, ServiceFuture,
-    UserService, VisiblePresence,
+    Caller, DndState, HistoryQuery, LiveSession, Page, PrivateData, ServiceError, ServiceFuture, UserService,
+    VisiblePresence,
 };
 use rollcall_presence::{
     CommandReply, HistoryEntry, Intent, ListKind, Privacy, RequestKey, SessionId, SessionUpdate, StatusSetting, UnixMs,
     UserId,
-    dnd::{DndChange, PROTOCOL_WITH_FIXED_OFFSETS, QuietWindow, fixed_offset_s},
+    dnd::{DndChange, QuietWindow},
 };
 
 impl UserService for NodeService {
@@ -103,7 +103,6 @@ impl UserService for NodeService {
 
     fn has_time_zone(&self, name: &str) -> bool {
         quiet_hours::time_zone(name).is_some()
-            && (fixed_offset_s(name).is_none() || self.protocol_version() >= PROTOCOL_WITH_FIXED_OFFSETS)
     }
 
     fn status<'a>(

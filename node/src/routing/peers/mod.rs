@@ -102,12 +102,6 @@ pub trait PeerLinks: Send + Sync + 'static {
     fn report(&self, _report: EventReport) -> BoxFuture<'_, ()> {
         Box::pin(std::future::ready(()))
     }
-
-    /// Waits until this node knows everything that was committed about the members before this call, including its own death. Returns
-    /// `false` if no response came in time.
-    fn catch_up(&self) -> BoxFuture<'_, bool> {
-        Box::pin(std::future::ready(true))
-    }
 }
 
 /// The other nodes.

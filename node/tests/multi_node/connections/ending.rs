@@ -134,8 +134,7 @@ async fn a_client_of_a_node_presumed_dead_must_reconnect_regardless_of_that_node
     let session = online.welcome.session.clone().unwrap();
     let cause = EndCause::NodeLost;
     stage.write(0, &alice, Intent::EndSession { session, attachment: None, cause, last_contact: 0 }).await.unwrap();
-    // The death is committed, but the node has not learned of it when its links are back. By its own clocks it was never away.
-    stage.nodes[2].links.deaths[0].store(1, Ordering::SeqCst);
+    // The node has not learned of its death when its links are back. By its own clocks it was never away.
     stage.net.heal_all();
     online.until("instructed to reconnect", |c| c.goodbye == Some(GoodbyeReason::Isolated)).await;
     drop(online);
@@ -143,15 +142,14 @@ async fn a_client_of_a_node_presumed_dead_must_reconnect_regardless_of_that_node
 }
 
 /// The goodbye for a session that ends while its node is cut off from the home, and perhaps declared dead.
-async fn goodbye_after_cut(protocol: u16, was_dead: bool, end: impl FnOnce(SessionId) -> Intent) -> GoodbyeReason {
+async fn goodbye_after_cut(was_dead: bool, end: impl FnOnce(SessionId) -> Intent) -> GoodbyeReason {
     let (stage, alice) = (Stage::new().await, Stage::user_at(0, 0));
-    stage.set_protocol(protocol);
     let mut online = Client::connect(&stage, 2, &alice).await;
     stage.net.isolate(&stage.nodes[2].instance.node);
     stage.write(0, &alice, end(online.welcome.session.clone().unwrap())).await.unwrap();
     stage.put(0, &alice, "the user exists").await;
     stage.make_home(partition_of(&alice, PARTITIONS), 1);
-    stage.nodes[2].links.deaths[0].store(was_dead.into(), Ordering::SeqCst);
+    stage.nodes[2].links.deaths.store(was_dead.into(), Ordering::SeqCst);
     stage.net.heal_all();
     online.until("a goodbye", |c| c.goodbye.is_some()).await;
     drop(online.connection);
@@ -163,13 +161,10 @@ async fn goodbye_after_cut(protocol: u16, was_dead: bool, end: impl FnOnce(Sessi
 async fn a_new_home_knows_whether_a_session_was_revoked() {
     use GoodbyeReason::{Isolated, Revoked};
     let end = |cause| move |session| Intent::EndSession { session, attachment: None, cause, last_contact: 0 };
-    assert_eq!(goodbye_after_cut(9, true, end(EndCause::Closed)).await, Revoked);
-    assert_eq!(goodbye_after_cut(9, true, |_| Intent::Restrict(RestrictionChange::Ban(None))).await, Revoked);
-    assert_eq!(goodbye_after_cut(9, true, |_| Intent::DeleteUser).await, Revoked);
-    assert_eq!(goodbye_after_cut(9, false, end(EndCause::Expired)).await, Isolated);
-    // Without tombstones, the node guesses.
-    assert_eq!(goodbye_after_cut(8, true, end(EndCause::Closed)).await, Isolated);
-    assert_eq!(goodbye_after_cut(8, false, end(EndCause::Closed)).await, Revoked);
+    assert_eq!(goodbye_after_cut(true, end(EndCause::Closed)).await, Revoked);
+    assert_eq!(goodbye_after_cut(true, |_| Intent::Restrict(RestrictionChange::Ban(None))).await, Revoked);
+    assert_eq!(goodbye_after_cut(true, |_| Intent::DeleteUser).await, Revoked);
+    assert_eq!(goodbye_after_cut(false, end(EndCause::Expired)).await, Isolated);
 }
 
 #[tokio::test(start_paused = true)]
@@ -200,7 +195,7 @@ async fn a_user_deleted_while_their_node_was_presumed_dead_is_not_instructed_to_
     stage.net.cut(&names[0], &names[1]);
     stage.net.cut(&names[1], &names[0]);
     stage.write(0, &alice, Intent::DeleteUser).await.unwrap();
-    stage.nodes[2].links.deaths[0].store(1, Ordering::SeqCst);
+    stage.nodes[2].links.deaths.store(1, Ordering::SeqCst);
     stage.net.heal_all();
     online.until("revoked", |c| c.goodbye == Some(GoodbyeReason::Revoked)).await;
     drop(online);

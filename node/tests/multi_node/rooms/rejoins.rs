@@ -9,7 +9,7 @@ use rollcall_api::{
     rooms::RoomEntry,
     service::{ServiceError, prelude::*},
 };
-use rollcall_presence::{MemberState, Meta, RoomId, partition_of_room};
+use rollcall_presence::{Meta, RoomId, partition_of_room};
 
 async fn rejoins(client: &mut Client, room: &RoomId) -> bool {
     match client.connection.rejoin_room(room.clone(), Some(RoomEntry { state: Meta::empty(), is_listed: true })).await {
@@ -30,27 +30,6 @@ async fn a_member_rejoins_after_its_home_has_moved_and_its_node_has_died() {
     let mut new = old.resume(&stage, 1, &alice).await;
     assert!(rejoins(&mut new, &room).await);
     assert_eq!(until(&stage, &room, "served", |_| true).await.members, before.members);
-    stage.end().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn under_protocol_8_a_node_that_has_missed_a_removal_cannot_confirm_the_member() {
-    let (stage, room) = stage(LONG_GRACE_MS, 1).await;
-    stage.set_protocol(8);
-    let alice = Stage::user_at(0, 0);
-    let old = member(&stage, 2, &alice, &room, true).await;
-    lose_node_2(&stage);
-    stage.service(0).remove_from_room(&room, &alice).await.unwrap();
-    stage.member(2, |member| member.state = MemberState::Up);
-    stage.net.heal_all();
-    until(&stage, &room, "the node has announced its connection", |page| page.total == 1).await;
-    let mut new = old.resume(&stage, 0, &alice).await;
-    assert!(!rejoins(&mut new, &room).await);
-    stage.make_home(partition_of_room(&room, PARTITIONS), 0);
-    until(&stage, &room, "the next home serves", |_| true).await;
-    assert!(!rejoins(&mut new, &room).await);
-    new.connection.join_room(room.clone(), Some(RoomEntry { state: Meta::empty(), is_listed: true })).await.unwrap();
-    assert!(rejoins(&mut new.resume(&stage, 1, &alice).await, &room).await, "a plain join confirms it");
     stage.end().await;
 }
 
