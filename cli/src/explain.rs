@@ -1,4 +1,4 @@
-//! `rollcall explain`: says what one user sees of another, why, and which call would change it.
+//! `rollcall explain`: says what one user sees of another, why, and which call would change it. It also says why the latest sessions ended.
 //!
 //! The server decides the visibility. Asking in both directions reveals a contact that was added the wrong way around.
 
@@ -11,9 +11,14 @@ use super::{
 };
 use chrono::DateTime;
 use rollcall_client::{ClientError, Presence, Status};
-use rollcall_presence::{GroupId, ScheduledStatusId};
-use serde::{Deserialize, de::IgnoredAny};
+use rollcall_presence::{Device, GroupId, ScheduledStatusId};
+use serde::Deserialize;
 use std::io::Write as _;
+
+/// How many history entries are searched for the ends of sessions.
+const ENTRIES_READ: usize = 100;
+/// How many of those ends are printed.
+const ENDS_SHOWN: usize = 5;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -47,7 +52,14 @@ struct Ban {
 
 #[derive(Deserialize)]
 struct History {
-    entries: Vec<IgnoredAny>,
+    entries: Vec<HistoryEntry>,
+}
+
+#[derive(Deserialize)]
+struct HistoryEntry {
+    at: i64,
+    device: Option<Device>,
+    cause: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -103,8 +115,10 @@ pub(crate) async fn run(options: &ExplainOptions) -> Result<(), Failure> {
     let (forward, reverse): (Visibility<'_>, Visibility<'_>) = (client.read(&forward)?, client.read(&reverse)?);
     let mut lines = vec![format!("{viewer} sees: {}", terminal::line(&forward.presence, terminal::now_ms()))];
     lines.extend(permission(viewer, user, &forward, &reverse));
-    let history: History = client.read(&client.get(&format!("/v1/users/{user}/history?limit=1")).await?)?;
+    let history: History =
+        client.read(&client.get(&format!("/v1/users/{user}/history?limit={ENTRIES_READ}")).await?)?;
     lines.extend(state(user, &forward, &history));
+    lines.extend(history.entries.iter().filter_map(|entry| session_end(user, entry)).take(ENDS_SHOWN));
     match client.get(&format!("/v1/users/{user}/dnd")).await.and_then(|text| client.read(&text)) {
         Ok(dnd) => lines.extend(do_not_disturb(user, dnd)),
         Err(ClientError::Refused { status: 404, .. }) => {} // a release without quiet hours
@@ -224,6 +238,27 @@ fn state(
             "{user} has no session on record. Check that the user's tokens have exactly this ID, including its case."
         ))
     } else {
-        Some(format!("{user} has no session. For the reason: GET /v1/users/{user}/history"))
+        Some(format!("{user} has no session. For all changes: GET /v1/users/{user}/history"))
     }
+}
+
+/// When and why a session ended, if that caused `entry`.
+fn session_end(user: &str, HistoryEntry { at, device, cause }: &HistoryEntry) -> Option<String> {
+    let ended = format!("{user}'s session on {} ended at {}", device.as_ref()?, utc(*at));
+    let Some(cause) = cause else { return Some(format!("{ended}. The cause is not known.")) };
+    let meaning = match cause.as_str() {
+        "closed" => "the client closed it",
+        "connection_lost" => "the connection broke, or the page or a proxy closed it",
+        "ping_timeout" => "the client stopped responding to pings",
+        "token_expired" => "the token expired, and the client did not renew it",
+        "slow" => "the client did not keep up with its frames",
+        "protocol_error" => "the client sent invalid frames",
+        "heartbeat_timeout" => "the client stopped sending heartbeats",
+        "revoked" => "it was deleted, the user was banned, or tokens were revoked",
+        "displaced" => "a new session took its place at the session limit",
+        "gateway_lost" => "its gateway was lost, or did not open the stream again",
+        "node_lost" => "its node failed or stopped, and the client did not resume on another",
+        _ => "upgrade the CLI for a description",
+    };
+    Some(format!("{ended} with {}: {meaning}.", cause.escape_debug()))
 }

@@ -143,6 +143,24 @@ type GroupTime struct {
 	At int64 `json:"at"`
 }
 
+// HistoryCause: Why a session ended.
+type HistoryCause string
+
+// Values of [HistoryCause]. A newer server may have more.
+const (
+	HistoryCauseClosed           HistoryCause = "closed"
+	HistoryCauseConnectionLost   HistoryCause = "connection_lost"
+	HistoryCausePingTimeout      HistoryCause = "ping_timeout"
+	HistoryCauseTokenExpired     HistoryCause = "token_expired"
+	HistoryCauseSlow             HistoryCause = "slow"
+	HistoryCauseProtocolError    HistoryCause = "protocol_error"
+	HistoryCauseHeartbeatTimeout HistoryCause = "heartbeat_timeout"
+	HistoryCauseRevoked          HistoryCause = "revoked"
+	HistoryCauseDisplaced        HistoryCause = "displaced"
+	HistoryCauseGatewayLost      HistoryCause = "gateway_lost"
+	HistoryCauseNodeLost         HistoryCause = "node_lost"
+)
+
 // HistoryEntry: A change of a user's presence.
 type HistoryEntry struct {
 	// The version of the presence after the change.
@@ -153,6 +171,10 @@ type HistoryEntry struct {
 	Reason HistoryReason `json:"reason"`
 	// The text after the change.
 	Text *string `json:"text"`
+	// Why the session on `device` ended. Null for other changes, and if it is not known. Nodes before 0.6.0 omit it.
+	Cause HistoryCause `json:"cause,omitzero"`
+	// The device of the session whose end caused the change, or else null. Nodes before 0.6.0 omit it.
+	Device string `json:"device,omitzero"`
 }
 
 // HistoryReason: Why the presence changed.

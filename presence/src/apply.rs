@@ -23,7 +23,7 @@ use crate::{
     displacement::Displaceable,
     gateway::Lease,
     groups::UserGroups,
-    history::HistoryEntry,
+    history::{HistoryEntry, SessionEnd},
     id::{GatewayId, SessionId, UserId},
     idempotency::{KeyLookup, KeyTable, PROTOCOL_WITH_SESSION_TOMBSTONES},
     ledger::{Ledger, version_floor},
@@ -113,6 +113,7 @@ pub fn apply(
         record: record.clone().unwrap_or_else(UserRecord::unknown),
         rows: Vec::new(),
         ended: Vec::new(),
+        last_end: None,
         displaceable: Vec::new(),
         first_new_seq: None,
         needs_new_version: false,
@@ -285,6 +286,8 @@ struct Transaction<'a, R> {
     record: UserRecord,
     rows: Vec<ChangedRow>,
     ended: Vec<SessionId>,
+    /// The last of those ends, for the history.
+    last_end: Option<SessionEnd>,
     /// The sessions that a new one may displace.
     displaceable: Vec<Displaceable>,
     /// The sequence of the first history entry that this command wrote.
@@ -321,10 +324,9 @@ impl<R: Relations> Transaction<'_, R> {
                 let session_status = Some(session_status.clone());
                 self.change_session(session, SessionUpdate { activity: *activity, session_status, meta: None })
             }
-            Intent::EndSession { session, attachment, cause, last_contact } => {
-                self.end(session, *attachment, *cause, *last_contact)
+            Intent::EndSession { .. } | Intent::EndLostSession { .. } | Intent::EndByConnection { .. } => {
+                self.end_session(intent)
             }
-            Intent::EndByConnection { held_by, last_contact } => self.end_by_connection(held_by, *last_contact),
             Intent::RemoveFromRoom(room) => Ok(self.remove_from_room(room)),
             Intent::ClearRoomRemoval(session, number) => self.clear_room_removal(session, *number),
             Intent::PutStatus { status, text, meta, expires_in_s }

@@ -12,6 +12,7 @@ use crate::{
     dnd::{DndChange, PROTOCOL_WITH_DND, QuietWindow},
     gateway::{LeaseCommand, StreamCommand, StreamRef},
     groups::{ActiveGroups, PROTOCOL_WITH_GROUP_TIMES},
+    history::{Cause, PROTOCOL_WITH_CAUSES},
     id::{Device, GroupId, RoomId, ScheduledStatusId, SessionId, UserId},
     last_session::PROTOCOL_WITH_GUESTS,
     limits,
@@ -401,6 +402,19 @@ pub enum Intent {
     DeleteScheduledStatus(ScheduledStatusId),
     /// Starts and erases the scheduled statuses whose time has come.
     AdvanceScheduledStatuses,
+    /// `EndSession` after a grace period, with what the node has reported about the connection.
+    EndLostSession {
+        /// Which session.
+        session: SessionId,
+        /// Ends the session only while this attachment holds it.
+        attachment: u32,
+        /// Why it ends.
+        cause: EndCause,
+        /// The time of the last contact.
+        last_contact: UnixMs,
+        /// What happened to the connection.
+        reported: Cause,
+    },
 }
 
 impl Intent {
@@ -446,6 +460,8 @@ impl Intent {
     #[must_use]
     pub fn min_protocol_version(&self) -> u16 {
         match self {
+            Self::EndLostSession { .. } => PROTOCOL_WITH_CAUSES,
+            Self::Restore(part) if part.history.iter().any(|entry| entry.end.is_some()) => PROTOCOL_WITH_CAUSES,
             Self::RaiseRevision => PROTOCOL_WITH_VERSION_FLOOR,
             Self::RemoveFromRoom(_) | Self::ClearRoomRemoval(..) => PROTOCOL_WITH_ROOM_REMOVALS,
             Self::PutScheduledStatus { .. } | Self::DeleteScheduledStatus(_) | Self::AdvanceScheduledStatuses => {
@@ -487,7 +503,7 @@ impl Intent {
     #[must_use]
     pub fn end_cause(&self) -> EndCause {
         match self {
-            Self::EndSession { cause, .. } => *cause,
+            Self::EndSession { cause, .. } | Self::EndLostSession { cause, .. } => *cause,
             Self::EndByConnection { .. } | Self::OpenDisplacing(..) | Self::OpenWithDnd(..) => EndCause::Expired,
             _ => EndCause::Closed,
         }

@@ -1,12 +1,20 @@
 //! The entries of a user's history.
 
-use crate::{UnixMs, status::TrueStatus};
+use crate::{UnixMs, codec::ExtendedFlag, id::Device, status::TrueStatus};
 use alloc::boxed::Box;
-use bincode::{Decode, Encode};
+use bincode::{
+    Decode, Encode,
+    de::Decoder,
+    enc::Encoder,
+    error::{DecodeError, EncodeError},
+};
 use serde::{Deserialize, Serialize};
 
-/// One entry of a user's history.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+/// The first protocol version in which an entry has its [`SessionEnd`].
+pub const PROTOCOL_WITH_CAUSES: u16 = 10;
+
+/// One entry of a user's history. Without `end`, its encoding is that of older protocol versions.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HistoryEntry {
     /// The entry's number in the user's history; it orders the entries.
     pub seq: u64,
@@ -20,6 +28,64 @@ pub struct HistoryEntry {
     pub text: Option<Box<str>>,
     /// What caused the entry.
     pub reason: Reason,
+    /// The end of a session, if that caused the entry. Since [`PROTOCOL_WITH_CAUSES`].
+    pub end: Option<SessionEnd>,
+}
+
+impl Encode for HistoryEntry {
+    fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
+        let Self { seq, version, at, status, text, reason, end } = self;
+        (seq, version, at, status, ExtendedFlag(text.is_some(), end.as_ref())).encode(encoder)?;
+        text.iter().try_for_each(|text| text.encode(encoder))?;
+        reason.encode(encoder)
+    }
+}
+
+impl<C> Decode<C> for HistoryEntry {
+    fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
+        let (seq, version, at, status, ExtendedFlag(has_text, end)) = Decode::decode(decoder)?;
+        let text = has_text.then(|| Decode::decode(decoder)).transpose()?;
+        Ok(Self { seq, version, at, status, text, reason: Decode::decode(decoder)?, end })
+    }
+}
+
+bincode::impl_borrow_decode!(HistoryEntry);
+
+/// Which session ended, and why.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct SessionEnd {
+    /// The session's device.
+    pub device: Device,
+    /// `None` if the home did not learn what happened to the connection.
+    pub cause: Option<Cause>,
+}
+
+/// What happened to a session or its connection. It is only recorded: [`EndCause`](crate::EndCause) decides the effects of an end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Cause {
+    /// The client closed its socket or stream, or an HTTP session was deleted.
+    Closed = 0,
+    /// The connection broke, or was closed with a code other than 1000.
+    ConnectionLost = 1,
+    /// The client did not respond to pings.
+    PingTimeout = 2,
+    /// The connection's token expired, or its key was removed.
+    TokenExpired = 3,
+    /// The client did not keep up with its frames.
+    Slow = 4,
+    /// The client sent malformed or oversized frames.
+    ProtocolError = 5,
+    /// An HTTP session got no heartbeat within its TTL.
+    HeartbeatTimeout = 6,
+    /// The session of a socket or stream was deleted, the user was banned, or tokens were revoked.
+    Revoked = 7,
+    /// A new session took its place at the session limit.
+    Displaced = 8,
+    /// The gateway did not resume, or did not open the stream again.
+    GatewayLost = 9,
+    /// The connection's node died, stopped, was drained or was cut off.
+    NodeLost = 10,
 }
 
 /// What caused a history entry.

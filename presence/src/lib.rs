@@ -43,7 +43,7 @@ pub mod webhook;
 pub use apply::{Relations, apply, gateway::apply_to_lease};
 pub use command::{Command, Correction, EndCause, Entry, Intent, ListChanges, ListKind, Policy};
 pub use groups::{GroupMark, UserGroups};
-pub use history::{HistoryEntry, Reason};
+pub use history::{Cause, HistoryEntry, Reason, SessionEnd};
 pub use id::{
     Device, GatewayId, GroupId, InvalidId, MemberId, NodeName, RoomId, ScheduledStatusId, SessionId, UserId, ZoneName,
 };
@@ -81,8 +81,8 @@ pub type UnixMs = u64;
 /// and profiles from claims. 7: gateway epochs that a majority of partitions grants, displaced sessions and fenced rooms, among others.
 /// 8: a sweep that trims history and erases the log, sessions that open as idle, guests that expire, resumed room memberships,
 /// do not disturb, and texts that stay while offline. 9: a version floor from the clock, resets when a webhook's users change,
-/// fixed offsets as time zones, write stamps, session tombstones, stored removals from rooms and scheduled statuses. Each addition has a
-/// constant with the version that introduced it.
+/// fixed offsets as time zones, write stamps, session tombstones, stored removals from rooms and scheduled statuses. 10: the cause
+/// and the device of a session's end in the history. Each addition has a constant with the version that introduced it.
 pub const PROTOCOL_VERSION: u16 = 10;
 
 /// The protocol version of the previous release, the oldest that a peer may run. Older versions occur only in stored data.

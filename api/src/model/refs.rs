@@ -25,7 +25,7 @@ macro_rules! references {
 }
 
 references! {
-    Activity AppliedIndexes Audience Block Contact Device GroupId HistoryReason HistoryStatus ManualStatus MemberId
-    Meta MoveState NodeName PresenceStatus ProblemCode RoomId ScheduledStatusId ScheduledStatusKind SessionId
+    Activity AppliedIndexes Audience Block Contact Device GroupId HistoryCause HistoryReason HistoryStatus ManualStatus
+    MemberId Meta MoveState NodeName PresenceStatus ProblemCode RoomId ScheduledStatusId ScheduledStatusKind SessionId
     SessionKind SessionStatus UserId Weekday
 }

@@ -19,6 +19,20 @@ const REASONS: [&str; 13] = [
     "scheduled_status",
 ];
 
+const CAUSES: [&str; 11] = [
+    "closed",
+    "connection_lost",
+    "ping_timeout",
+    "token_expired",
+    "slow",
+    "protocol_error",
+    "heartbeat_timeout",
+    "revoked",
+    "displaced",
+    "gateway_lost",
+    "node_lost",
+];
+
 /// The schemas of this file.
 pub(crate) fn all() -> Vec<(&'static str, Shape)> {
     let mut all = statuses();
@@ -74,6 +88,7 @@ fn others() -> Vec<(&'static str, Shape)> {
             ),
         ),
         ("HistoryReason", string_enum("Why the presence changed.", &REASONS)),
+        ("HistoryCause", string_enum("Why a session ended.", &CAUSES)),
         ("ProblemCode", string_enum("The error code.", &Code::ALL.map(Code::name))),
         (
             "GoodbyeReason",

@@ -17,7 +17,7 @@ use crate::{
 };
 use axum::extract::{Request, State};
 use http::StatusCode;
-use rollcall_presence::{HistoryEntry, Intent, Reason, TrueStatus, UnixMs, UserId, limits};
+use rollcall_presence::{Cause, Device, HistoryEntry, Intent, Reason, TrueStatus, UnixMs, UserId, limits};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -42,11 +42,26 @@ pub(super) struct EntryJson<'a> {
     text: Option<&'a str>,
     #[schema(value_type = refs::HistoryReason)]
     reason: Reason,
+    /// The device of the session whose end caused the change, or else null. Nodes before 0.6.0 omit it.
+    #[schema(value_type = Option<refs::Device>)]
+    device: Option<&'a Device>,
+    /// Why the session on `device` ended. Null for other changes, and if it is not known. Nodes before 0.6.0 omit it.
+    #[schema(value_type = Option<refs::HistoryCause>)]
+    cause: Option<Cause>,
 }
 
 impl<'a> From<&'a HistoryEntry> for EntryJson<'a> {
     fn from(e: &'a HistoryEntry) -> Self {
-        Self { version: e.version, at: e.at, status: e.status, text: e.text.as_deref(), reason: e.reason }
+        let (device, cause) = e.end.as_ref().map_or((None, None), |end| (Some(&end.device), end.cause));
+        Self {
+            version: e.version,
+            at: e.at,
+            status: e.status,
+            text: e.text.as_deref(),
+            reason: e.reason,
+            device,
+            cause,
+        }
     }
 }
 

@@ -12,8 +12,8 @@ use crate::model::{
 };
 use futures::future::BoxFuture;
 use rollcall_presence::{
-    Activity, Device, GroupId, Meta, NodeName, RoomId, SessionId, SessionUpdate, StatusSetting, UnixMs, UserId, Viewer,
-    restrictions::UserToken,
+    Activity, Cause, Device, GroupId, Meta, NodeName, RoomId, SessionId, SessionUpdate, StatusSetting, UnixMs, UserId,
+    Viewer, restrictions::UserToken,
 };
 use std::{
     sync::Arc,
@@ -170,6 +170,8 @@ pub enum Disconnect {
     Lost {
         /// The last contact with the client.
         last_contact: UnixMs,
+        /// What the history says if the session is not resumed.
+        cause: Option<Cause>,
     },
 }
 

@@ -116,7 +116,7 @@ impl ChangeFeedEvents {
         if let Some(connection) = self.connection.take()
             && let Ok(runtime) = tokio::runtime::Handle::try_current()
         {
-            runtime.spawn(connection.close(Disconnect::Lost { last_contact: now_ms() }));
+            runtime.spawn(connection.close(Disconnect::Lost { last_contact: now_ms(), cause: None }));
         }
     }
 

@@ -134,7 +134,7 @@ impl ClientEvents {
         self.event_ending("goodbye", &goodbye_json(reason, after_ms), &format!("\nretry: {after_ms}"));
         // An event stream is an observer without a session, so nothing has to wait for the end of this call.
         if let Some(connection) = self.connection.take() {
-            tokio::spawn(connection.close(Disconnect::Lost { last_contact: now_ms() }));
+            tokio::spawn(connection.close(Disconnect::Lost { last_contact: now_ms(), cause: None }));
         }
     }
 

@@ -5,6 +5,7 @@ use crate::{
     http::problem::{Code, Problem},
     service::GoodbyeReason,
 };
+use rollcall_presence::Cause;
 use std::{io, task::Poll, time::Duration};
 use tokio_tungstenite::tungstenite::{
     Error,
@@ -14,6 +15,7 @@ use tokio_tungstenite::tungstenite::{
 const TOO_BIG: u16 = 1_009;
 const BAD_PROTOCOL: u16 = 1_002;
 const BAD_TEXT: u16 = 1_007;
+pub(super) const POLICY: u16 = 1_008;
 /// How long a slow client may take to read the reason for the closing, once it reads again.
 pub(super) const SLOW_GOODBYE_MAX: Duration = Duration::from_secs(10);
 /// How long a closing waits for the session to end. The session's home may be slow or unreachable.
@@ -34,6 +36,25 @@ pub(crate) enum CloseCause {
     Rejected(u16, &'static str),
     /// The client stopped reading in the middle of a frame. The frame contains the rest to send.
     Slow(Frame),
+}
+
+impl CloseCause {
+    /// What the history says if the session ends because of this.
+    pub(super) fn for_history(&self) -> Option<Cause> {
+        match self {
+            Self::Closed => Some(Cause::Closed),
+            Self::Gone => Some(Cause::ConnectionLost),
+            Self::Slow(_) | Self::Goodbye(GoodbyeReason::Slow, _) => Some(Cause::Slow),
+            Self::Goodbye(GoodbyeReason::TokenExpired, _) => Some(Cause::TokenExpired),
+            Self::Goodbye(GoodbyeReason::Revoked, _) => Some(Cause::Revoked),
+            Self::Goodbye(GoodbyeReason::Drain | GoodbyeReason::Shutdown | GoodbyeReason::Isolated, _) => {
+                Some(Cause::NodeLost)
+            }
+            Self::Rejected(BAD_PROTOCOL | BAD_TEXT | POLICY | TOO_BIG, _) => Some(Cause::ProtocolError),
+            // The session has another connection, or the server has failed to serve this one.
+            Self::Goodbye(GoodbyeReason::Replaced, _) | Self::Rejected(..) => None,
+        }
+    }
 }
 
 /// Maps a write error. `rest` is the unsent part of the frame.

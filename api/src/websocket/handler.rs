@@ -84,6 +84,8 @@ pub(crate) struct ConnectionHandler {
     timers: ConnectionTimers,
     last_contact: UnixMs,
     malformed: u8,
+    /// Whether the client has given no sign of life for too long.
+    is_silent: bool,
     /// `None` once the client has closed the socket with a code that no proxy sends.
     drop_kind: Option<DropKind>,
     /// Whether the client is polled before the service.
@@ -118,6 +120,7 @@ impl ConnectionHandler {
             timers,
             last_contact: now_ms(),
             malformed: 0,
+            is_silent: false,
             drop_kind: Some(DropKind::Broken),
             poll_client_first: false,
             pending_request: None,
@@ -197,7 +200,10 @@ impl ConnectionHandler {
         self.client.count_conflated();
         match self.timers.take() {
             Due::Nothing => Ok(()),
-            Due::Dead => Err(CloseCause::Gone),
+            Due::Dead => {
+                self.is_silent = true;
+                Err(CloseCause::Gone)
+            }
             Due::Expired => Err(CloseCause::Goodbye(GoodbyeReason::TokenExpired, 0)),
             Due::Keys => {
                 if !self.client.api.options().keys.trusts(&self.client.identity) {

@@ -1,6 +1,6 @@
 //! Parses frames from the client, as strictly as request bodies.
 
-use super::close_cause::CloseCause;
+use super::close_cause::{CloseCause, POLICY};
 use crate::{
     admission::rates::Cost,
     http::{
@@ -17,7 +17,6 @@ use std::collections::BTreeSet;
 
 /// How many malformed frames in a row end a connection.
 const MALFORMED_MAX: u8 = 10;
-const POLICY: u16 = 1_008;
 
 /// A request from the client.
 #[derive(Debug)]

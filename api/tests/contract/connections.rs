@@ -5,6 +5,7 @@ use futures::SinkExt;
 use reqwest::Method;
 use rollcall_api::service::{Disconnect, GoodbyeReason};
 use rollcall_config::Presence;
+use rollcall_presence::Cause;
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, sync::atomic::Ordering, time::Duration};
 use tokio::time::timeout;
@@ -193,7 +194,7 @@ async fn a_client_that_reads_nothing_for_30_s_is_closed_as_slow() {
     tokio::time::pause();
     let endings = timeout(Duration::from_secs(120), stage.fake.endings()).await.expect("it ends");
     assert!(started.elapsed() >= Duration::from_secs(30));
-    assert_eq!(endings.len(), 1, "its session has its grace from now on");
+    assert!(matches!(endings[..], [Disconnect::Lost { cause: Some(Cause::Slow), .. }]), "{endings:?}");
     tokio::time::resume();
     let mut last = socket.next().await;
     while last["type"] != "goodbye" {

@@ -16,14 +16,14 @@ use crate::{
     base::limits::{CONTACTS_WITH_OPEN_MAX, HOME_DEADLINE_MS},
     wire::{
         announcement::HeldSession,
-        grace::{GraceReply, GraceRequest, LostConnection},
+        grace::{GraceReply, GraceRequest, LossReport, LostConnection},
         request::{HomeError, HomeReply, HomeRequest, ListedSession, Open, Opened},
         user_state::UserState,
     },
 };
 use futures::{FutureExt as _, TryFutureExt as _};
 use rollcall_presence::{
-    CommandReply, EndCause, Intent, NodeInstance, RequestKey, SessionUpdate, UserId, UserRecord,
+    Cause, CommandReply, EndCause, Intent, NodeInstance, RequestKey, SessionUpdate, UserId, UserRecord,
     restrictions::UserToken,
 };
 use std::{sync::Arc, time::Duration};
@@ -69,17 +69,12 @@ impl HomePartition {
             HomeRequest::Activity(users) => self.activity(users).await,
             HomeRequest::ConnectedSessions(user) => self.connected_sessions(user).await,
             HomeRequest::Track { instance, users } => self.track(instance, users).await.map(HomeReply::Tracked),
-            HomeRequest::Lost(connections) => self.lost(connections).await,
+            HomeRequest::Lost(connections) => self.lost(connections, None).await,
+            HomeRequest::Losses(report) if report.is_repeat => self.lost(report.connections, Some(report.cause)).await,
             HomeRequest::Follow { user, at } => {
                 self.call(|reply| LeaderMsg::Follow { user, at, reply: Box::new(reply) }).await
             }
-            HomeRequest::Sessions(user) => {
-                self.confirm_lease().await?;
-                let record = self.record(&user)?;
-                self.mailbox
-                    .ask(move |state, cx| HomeReply::Sessions(state.sessions.list(&user, &record, cx.now)))
-                    .await
-            }
+            HomeRequest::Sessions(user) => self.list_sessions(user).await,
             HomeRequest::UsersByStatus { statuses, after, limit } => {
                 let home = self.clone();
                 in_task(async move { users_by_status(&home, &statuses, after, limit).await }).await
@@ -104,7 +99,10 @@ impl HomePartition {
                 let polling = async move { home.member_feed.serve_member_feed(*request).await };
                 in_task(polling.map_ok(|reply| HomeReply::MemberFeed(reply.map(Box::new)))).await
             }
-            HomeRequest::Disconnect { .. } | HomeRequest::Touch { .. } | HomeRequest::Unsubscribe { .. } => {
+            HomeRequest::Disconnect { .. }
+            | HomeRequest::Losses(_)
+            | HomeRequest::Touch { .. }
+            | HomeRequest::Unsubscribe { .. } => {
                 self.handle_message(request);
                 Ok(HomeReply::Done)
             }
@@ -115,7 +113,13 @@ impl HomePartition {
     /// Handles a request that needs no response. It takes effect before every request that is served after this call.
     pub fn handle_message(&self, request: HomeRequest) {
         self.mailbox.event(match request {
-            HomeRequest::Disconnect { user, at } => TermEvent::Disconnected { user, at },
+            HomeRequest::Disconnect { user, at } => TermEvent::Disconnected { user, at, cause: None },
+            HomeRequest::Losses(LossReport { cause, is_repeat: false, connections }) => {
+                for LostConnection { user, at, .. } in connections {
+                    self.mailbox.event(TermEvent::Disconnected { user, at, cause: Some(cause) });
+                }
+                return;
+            }
             HomeRequest::Touch { user, session, at } => TermEvent::Touched { user, session, at },
             HomeRequest::Unsubscribe { instance, subjects } => return self.mailbox.unwatch(instance, subjects),
             other => {
@@ -162,6 +166,12 @@ impl HomePartition {
         reporting.await
     }
 
+    async fn list_sessions(&self, user: UserId) -> HomeResult {
+        self.confirm_lease().await?;
+        let record = self.record(&user)?;
+        self.mailbox.ask(move |state, cx| HomeReply::Sessions(state.sessions.list(&user, &record, cx.now))).await
+    }
+
     async fn connected_sessions(&self, user: UserId) -> HomeResult {
         self.confirm_lease().await?;
         let record = self.record(&user)?;
@@ -184,7 +194,8 @@ impl HomePartition {
             && let Err(denied) = self.reads.check_token(&token)
         {
             if let Some(session) = opened.session {
-                let (attachment, last_contact) = (Some(session.attachment), session.last_contact);
+                // Without an attachment, the end counts as a revocation.
+                let (attachment, last_contact) = (None, session.last_contact);
                 let end = Intent::EndSession { session: session.id, attachment, cause: EndCause::Closed, last_contact };
                 // If this fails, the session ends after its grace period.
                 let _ = Box::pin(self.write(token.user, end, None)).await;
@@ -246,11 +257,13 @@ impl HomePartition {
         tracking.await??
     }
 
-    async fn lost(self: &Arc<Self>, connections: Vec<LostConnection>) -> HomeResult {
+    async fn lost(self: &Arc<Self>, connections: Vec<LostConnection>, cause: Option<Cause>) -> HomeResult {
         self.confirm_lease().await?;
         let home = self.clone();
         let reporting = self.mailbox.ask(move |state, cx| {
-            connections.iter().try_for_each(|lost| home.record(&lost.user).map(|record| state.lost(lost, &record, cx)))
+            connections
+                .iter()
+                .try_for_each(|lost| home.record(&lost.user).map(|record| state.lost(lost, cause, &record, cx)))
         });
         reporting.await?.map(|()| HomeReply::Done)
     }

@@ -627,3 +627,12 @@ fn past_pauses_and_removals_from_rooms_have_pinned_bytes() {
     let state = UserState { user: user("a"), revision: 9, setting, connections: vec![6], snapshot, dnd: None };
     check(state, "0161090000027b7d00010605010173000000");
 }
+
+#[test]
+fn a_loss_report_has_pinned_bytes() {
+    use crate::wire::grace::{LossReport, LostConnection};
+    let at = rollcall_presence::ConnectionRef { instance: leader_term().instance, number: 6 };
+    let connections = vec![LostConnection { user: user("a"), at, last_contact: 7 }];
+    let report = LossReport { cause: rollcall_presence::Cause::Slow, is_repeat: true, connections };
+    check(HomeRequest::Losses(report), "270401010161026e31020607");
+}

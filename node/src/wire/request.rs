@@ -7,7 +7,7 @@ use super::{
     activity::ActivityReport,
     bans::{BanSearch, FoundBans},
     change_feed::{ChangesReply, ChangesRequest},
-    grace::{GraceReply, GraceRequest, LostConnection},
+    grace::{GraceReply, GraceRequest, LossReport, LostConnection},
     group_members::{MembersReply, MembersRequest},
     member_feed::{FeedReply, FeedRequest},
     private_data::PrivateDataReply,
@@ -285,6 +285,9 @@ pub enum HomeRequest {
     Bans(BanSearch),
     /// What only an export shows of a user.
     PrivateData(UserId),
+    /// `Disconnect` or `Lost`, with the cause for the history. Since
+    /// [`PROTOCOL_WITH_CAUSES`](rollcall_presence::history::PROTOCOL_WITH_CAUSES).
+    Losses(LossReport),
 }
 
 impl HomeRequest {

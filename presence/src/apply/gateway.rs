@@ -5,6 +5,7 @@ use crate::{
     PROTOCOL_WITH_DISPLACEMENT,
     command::{Command, EndCause, Intent},
     gateway::{Grant, Lease, LeaseCommand, OpenStream, StreamCommand, StreamRef},
+    history::Cause,
     id::{Device, GatewayId},
     ledger::Ledger,
     outcome::{CommandReply, Outcome, Rejection},
@@ -96,10 +97,10 @@ impl<R: Relations> Transaction<'_, R> {
             (StreamCommand::End | StreamCommand::Release | StreamCommand::Expire(_), None) => Ok(CommandReply::Done),
             (_, None) => Err(Rejection::UnknownSession),
             (StreamCommand::Update(update), Some(id)) => self.change_session(&id, update),
-            (StreamCommand::End, Some(id)) => self.end(&id, None, EndCause::Closed, now),
+            (StreamCommand::End, Some(id)) => self.end(&id, None, EndCause::Closed, Some(Cause::Closed), now),
             (StreamCommand::Expire(named_in), Some(id)) => {
                 let missed = lease.resumes.iter().find(|resume| resume.epoch > named_in);
-                self.end(&id, None, EndCause::Expired, missed.map_or(now, |resume| resume.last_seen))
+                self.end(&id, None, EndCause::Expired, None, missed.map_or(now, |resume| resume.last_seen))
             }
             (StreamCommand::Release, Some(id)) => {
                 let session = self.live_session(&id)?;

@@ -8,7 +8,7 @@ use crate::{
     UnixMs,
     command::{EndCause, HISTORY_AGE_NEVER, Intent, Policy},
     gateway::StreamCommand,
-    history::{HistoryEntry, Reason},
+    history::{HistoryEntry, PROTOCOL_WITH_CAUSES, Reason},
     id::Device,
     limits::{HISTORY_DROP_WITH_ENTRY, history_trim_due},
     outcome::ChangedRow,
@@ -60,7 +60,8 @@ impl<R: Relations> Transaction<'_, R> {
         }
         // `settle` sets the version once it knows whether the presence changed.
         self.first_new_seq.get_or_insert(seq);
-        self.rows.push(ChangedRow::History(HistoryEntry { seq, version: 0, at: self.now, status, text, reason }));
+        let end = self.last_end.take().filter(|_| self.relations.protocol_version() >= PROTOCOL_WITH_CAUSES);
+        self.rows.push(ChangedRow::History(HistoryEntry { seq, version: 0, at: self.now, status, text, reason, end }));
     }
 
     /// The first of these history entries that has not expired.

@@ -3,6 +3,7 @@
 use super::{Relations, Transaction};
 use crate::{
     command::EndCause,
+    history::Cause,
     outcome::{ChangedRow, CommandReply, Rejection},
     restrictions::{RestrictionChange, Restrictions},
 };
@@ -17,7 +18,7 @@ impl<R: Relations> Transaction<'_, R> {
             RestrictionChange::Restore(_) => restrictions != stored.pruned(self.now),
         };
         while disconnects && let Some(id) = self.record.sessions.first().map(|session| session.id.clone()) {
-            self.end(&id, None, EndCause::Closed, self.now)?;
+            self.end(&id, None, EndCause::Closed, Some(Cause::Revoked), self.now)?;
         }
         if disconnects || restrictions != stored {
             self.rows.push(ChangedRow::Restrictions { restrictions, disconnects });

@@ -5,6 +5,7 @@ use crate::{
     UnixMs,
     command::{EndCause, Intent},
     displacement::{Displaceable, Opening},
+    history::{Cause, SessionEnd},
     id::{RoomId, SessionId},
     last_session::LastSession,
     outcome::{Capacity, CommandReply, Rejection},
@@ -69,7 +70,7 @@ impl<R: Relations> Transaction<'_, R> {
             let Some(oldest) = self.displaceable.iter().find(is_in_grace).cloned() else {
                 return Err(Rejection::LimitExceeded { what: Capacity::Sessions, max });
             };
-            self.end(&oldest.session, None, EndCause::Expired, oldest.last_contact)?;
+            self.end(&oldest.session, None, EndCause::Expired, Some(Cause::Displaced), oldest.last_contact)?;
         }
         self.record.sessions.push(opened.clone());
         self.record.last_session = LastSession::Unknown;
@@ -127,23 +128,35 @@ impl<R: Relations> Transaction<'_, R> {
         Ok(CommandReply::Done)
     }
 
-    pub(super) fn end_by_connection(
-        &mut self,
-        held_by: &ConnectionRef,
-        last_contact: UnixMs,
-    ) -> Result<CommandReply, Rejection> {
+    /// Executes an intent that ends a session.
+    pub(super) fn end_session(&mut self, intent: &Intent) -> Result<CommandReply, Rejection> {
+        match intent {
+            Intent::EndSession { session, attachment, cause, last_contact } => {
+                self.end(session, *attachment, *cause, None, *last_contact)
+            }
+            Intent::EndLostSession { session, attachment, cause, last_contact, reported } => {
+                self.end(session, Some(*attachment), *cause, Some(*reported), *last_contact)
+            }
+            Intent::EndByConnection { held_by, last_contact } => self.end_by_connection(held_by, *last_contact),
+            _ => Ok(CommandReply::Done),
+        }
+    }
+
+    fn end_by_connection(&mut self, held_by: &ConnectionRef, last_contact: UnixMs) -> Result<CommandReply, Rejection> {
         let held = self.record.sessions.iter().find(|s| s.held_by.as_ref() == Some(held_by));
         match held.map(|s| s.id.clone()) {
-            Some(session) => self.end(&session, None, EndCause::Expired, last_contact),
+            Some(session) => self.end(&session, None, EndCause::Expired, None, last_contact),
             None => Ok(CommandReply::Done),
         }
     }
 
+    /// Ends a session. The history gets the `known` cause, or else the one that the session implies.
     pub(super) fn end(
         &mut self,
         id: &SessionId,
         attachment: Option<u32>,
         cause: EndCause,
+        known: Option<Cause>,
         last_contact: UnixMs,
     ) -> Result<CommandReply, Rejection> {
         let Some(at) = self.record.sessions.iter().position(|s| s.id == *id) else {
@@ -159,6 +172,8 @@ impl<R: Relations> Transaction<'_, R> {
         };
         self.update_last_seen(heard);
         self.set_last_session(Some(self.now));
+        let cause = known.or_else(|| implied_cause(&session, attachment, cause));
+        self.last_end = Some(SessionEnd { device: session.device, cause });
         self.ended.push(session.id);
         Ok(CommandReply::Done)
     }
@@ -178,6 +193,24 @@ impl<R: Relations> Transaction<'_, R> {
     fn update_last_seen(&mut self, last_contact: UnixMs) {
         if self.record.setting.status != ManualStatus::Invisible {
             self.record.shown.last_seen = self.record.shown.last_seen.max(Some(last_contact));
+        }
+    }
+}
+
+/// The cause that follows from the kind of a session. Only the node of a WebSocket knows why that was lost.
+fn implied_cause(session: &Session, attachment: Option<u32>, end: EndCause) -> Option<Cause> {
+    match (end, session.kind) {
+        // A connection that ends its own session names its attachment.
+        (EndCause::Closed, SessionKind::WebSocket | SessionKind::Gateway) if attachment.is_none() => {
+            Some(Cause::Revoked)
+        }
+        (EndCause::Closed, _) => Some(Cause::Closed),
+        (EndCause::NodeLost, _) => Some(Cause::NodeLost),
+        (EndCause::Expired, SessionKind::Http) => Some(Cause::HeartbeatTimeout),
+        (EndCause::Expired, SessionKind::WebSocket) => None,
+        (EndCause::Expired, SessionKind::Gateway) => {
+            let is_released = session.stream.is_some_and(|stream| stream.is_closed);
+            Some(if is_released { Cause::ConnectionLost } else { Cause::GatewayLost })
         }
     }
 }

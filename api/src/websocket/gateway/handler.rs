@@ -120,7 +120,7 @@ pub(super) async fn serve(
     let ending = if matches!(end, CloseCause::Closed) {
         Disconnect::Closed
     } else {
-        Disconnect::Lost { last_contact: now_ms() }
+        Disconnect::Lost { last_contact: now_ms(), cause: None }
     };
     let _ = timeout(CLOSING_MAX, lease.close(ending)).await; // the sessions end even after a timeout
     tokio::spawn(streams.shut_down());

@@ -258,7 +258,11 @@ impl Executor {
             && let Some(connection) = client.connection.take()
         {
             connection
-                .close(if grace { Disconnect::Lost { last_contact: now_ms() } } else { Disconnect::Closed })
+                .close(if grace {
+                    Disconnect::Lost { last_contact: now_ms(), cause: None }
+                } else {
+                    Disconnect::Closed
+                })
                 .await;
         }
         Completion::Done

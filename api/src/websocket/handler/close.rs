@@ -8,6 +8,7 @@ use crate::{
         room_states::CompletedState,
     },
 };
+use rollcall_presence::Cause;
 use tokio::time::timeout;
 
 impl ConnectionHandler {
@@ -16,7 +17,9 @@ impl ConnectionHandler {
     /// has ended.
     pub(in crate::websocket) async fn finish(mut self: Box<Self>, end: CloseCause) {
         let closed = matches!(end, CloseCause::Closed | CloseCause::Goodbye(GoodbyeReason::Revoked, _));
-        let ending = if closed { Disconnect::Closed } else { Disconnect::Lost { last_contact: self.last_contact } };
+        let cause = if self.is_silent { Some(Cause::PingTimeout) } else { end.for_history() };
+        let ending =
+            if closed { Disconnect::Closed } else { Disconnect::Lost { last_contact: self.last_contact, cause } };
         self.pending_request = None;
         self.client.count_conflated();
         let states = if matches!(end, CloseCause::Closed) { Vec::new() } else { self.client.complete_states().await };

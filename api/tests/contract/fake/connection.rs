@@ -224,7 +224,7 @@ impl Connection for FakeConnection {
 impl Drop for FakeConnection {
     fn drop(&mut self) {
         self.fake.connections.lock().remove(&self.number);
-        let ending = self.ending.unwrap_or(Disconnect::Lost { last_contact: now() });
+        let ending = self.ending.unwrap_or(Disconnect::Lost { last_contact: now(), cause: None });
         self.fake.endings.send_modify(|endings| endings.push(ending));
     }
 }

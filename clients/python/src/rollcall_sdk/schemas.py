@@ -86,6 +86,24 @@ class GroupTime(TypedDict):
     group: GroupId
 
 
+HistoryCause: TypeAlias = Literal[
+    "closed",
+    "connection_lost",
+    "ping_timeout",
+    "token_expired",
+    "slow",
+    "protocol_error",
+    "heartbeat_timeout",
+    "revoked",
+    "displaced",
+    "gateway_lost",
+    "node_lost",
+]
+"""
+Why a session ended.
+"""
+
+
 HistoryReason: TypeAlias = Literal[
     "connected",
     "disconnected",
@@ -477,6 +495,14 @@ class HistoryEntry(TypedDict):
     at: int
     """
     When it changed, in Unix milliseconds.
+    """
+    cause: NotRequired[HistoryCause | None]
+    """
+    Why the session on `device` ended. Null for other changes, and if it is not known. Nodes before 0.6.0 omit it.
+    """
+    device: NotRequired[Device | None]
+    """
+    The device of the session whose end caused the change, or else null. Nodes before 0.6.0 omit it.
     """
     reason: HistoryReason
     status: HistoryStatus

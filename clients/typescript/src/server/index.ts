@@ -24,6 +24,7 @@ export type {
   DndSchedule,
   GroupSize,
   Heartbeat,
+  HistoryCause,
   HistoryEntry,
   HistoryReason,
   HistoryStatus,

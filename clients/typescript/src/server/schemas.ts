@@ -190,6 +190,11 @@ export interface components {
             /** @description The cursor of the next page, or null at the end. */
             next: string | null;
         };
+        /**
+         * @description Why a session ended.
+         * @enum {string}
+         */
+        HistoryCause: "closed" | "connection_lost" | "ping_timeout" | "token_expired" | "slow" | "protocol_error" | "heartbeat_timeout" | "revoked" | "displaced" | "gateway_lost" | "node_lost";
         /** @description A change of a user's presence. */
         HistoryEntry: {
             /**
@@ -197,6 +202,10 @@ export interface components {
              * @example 1732400000000
              */
             at: number;
+            /** @description Why the session on `device` ended. Null for other changes, and if it is not known. Nodes before 0.6.0 omit it. */
+            cause?: components["schemas"]["HistoryCause"] | null;
+            /** @description The device of the session whose end caused the change, or else null. Nodes before 0.6.0 omit it. */
+            device?: components["schemas"]["Device"] | null;
             reason: components["schemas"]["HistoryReason"];
             status: components["schemas"]["HistoryStatus"];
             /** @description The text after the change. */
@@ -705,6 +714,7 @@ export type GroupSize = components['schemas']['GroupSize'];
 export type GroupTime = components['schemas']['GroupTime'];
 export type Heartbeat = components['schemas']['Heartbeat'];
 export type History = components['schemas']['History'];
+export type HistoryCause = components['schemas']['HistoryCause'];
 export type HistoryEntry = components['schemas']['HistoryEntry'];
 export type HistoryReason = components['schemas']['HistoryReason'];
 export type HistoryStatus = components['schemas']['HistoryStatus'];

@@ -18,7 +18,7 @@ use std::io;
 
 /// What a list entry counts toward the size of a part besides its id, bytes: more than its length and time take.
 const LISTED_BYTES: usize = 24;
-/// The same for a history entry, besides its text.
+/// The same for a history entry, besides its text and device.
 const HISTORY_ENTRY_BYTES: usize = 48;
 
 /// A user whose rows are being read.
@@ -129,7 +129,8 @@ impl ItemBuilder {
 
     fn add_history(&mut self, entries: impl IntoIterator<Item = HistoryEntry>) {
         for entry in entries {
-            let bytes = HISTORY_ENTRY_BYTES + entry.text.as_deref().map_or(0, str::len);
+            let device_bytes = entry.end.as_ref().map_or(0, |end| end.device.len());
+            let bytes = HISTORY_ENTRY_BYTES + entry.text.as_deref().map_or(0, str::len) + device_bytes;
             self.fill(bytes, |part| part.history.push(entry));
         }
     }

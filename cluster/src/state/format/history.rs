@@ -1,13 +1,13 @@
 //! Delta-encodes history entries, for chunks and for the tail in a record.
 //!
 //! Entries are stored newest first. Each has its sequence number, version and time as differences from the entry before it, and a text only
-//! if that differs from the last one.
+//! if that differs from the last one. The end of a session precedes the text, so that an entry without one takes no byte for it.
 
 use super::{FormatError, add_delta, delta, take};
 use crate::protocol::envelope;
 use bincode::{BorrowDecode, Encode};
 use rollcall_presence::{
-    HistoryEntry,
+    Cause, Device, HistoryEntry, SessionEnd,
     codec::{self, CodecError},
 };
 
@@ -20,6 +20,8 @@ enum Text<'a> {
     None,
     Repeated,
     New(&'a str),
+    /// The device and the cause of a session's end. One of the other variants follows. Since protocol version 10.
+    AfterEnd(&'a str, Option<Cause>),
 }
 
 /// Appends `entries`, which are in order of their sequence numbers. `known` is a text that the reader has already.
@@ -32,7 +34,11 @@ pub(super) fn append<'a>(bytes: &mut Vec<u8>, entries: &'a [HistoryEntry], mut k
             Some(text) => Text::New(text),
         };
         let deltas = (delta(&mut seq, entry.seq), delta(&mut version, entry.version), delta(&mut at, entry.at));
-        codec::append(bytes, &(deltas, entry.status, entry.reason, text));
+        codec::append(bytes, &(deltas, entry.status, entry.reason));
+        if let Some(SessionEnd { device, cause }) = &entry.end {
+            codec::append(bytes, &Text::AfterEnd(device.as_str(), *cause));
+        }
+        codec::append(bytes, &text);
     }
 }
 
@@ -42,7 +48,15 @@ pub(super) fn entries<'a>(mut bytes: &'a [u8], mut known: Option<&'a str>) -> Re
     let mut entries = Vec::new();
     while !bytes.is_empty() {
         let ((seq_delta, version_delta, at_delta), status, reason, text) = take(&mut bytes)?;
+        let (end, text) = match text {
+            Text::AfterEnd(device, cause) => {
+                let device = Device::new(device).map_err(|_| CodecError::Malformed)?;
+                (Some(SessionEnd { device, cause }), take(&mut bytes)?)
+            }
+            text => (None, text),
+        };
         let text = match text {
+            Text::AfterEnd(..) => return Err(CodecError::Malformed),
             Text::None => None,
             Text::Repeated => Some(known.ok_or(CodecError::Malformed)?),
             Text::New(text) => Some(*known.insert(text)),
@@ -54,6 +68,7 @@ pub(super) fn entries<'a>(mut bytes: &'a [u8], mut known: Option<&'a str>) -> Re
             status,
             text: text.map(Into::into),
             reason,
+            end,
         });
     }
     entries.reverse();

@@ -1,7 +1,7 @@
 //! Pins the bytes of each format.
 
 use super::{list::ListRow, record::Tail, *};
-use rollcall_presence::{HistoryEntry, Reason, TrueStatus, UserId, UserRecord};
+use rollcall_presence::{Cause, Device, HistoryEntry, Reason, SessionEnd, TrueStatus, UserId, UserRecord};
 
 /// Checks the format version and the payload of a row.
 fn assert_row(sealed: &[u8], format: u8, hex: &str) {
@@ -12,7 +12,7 @@ fn assert_row(sealed: &[u8], format: u8, hex: &str) {
 
 fn entry(seq: u64, text: Option<&str>) -> HistoryEntry {
     let (status, reason) = (TrueStatus::Dnd, Reason::StatusSet);
-    HistoryEntry { seq, version: 10 * seq, at: 1_000 + seq, status, text: text.map(Into::into), reason }
+    HistoryEntry { seq, version: 10 * seq, at: 1_000 + seq, status, text: text.map(Into::into), reason, end: None }
 }
 
 #[test]
@@ -28,6 +28,15 @@ fn a_chunk_of_a_history() {
     let entries = [entry(1, Some("hi")), entry(2, None), entry(3, Some("hi"))];
     let sealed = history::seal(&entries);
     assert_row(&sealed, 1, "06 3c fbd607 02 06 02026869  01 13 01 02 06 00  01 13 01 02 06 01");
+    assert_eq!(history::open(&sealed).unwrap(), entries);
+}
+
+#[test]
+fn the_end_of_a_session_precedes_the_text() {
+    let end = Some(SessionEnd { device: Device::new("tv").unwrap(), cause: Some(Cause::Slow) });
+    let entries = [HistoryEntry { end, ..entry(3, Some("hi")) }];
+    let sealed = history::seal(&entries);
+    assert_row(&sealed, 1, "06 3c fbd607 02 06  03 027476 0104  02 026869");
     assert_eq!(history::open(&sealed).unwrap(), entries);
 }
 

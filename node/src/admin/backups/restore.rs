@@ -14,6 +14,7 @@ use rollcall_api::service::{RestoreCounts, ServiceError};
 use rollcall_cluster::backup::{Item, Wrapper};
 use rollcall_presence::{
     EventReport, Intent, RequestKey, RestoreOutcome, RestorePart, UnixMs, UserId,
+    history::PROTOCOL_WITH_CAUSES,
     restored::SKIPPED_USERS_NAMED_MAX,
     restrictions::{RestrictionChange, Restrictions},
 };
@@ -31,7 +32,11 @@ pub(crate) async fn restore(
     overwrite: bool,
     key: Option<&RequestKey>,
 ) -> Result<RestoreCounts, ServiceError> {
-    let users = users(body, overwrite, node.clock.unix_ms()).map_err(ServiceError::Malformed)?;
+    let mut users = users(body, overwrite, node.clock.unix_ms()).map_err(ServiceError::Malformed)?;
+    if node.homes.peers().protocol_version() < PROTOCOL_WITH_CAUSES {
+        // The previous release could not read them, and nearly every backup has some.
+        users.iter_mut().flat_map(|it| &mut it.parts).flat_map(|it| &mut it.history).for_each(|entry| entry.end = None);
+    }
     if !users.is_empty() {
         node.homes.peers().links().report(EventReport::Restoring { overwrite }).await;
     }

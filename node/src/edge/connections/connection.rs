@@ -185,16 +185,17 @@ impl LiveConnection {
         self.node.rooms.leave_all_rooms(self.user(), self.at.number, matches!(ending, Disconnect::Lost { .. }));
         let user = self.user().clone();
         let closing = matches!(ending, Disconnect::Closed).then(|| self.node.registry.closing());
-        let touch = match (&self.session, ending) {
+        self.node.registry.forget(self.at.number);
+        let (touch, disconnect) = match (&self.session, ending) {
             // Report to the home when the session was last seen: what it knows may be older, and this node may be gone before the grace
             // period is over.
-            (Some(held), Disconnect::Lost { last_contact: at }) => {
-                Some(HomeRequest::Touch { user: user.clone(), session: held.id.clone(), at })
-            }
-            _ => None,
+            (Some(held), Disconnect::Lost { last_contact, cause }) => (
+                Some(HomeRequest::Touch { user: user.clone(), session: held.id.clone(), at: last_contact }),
+                self.node.lost.record(LostConnection { user: user.clone(), at: self.at.clone(), last_contact }, cause),
+            ),
+            _ => (None, HomeRequest::Disconnect { user: user.clone(), at: self.at.clone() }),
         };
-        self.node.registry.forget(self.at.number);
-        let requests = touch.into_iter().chain([HomeRequest::Disconnect { user: user.clone(), at: self.at.clone() }]);
+        let requests = touch.into_iter().chain([disconnect]);
         let partition = self.node.homes.partition_of(&user);
         let (requests, watches) =
             (requests.map(|request| PartitionRequest { partition, request }), self.outbox.watches());
@@ -204,11 +205,7 @@ impl LiveConnection {
             self.node.watches.remove_watches(&self.outbox);
             self.node.homes.send_with_unsubscribes(requests);
         }
-        let HeldSession { id, attachment } = self.session.take()?;
-        if let Disconnect::Lost { last_contact } = ending {
-            self.node.lost.record(LostConnection { user, at: self.at.clone(), last_contact });
-            return None;
-        }
+        let HeldSession { id, attachment } = self.session.take().filter(|_| ending == Disconnect::Closed)?;
         let attachment = Some(attachment)
             .filter(|_| !injected_bugs::is_active(InjectedBug::ReplacedGatewayEndsSessions) || id.gateway().is_none());
         let last_contact = self.node.clock.unix_ms();
@@ -535,7 +532,7 @@ impl Connection for LiveConnection {
     fn close(mut self: Box<Self>, ending: Disconnect) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let ending = match ending {
-                Disconnect::Lost { .. } => Disconnect::Lost { last_contact: self.last_contact },
+                Disconnect::Lost { cause, .. } => Disconnect::Lost { last_contact: self.last_contact, cause },
                 closed => closed,
             };
             if let Some(ends) = self.clean_up(ending) {
@@ -548,6 +545,6 @@ impl Connection for LiveConnection {
 impl Drop for LiveConnection {
     fn drop(&mut self) {
         let last_contact = self.node.clock.unix_ms();
-        drop(self.clean_up(Disconnect::Lost { last_contact }));
+        drop(self.clean_up(Disconnect::Lost { last_contact, cause: None }));
     }
 }

@@ -1,17 +1,21 @@
 //! Makes sure that homes know of lost connections, since only a home ends a session after its grace period.
 //!
 //! The first notice is a one-way message, which can be lost or reach a home that then fails. After a grace period the node repeats it until
-//! a home responds. For a session that was resumed, that writes nothing.
+//! a home responds. For a session that was resumed, that writes nothing. Both name the cause, so that it outlasts a failover.
 
 use super::mass_drops::MassDrops;
 use crate::{
     base::limits::ENTRIES_PER_PAGE,
     routing::homes::Homes,
     time::clock::Clock,
-    wire::{grace::LostConnection, request::HomeRequest},
+    wire::{
+        grace::{LossReport, LostConnection},
+        request::HomeRequest,
+    },
 };
 use parking_lot::Mutex;
 use rollcall_cluster::spawn_boxed;
+use rollcall_presence::{Cause, history::PROTOCOL_WITH_CAUSES};
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
@@ -23,7 +27,7 @@ pub(crate) struct LostConnections {
     homes: Arc<Homes>,
     grace_ms: u64,
     /// Each with the time of its loss by the monotonic clock, oldest first.
-    lost: Mutex<VecDeque<(u64, LostConnection)>>,
+    lost: Mutex<VecDeque<(u64, LostConnection, Option<Cause>)>>,
     pub(crate) mass_drops: Mutex<MassDrops>,
 }
 
@@ -32,19 +36,29 @@ impl LostConnections {
         Self { clock, homes, grace_ms, lost: Mutex::default(), mass_drops: Mutex::default() }
     }
 
-    pub(super) fn record(&self, connection: LostConnection) {
-        self.lost.lock().push_back((self.clock.monotonic_ms(), connection));
+    /// Remembers a connection for the repeated notice. Returns the first one.
+    pub(super) fn record(&self, connection: LostConnection, cause: Option<Cause>) -> HomeRequest {
+        let cause = cause.filter(|_| self.homes.peers().protocol_version() >= PROTOCOL_WITH_CAUSES);
+        self.lost.lock().push_back((self.clock.monotonic_ms(), connection.clone(), cause));
+        match cause {
+            Some(cause) => HomeRequest::Losses(LossReport { cause, is_repeat: false, connections: vec![connection] }),
+            None => HomeRequest::Disconnect { user: connection.user, at: connection.at },
+        }
     }
 
     /// Reports the connections that were lost a grace period ago. Call it on every tick.
     pub(crate) fn report_due(&self) {
         let (now, mut due) = (self.clock.monotonic_ms(), BTreeMap::<_, Vec<_>>::new());
-        while let Some((_, lost)) = self.lost.lock().pop_front_if(|(since, _)| *since + self.grace_ms <= now) {
-            due.entry(self.homes.partition_of(&lost.user)).or_default().push(lost);
+        while let Some((_, lost, cause)) = self.lost.lock().pop_front_if(|(since, ..)| *since + self.grace_ms <= now) {
+            due.entry((self.homes.partition_of(&lost.user), cause)).or_default().push(lost);
         }
-        for (partition, connections) in due {
-            for page in connections.chunks(ENTRIES_PER_PAGE) {
-                spawn_boxed(self.homes.clone().request_until_served(partition, HomeRequest::Lost(page.to_vec())));
+        for ((partition, cause), lost) in due {
+            for connections in lost.chunks(ENTRIES_PER_PAGE).map(<[_]>::to_vec) {
+                let request = match cause {
+                    Some(cause) => HomeRequest::Losses(LossReport { cause, is_repeat: true, connections }),
+                    None => HomeRequest::Lost(connections),
+                };
+                spawn_boxed(self.homes.clone().request_until_served(partition, request));
             }
         }
     }

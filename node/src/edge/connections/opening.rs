@@ -187,7 +187,7 @@ async fn request_session(
     let response = node.homes.request_as(&Caller::new(token), &user, call::open(request)).await;
     response.map_err(|error| match error {
         HomeError::OutcomeUnknown if has_session => {
-            node.lost.record(LostConnection { user, at, last_contact });
+            node.lost.record(LostConnection { user, at, last_contact }, None); // the guard sends the first notice
             let why = "the outcome is unknown: if the session was opened, it will expire automatically";
             ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS }
         }

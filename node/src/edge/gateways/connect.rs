@@ -167,7 +167,7 @@ async fn release(link: Arc<GatewayLink>, socket: Arc<SocketGuard>, held: Vec<Liv
         && !link.fence.is_newest().await
         && !injected_bugs::is_active(InjectedBug::ReplacedGatewayEndsSessions)
     {
-        ending = Disconnect::Lost { last_contact: link.node.clock.unix_ms() };
+        ending = Disconnect::Lost { last_contact: link.node.clock.unix_ms(), cause: None };
     }
     // Neither must be kept for as long as a partition is unavailable.
     let releasing = async move { drop((link, socket)) };

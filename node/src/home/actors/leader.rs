@@ -363,7 +363,7 @@ impl Leader {
         self.on(TermEvent::Connected { user: user.clone(), at: at.clone(), held, record });
         if !reply.finish() {
             // The request was abandoned, so the grace period begins.
-            self.on(TermEvent::Disconnected { user, at });
+            self.on(TermEvent::Disconnected { user, at, cause: None });
         }
     }
 

@@ -26,8 +26,9 @@ use crate::{
     wire::{peer::SessionSeen, request::ListedSession},
 };
 use rollcall_presence::{
-    Activity, EndCause, GatewayId, Intent, NodeInstance, Session, SessionId, SessionKind, SessionStatus, UnixMs,
-    UserId, UserRecord, deadline::Deadlines, displacement::Displaceable, dnd::QuietWindow, limits::DISPLACEABLE_MAX,
+    Activity, Cause, EndCause, GatewayId, Intent, NodeInstance, Session, SessionId, SessionKind, SessionStatus, UnixMs,
+    UserId, UserRecord, deadline::Deadlines, displacement::Displaceable, dnd::QuietWindow,
+    history::PROTOCOL_WITH_CAUSES, limits::DISPLACEABLE_MAX,
 };
 use std::collections::HashMap;
 
@@ -40,6 +41,14 @@ struct Grace {
     is_reported: bool,
     /// Whether that node is lost, and a pause has extended the period.
     keeps_rooms_stale: bool,
+    /// What happened to the connection, if its node has reported that.
+    cause: Option<Cause>,
+}
+
+impl Grace {
+    fn new(since: u64) -> Self {
+        Self { since, is_reported: false, keeps_rooms_stale: false, cause: None }
+    }
 }
 
 fn seen(live: &LiveSession, ago_ms: u64) -> SessionSeen {
@@ -218,7 +227,7 @@ impl Sessions {
         } else if orphan.is_some() && self.table.get(slot).is_some_and(LiveSession::is_stream) {
             self.timers.set(slot, now.monotonic_ms); // its lease had the grace period
         } else if orphan.is_some() {
-            let new = Grace { since: now.monotonic_ms, is_reported: false, keeps_rooms_stale: false };
+            let new = Grace::new(now.monotonic_ms);
             self.timers.set(slot, self.graces.entry(slot).or_insert(new).since + self.config.grace_ms);
         } else {
             self.graces.remove(&slot);
@@ -228,7 +237,7 @@ impl Sessions {
 
     /// Starts the grace period of a session whose connection ended at `since`, unless its node has reported that before.
     pub(crate) fn disconnect(&mut self, slot: Slot, since: u64) {
-        let grace = self.graces.entry(slot).or_insert(Grace { since, is_reported: false, keeps_rooms_stale: false });
+        let grace = self.graces.entry(slot).or_insert(Grace::new(since));
         if !std::mem::replace(&mut grace.is_reported, true) {
             grace.since = since;
             self.timers.set(slot, since + self.config.grace_ms);
@@ -244,6 +253,13 @@ impl Sessions {
             grace.is_reported = true;
         } else {
             self.disconnect(slot, now.monotonic_ms);
+        }
+    }
+
+    /// Keeps the cause of a disconnect until the grace period ends.
+    pub(crate) fn set_cause(&mut self, slot: Slot, cause: Option<Cause>) {
+        if let Some(grace) = self.graces.get_mut(&slot) {
+            grace.cause = grace.cause.or(cause);
         }
     }
 
@@ -401,16 +417,26 @@ impl Sessions {
 
     /// The intent that ends a session whose timer has fired. There is none for a WebSocket session that is no longer an `orphan`: it was
     /// resumed in the meantime.
-    pub(crate) fn expire(&self, user: &UserId, session: &Session, orphan: Option<EndCause>) -> Option<Intent> {
+    pub(crate) fn expire(
+        &self,
+        user: &UserId,
+        session: &Session,
+        orphan: Option<EndCause>,
+        cx: Context<'_>,
+    ) -> Option<Intent> {
         let (cause, attachment) = match session.kind {
             SessionKind::Http => (EndCause::Expired, None),
             SessionKind::WebSocket | SessionKind::Gateway => (orphan?, Some(session.attachment)),
         };
-        Some(Intent::EndSession {
-            session: session.id.clone(),
-            attachment,
-            cause,
-            last_contact: self.last_contact(user, session),
+        let grace = self.table.find(user, &session.id).and_then(|slot| self.graces.get(&slot));
+        // A lease has no history, and this node may learn of the protocol version later than the one that reported.
+        let may_record = user.as_lease_holder().is_none() && cx.nodes.protocol_version() >= PROTOCOL_WITH_CAUSES;
+        let (last_contact, session) = (self.last_contact(user, session), session.id.clone());
+        Some(match attachment.zip(grace.and_then(|grace| grace.cause)).filter(|_| may_record) {
+            Some((attachment, reported)) => {
+                Intent::EndLostSession { session, attachment, cause, last_contact, reported }
+            }
+            None => Intent::EndSession { session, attachment, cause, last_contact },
         })
     }
 

@@ -12,7 +12,8 @@ use crate::{
     },
 };
 use rollcall_presence::{
-    ConnectionRef, GroupId, Intent, NodeInstance, Outcome, Session, SessionId, UnixMs, UserId, UserRecord, Visibility,
+    Cause, ConnectionRef, GroupId, Intent, NodeInstance, Outcome, Session, SessionId, UnixMs, UserId, UserRecord,
+    Visibility,
 };
 use std::sync::Arc;
 
@@ -90,7 +91,7 @@ pub(crate) enum TermEvent {
     /// A connection follows its user's contacts.
     FollowsContacts { user: UserId, at: ConnectionRef },
     /// A connection is gone.
-    Disconnected { user: UserId, at: ConnectionRef },
+    Disconnected { user: UserId, at: ConnectionRef, cause: Option<Cause> },
     /// A node reports when it last saw a WebSocket session.
     Touched { user: UserId, session: SessionId, at: UnixMs },
     /// The previous home reports when it last saw these sessions.

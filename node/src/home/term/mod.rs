@@ -45,7 +45,7 @@ use crate::{
     },
 };
 use rollcall_presence::{
-    ConnectionRef, EndCause, GatewayId, NodeInstance, PartitionId, Session, SessionKind, UserId, UserRecord,
+    Cause, ConnectionRef, EndCause, GatewayId, NodeInstance, PartitionId, Session, SessionKind, UserId, UserRecord,
     gateway::Lease,
 };
 
@@ -127,7 +127,7 @@ impl TermState {
             TermEvent::Observing { user, at } => self.connections.upsert(&user, &at, |_| ()),
             TermEvent::Connected { user, at, held, record } => self.connected(&user, &at, &held, &record, cx),
             TermEvent::FollowsContacts { user, at } => self.connections.upsert(&user, &at, |c| c.follows = true),
-            TermEvent::Disconnected { user, at } => self.disconnected(&user, &at, cx),
+            TermEvent::Disconnected { user, at, cause } => self.disconnected(&user, &at, cause, cx),
             TermEvent::Touched { user, session, at } => self.sessions.touch(&user, &session, at, cx.now),
             TermEvent::Reported(seen) => seen.iter().for_each(|seen| self.sessions.merge(seen, cx.now)),
             TermEvent::Found { user, session } => {
@@ -189,7 +189,7 @@ impl TermState {
                 }
                 let orphan =
                     self.orphan_cause(slot, cx).filter(|cause| !self.sessions.extend_grace(slot, session, *cause, cx));
-                self.sessions.expire(&user, session, orphan)
+                self.sessions.expire(&user, session, orphan, cx)
             }),
         };
         if let Some(intent) = intent {
@@ -212,12 +212,13 @@ impl TermState {
     }
 
     /// Forgets a connection, and starts the grace period of its session.
-    fn disconnected(&mut self, user: &UserId, at: &ConnectionRef, cx: Context<'_>) {
+    fn disconnected(&mut self, user: &UserId, at: &ConnectionRef, cause: Option<Cause>, cx: Context<'_>) {
         for held in self.connections.take(user, |c| c.at == *at).into_iter().filter_map(|c| c.session) {
             let table = self.sessions.table();
             let is_held = |slot: &Slot| table.get(*slot).is_some_and(|live| live.held_by() == Some(at));
             if let Some(slot) = table.find(user, &held.id).filter(is_held) {
                 self.sessions.disconnect(slot, cx.now.monotonic_ms);
+                self.sessions.set_cause(slot, cause);
             }
         }
         self.tracked.forget_if_unused(user, self.connections.of(user));
@@ -227,6 +228,7 @@ impl TermState {
     pub(crate) fn lost(
         &mut self,
         LostConnection { user, at, last_contact }: &LostConnection,
+        cause: Option<Cause>,
         record: &UserRecord,
         cx: Context<'_>,
     ) {
@@ -236,8 +238,9 @@ impl TermState {
             let (slot, _) = self.sessions.upsert(user, session, cx.now);
             self.sessions.touch(user, &session.id, *last_contact, cx.now);
             self.sessions.disconnect_late(slot, cx.now);
+            self.sessions.set_cause(slot, cause);
         }
-        self.disconnected(user, at, cx);
+        self.disconnected(user, at, cause, cx);
     }
 
     /// Starts to track a live session, with a full timer, or updates it from its record.

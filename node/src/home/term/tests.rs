@@ -407,17 +407,17 @@ fn a_disconnect_starts_the_grace_period_and_a_resume_cancels_it() {
     let disconnected = || {
         let mut home = Home::new();
         home.connect(at("n2", 1), 1, &first);
-        home.on(TermEvent::Disconnected { user: alice(), at: at("n2", 1) });
+        home.on(TermEvent::Disconnected { user: alice(), at: at("n2", 1), cause: None });
         home
     };
     assert_eq!(disconnected().end_of_session(&first), Some((GRACE_MS, EndCause::Expired)));
     assert_eq!(disconnected().end_of_session(&resumed), None, "the store has the resume before the actor");
     let mut home = disconnected();
     home.connect(at("n3", 1), 2, &resumed);
-    home.with(|state, cx| state.lost(&lost, &resumed, cx));
+    home.with(|state, cx| state.lost(&lost, None, &resumed, cx));
     assert_eq!((home.end_of_session(&resumed), home.state.sessions.in_grace()), (None, 0));
 
     let mut next = Home::new();
-    next.with(|state, cx| state.lost(&lost, &first, cx));
+    next.with(|state, cx| state.lost(&lost, None, &first, cx));
     assert_eq!(next.end_of_session(&first), Some((TICK_MS, EndCause::Expired)), "a new home does not start over");
 }

@@ -99,7 +99,7 @@ async fn an_older_connection_is_notified_that_it_was_replaced_on_another_node() 
     assert!(second.welcome.resumed);
     first.until("replaced", |c| c.goodbye == Some(GoodbyeReason::Replaced)).await;
     let Client { connection, .. } = first;
-    connection.close(Disconnect::Lost { last_contact: 0 }).await;
+    connection.close(Disconnect::Lost { last_contact: 0, cause: None }).await;
     assert_eq!(stage.reasons(0, &alice).await, [Reason::Connected]);
     drop(second);
     stage.end().await;

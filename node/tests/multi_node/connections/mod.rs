@@ -1,6 +1,7 @@
 //! Connections across nodes.
 
 mod admission;
+mod causes;
 mod ending;
 mod open_rounds;
 mod rebalancing;

@@ -5,10 +5,10 @@
 use crate::step::{connection, device, key, meta, session, user};
 use base16ct::lower::encode_string as hex;
 use rollcall_presence::{
-    Activity, Audience, Command, CommandReply, Correction, EndCause, Entry, GatewayId, HistoryEntry, Intent, KeyTable,
-    Ledger, ListChanges, ListKind, ManualStatus, Meta, Policy, Privacy, Profile, PublicPresence, Reason, Rejection,
-    Session, SessionKind, SessionStatus, SessionStatusKind, SessionUpdate, Status, StatusSetting, TrueStatus,
-    UserRecord, codec,
+    Activity, Audience, Cause, Command, CommandReply, Correction, EndCause, Entry, GatewayId, HistoryEntry, Intent,
+    KeyTable, Ledger, ListChanges, ListKind, ManualStatus, Meta, Policy, Privacy, Profile, PublicPresence, Reason,
+    Rejection, Session, SessionEnd, SessionKind, SessionStatus, SessionStatusKind, SessionUpdate, Status,
+    StatusSetting, TrueStatus, UserRecord, codec,
     command::HISTORY_AGE_NEVER,
     gateway::{Lease, LeaseCommand, OpenStream, StreamCommand, StreamRef},
     outcome::Capacity,
@@ -309,8 +309,36 @@ fn a_history_entry() {
         status: TrueStatus::Invisible,
         text: Some("lunch".into()),
         reason: Reason::StatusExpired,
+        end: None,
     };
     golden(&entry, "0102030401056c756e636808");
+    let end = |cause| Some(SessionEnd { device: rollcall_presence::Device::new("tv").unwrap(), cause });
+    golden(&HistoryEntry { end: end(Some(Cause::Slow)), ..entry.clone() }, "01020304 03 027476 0104 056c756e6368 08");
+    golden(&HistoryEntry { end: end(None), text: None, ..entry }, "01020304 02 027476 00 08");
+}
+
+#[test]
+fn the_causes_of_protocol_version_10() {
+    use Cause::*;
+    let causes = [
+        Closed,
+        ConnectionLost,
+        PingTimeout,
+        TokenExpired,
+        Slow,
+        ProtocolError,
+        HeartbeatTimeout,
+        Revoked,
+        Displaced,
+        GatewayLost,
+        NodeLost,
+    ];
+    golden(&causes, "000102030405060708090a");
+    let session = rollcall_presence::SessionId::new("s").unwrap();
+    let end =
+        Intent::EndLostSession { session, attachment: 3, cause: EndCause::Expired, last_contact: 7, reported: Slow };
+    golden(&end, "2e 0173 03 01 07 04");
+    assert_eq!(end.min_protocol_version(), 10);
 }
 
 #[test]

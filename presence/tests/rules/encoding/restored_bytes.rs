@@ -15,6 +15,7 @@ fn a_part() -> RestorePart {
         status: TrueStatus::Invisible,
         text: Some("lunch".into()),
         reason: Reason::StatusExpired,
+        end: None,
     };
     let kept = BackupRecord {
         setting: StatusSetting {

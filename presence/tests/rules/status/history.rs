@@ -7,7 +7,8 @@ use crate::{
 };
 use proptest::prelude::*;
 use rollcall_presence::{
-    Activity, ChangedRow, Device, EndCause, HistoryEntry, Intent, ManualStatus, Reason, TrueStatus, UserRecord,
+    Activity, Cause, ChangedRow, Device, EndCause, HistoryEntry, Intent, ManualStatus, Reason, SessionEnd, SessionKind,
+    TrueStatus, UserRecord,
 };
 use std::collections::BTreeSet;
 
@@ -46,6 +47,20 @@ fn reason(done: &Done) -> Option<Reason> {
     (was_on != on).then_some(Reason::DeviceChanged)
 }
 
+/// The session that the command has ended, and the cause that the same page specifies.
+fn session_end(done: &Done) -> Option<SessionEnd> {
+    let is = done.after.known();
+    let ended = done.before.known().sessions.into_iter().find(|session| is.session(&session.id).is_none())?;
+    let is_http = ended.kind == SessionKind::Http;
+    let cause = match done.command.intent {
+        Intent::EndSession { cause: EndCause::Closed, attachment: None, .. } if !is_http => Some(Cause::Revoked),
+        Intent::EndSession { cause: EndCause::Closed, .. } => Some(Cause::Closed),
+        Intent::EndSession { cause: EndCause::NodeLost, .. } => Some(Cause::NodeLost),
+        _ => is_http.then_some(Cause::HeartbeatTimeout),
+    };
+    Some(SessionEnd { device: ended.device, cause })
+}
+
 fn text(record: &UserRecord) -> Option<Box<str>> {
     let is_automatic = record.setting.status == ManualStatus::Online;
     record.setting.text.clone().or(session_status_of(record).filter(|_| is_automatic).flatten())
@@ -82,6 +97,7 @@ proptest! {
                 status: status(&record),
                 text: text(&record).filter(|_| !record.sessions.is_empty()),
                 reason,
+                end: session_end(&done),
             });
             prop_assert_eq!(entries, Vec::from_iter(expected));
         }

@@ -62,7 +62,7 @@ async fn history_comes_newest_first_in_pages_and_time_windows() {
     for entry in &all {
         let mut fields: Vec<&String> = entry.as_object().expect("an entry").keys().collect();
         fields.sort();
-        assert_eq!(fields, ["at", "reason", "status", "text", "version"]);
+        assert_eq!(fields, ["at", "cause", "device", "reason", "status", "text", "version"]);
     }
     assert_eq!((&all[0]["text"], &all[25]["reason"]), (&json!("24"), &json!("connected")));
     assert!(all.windows(2).all(|w| w[0]["at"].as_u64() >= w[1]["at"].as_u64()));

@@ -1,5 +1,6 @@
 //! Sessions, statuses and retention.
 
+mod causes;
 mod grace;
 mod grace_sessions;
 mod guests;

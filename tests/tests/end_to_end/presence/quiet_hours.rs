@@ -1,4 +1,4 @@
-//! Starts and ends of quiet hours through failovers, restarts, restores and upgrades. The tests move the nodes' clocks instead of waiting.
+//! Starts and ends of quiet hours through failovers, restarts and restores. The tests move the nodes' clocks instead of waiting.
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
@@ -8,7 +8,7 @@ use rollcall_tests::{
     Client, Cut, FORMING_MAX, HttpCluster, MINUTE_MS, Piped, Server, daily_schedule, eventually, now_ms, this_minute,
 };
 use serde_json::{Value, json};
-use std::{fs, os::unix::fs::PermissionsExt as _, path::Path, time::Duration};
+use std::time::Duration;
 
 /// Longer than any test, in milliseconds.
 const SESSION_TTL_MS: u64 = 3_600_000;
@@ -87,22 +87,6 @@ pub(super) async fn home_of_alice(cluster: &HttpCluster) -> usize {
         cluster.names().iter().position(|name| located["leader"] == name.as_str())
     })
     .await
-}
-
-/// A node that runs the protocol version of the previous release.
-pub(super) fn start_unfinalized() -> Server {
-    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("compat/v8/data");
-    let protect_keys = |data: &Path| {
-        for key in ["auth.key", "cluster.key"] {
-            fs::set_permissions(data.join(key), fs::Permissions::from_mode(0o600)).expect("a key");
-        }
-    };
-    Server::launch().set("cluster.auto_finalize", false).start_on_copy(&data, protect_keys).expect("a node")
-}
-
-pub(super) async fn finalize(server: &Server) {
-    let send = async || server.admin().send("POST", "/v1/cluster/finalize", &[], None).await.status;
-    eventually("the upgrade is finalized", async || (send().await == 200).then_some(())).await;
 }
 
 async fn commits(cluster: &HttpCluster) -> u64 {
@@ -254,15 +238,12 @@ async fn explain_names_quiet_hours_and_a_snooze() {
 }
 
 #[tokio::test]
-async fn a_fixed_offset_is_rejected_until_the_upgrade_is_finalized() {
-    let server = start_unfinalized();
+async fn a_time_zone_may_be_a_fixed_offset() {
+    let server = Server::launch().start();
     let [alice] = server.people(["alice"]);
     let mut always = daily_schedule(&[(0, 0)]);
     always["time_zone"] = json!("+05:30");
     let mut socket = alice.connect("setting=true").await;
-    alice.put("/v1/users/me/dnd/schedule", always.clone()).await.problem(400, "invalid_request");
-
-    finalize(&server).await;
     call(&alice, "PUT", "dnd/schedule", Some(always)).await;
     socket.until(|frame| frame["dnd"]["active"] == true).await;
     assert_eq!(alice.sees("me").await["status"], "dnd");

@@ -1,10 +1,9 @@
-//! Scheduled statuses through failovers, restarts, restores and upgrades. The tests move the nodes' clocks instead of waiting.
+//! Scheduled statuses through failovers, restarts and restores. The tests move the nodes' clocks instead of waiting.
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
 use super::quiet_hours::{
-    call, connect, expect_history, expect_presence, finalize, home_of_alice, schedule, set_clocks, start,
-    start_unfinalized, times,
+    call, connect, expect_history, expect_presence, home_of_alice, schedule, set_clocks, start, times,
 };
 use crate::backups::round_trip::{at, back_up};
 use rollcall_tests::{Client, Cut, FORMING_MAX, Piped, Server, now_ms};
@@ -71,17 +70,4 @@ async fn explain_names_an_entry_and_a_restored_one_starts() {
     set_clocks(&cluster, from);
     expect_presence(&alice, "text", Some("Training")).await;
     cluster.stop().await;
-}
-
-#[tokio::test]
-async fn only_writes_of_entries_wait_for_the_upgrade_to_be_finalized() {
-    let (server, [now, end]) = (start_unfinalized(), times());
-    let [alice] = server.people(["alice"]);
-    let entry = json!({"status": "dnd", "ends_at": end});
-    assert_eq!(call(&alice, "GET", "scheduled-statuses", None).await, json!({"scheduled_statuses": []}));
-    let detail = alice.put("/v1/users/me/scheduled-statuses/a", entry).await.problem(503, "unavailable");
-    assert!(detail.contains("finish the upgrade"), "{detail}");
-    finalize(&server).await;
-    put(&alice, now, end).await;
-    assert_eq!(alice.sees("me").await["text"], "Training");
 }

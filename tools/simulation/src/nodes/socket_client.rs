@@ -14,7 +14,7 @@ use rollcall_api::{
     },
     wire::EncodedPresence,
 };
-use rollcall_presence::{Activity, Device, Meta, RoomId, SessionId, UserId, Viewer};
+use rollcall_presence::{Activity, Cause, Device, Meta, RoomId, SessionId, UserId, Viewer};
 use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 use tokio::time::sleep;
 
@@ -205,7 +205,8 @@ async fn close(
         return std::mem::forget((lease, connection));
     }
     let is_closed = matches!(ending, Ending::Closed);
-    let ending = if is_closed { Disconnect::Closed } else { Disconnect::Lost { last_contact: 0 } };
+    let lost = Disconnect::Lost { last_contact: 0, cause: Some(Cause::ConnectionLost) };
+    let ending = if is_closed { Disconnect::Closed } else { lost };
     match lease {
         Some(lease) => lease.close(ending).await,
         None => connection.close(ending).await,
