@@ -609,8 +609,8 @@ fn shared_opens_have_pinned_bytes_and_a_size_limit() {
 #[test]
 fn the_tags_of_connection_fixes_are_pinned() {
     use ConnectionFix::*;
-    let all = [Ended, Replaced, Follow, CheckBlocks, Revoked, Expired];
-    assert_eq!(rollcall_presence::codec::encode(&all), [0, 1, 2, 3, 4, 5]);
+    let all = [Replaced, Follow, CheckBlocks, Revoked, Expired];
+    assert_eq!(rollcall_presence::codec::encode(&all), [1, 2, 3, 4, 5]);
 }
 
 #[test]
@@ -626,4 +626,13 @@ fn past_pauses_and_removals_from_rooms_have_pinned_bytes() {
         (StatusSetting::automatic(), UserSnapshot { is_invisible: true, sessions: vec![], removals });
     let state = UserState { user: user("a"), revision: 9, setting, connections: vec![6], snapshot, dnd: None };
     check(state, "0161090000027b7d00010605010173000000");
+}
+
+#[test]
+fn a_loss_report_has_pinned_bytes() {
+    use crate::wire::grace::{LossReport, LostConnection};
+    let at = rollcall_presence::ConnectionRef { instance: leader_term().instance, number: 6 };
+    let connections = vec![LostConnection { user: user("a"), at, last_contact: 7 }];
+    let report = LossReport { cause: rollcall_presence::Cause::Slow, is_repeat: true, connections };
+    check(HomeRequest::Losses(report), "270401010161026e31020607");
 }
