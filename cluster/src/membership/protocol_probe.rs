@@ -12,8 +12,8 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 /// What an operator must do about a running cluster below [`OLDEST_PEER_PROTOCOL`].
-pub(crate) const UPGRADE_PATH: &str = "this release cannot run together with 0.1.0 to 0.3.0, or with 0.4.0 before that upgrade is finalized. \
-    Either run 0.4.0 on all nodes and `rollcall finalize` first, or stop all nodes, upgrade them and start them again; see \
+pub(crate) const UPGRADE_PATH: &str = "this release cannot run together with 0.1.0 to 0.4.0, or with 0.5.0 before that upgrade is finalized. \
+    Either run 0.5.0 on all nodes and `rollcall finalize` first, or stop all nodes, upgrade them and start them again; see \
     docs/operations/upgrade.md";
 
 /// Whether this release can run beside a process.

@@ -122,33 +122,33 @@ mod tests {
 
     #[test]
     fn a_held_node_can_repeat_its_announcement_after_the_finalization() {
-        let held = node(1, "0.5.0+p9", 8);
-        let mut placement = cluster_of([held.clone(), node(2, "0.5.0+p9", 9)]);
-        assert_eq!((placement.protocol_version, admitted_protocol(&held, 8)), (8, Ok(8)));
-        let raise = PlacementCommand::RaiseProtocol { version: 9 };
-        assert_eq!(codec::encode(&raise), [18, 9]);
+        let held = node(1, "0.6.0+p10", 9);
+        let mut placement = cluster_of([held.clone(), node(2, "0.6.0+p10", 10)]);
+        assert_eq!((placement.protocol_version, admitted_protocol(&held, 9)), (9, Ok(9)));
+        let raise = PlacementCommand::RaiseProtocol { version: 10 };
+        assert_eq!(codec::encode(&raise), [18, 10]);
         assert_eq!(
             [(); 2].map(|()| apply_placement(&mut placement, &raise).unwrap()),
             [Applied::Changed, Applied::Unchanged]
         );
-        let again = JoiningNode { protocol_version: admitted_protocol(&held, 9).unwrap(), ..held };
+        let again = JoiningNode { protocol_version: admitted_protocol(&held, 10).unwrap(), ..held };
         assert_eq!(apply_placement(&mut placement, &PlacementCommand::Admit(again)), Ok(Applied::Unchanged));
     }
 
     #[test]
     fn an_older_binary_is_never_admitted_with_a_newer_version() {
-        assert_eq!(admitted_protocol(&node(1, "0.4.0+p8", 8), 9), Ok(8));
-        let rejection = admitted_protocol(&node(1, "0.3.0+p7", 7), 7).unwrap_err();
+        assert_eq!(admitted_protocol(&node(1, "0.5.0+p9", 9), 10), Ok(9));
+        let rejection = admitted_protocol(&node(1, "0.4.0+p8", 8), 8).unwrap_err();
         assert!(format!("{rejection:?}").contains("upgrade it to Rollcall"), "{rejection:?}");
     }
 
     #[test]
     fn a_member_that_was_rolled_back_blocks_the_finalization_before_it_has_announced_that() {
-        let placement = cluster_of([node(1, "0.5.0+p9", 8), node(2, "0.5.0+p9", 8)]);
+        let placement = cluster_of([node(1, "0.6.0+p10", 9), node(2, "0.6.0+p10", 9)]);
         let blockers = |running: [u16; 2]| {
             finalize_blockers(&placement, &placement.members.keys().cloned().zip(running).collect())
         };
-        assert!(blockers([9, 9]).is_empty());
-        assert_eq!(blockers([9, 8]), ["n2 runs an older release, so upgrade it"]);
+        assert!(blockers([10, 10]).is_empty());
+        assert_eq!(blockers([10, 9]), ["n2 runs an older release, so upgrade it"]);
     }
 }

@@ -86,11 +86,13 @@ fn stored_in(dir: &Path, fixture: &str) -> Options {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_changes_no_byte_until_the_running_cluster_has_reached_protocol_8() {
+async fn a_node_changes_no_byte_until_the_running_cluster_has_reached_protocol_9() {
     let dir = tempfile::tempdir().unwrap();
     let mut options = stored_in(dir.path(), "v5/data");
     let before = contents(dir.path());
-    for (newest, in_effect) in [(5, Some(5)), (6, Some(6)), (7, Some(7)), (8, Some(7)), (8, None), (8, Some(8))] {
+    for (newest, in_effect) in
+        [(5, Some(5)), (6, Some(6)), (7, Some(7)), (8, Some(8)), (9, Some(8)), (9, None), (9, Some(9))]
+    {
         let peers = Peers::bind(PeersOptions::new(options.peer_listen, options.cluster_keys.clone())).await.unwrap();
         options.join = vec![peers.local_addr().to_string()];
         let peer = Peer { name: NodeName::new("n2").unwrap(), raft_id: 2, generation: 1 };
@@ -100,7 +102,7 @@ async fn a_node_changes_no_byte_until_the_running_cluster_has_reached_protocol_8
         let started =
             Cluster::start_with(options.clone(), Arc::new(NoObserver), Arc::new(NoPresence), Environment::default())
                 .await;
-        if in_effect == Some(8) {
+        if in_effect == Some(9) {
             started.unwrap().stop().await;
         } else {
             let error = started.err().expect("a failed start").to_string();
@@ -113,7 +115,7 @@ async fn a_node_changes_no_byte_until_the_running_cluster_has_reached_protocol_8
 
 #[test]
 fn the_members_are_read_from_either_layout_without_a_change() {
-    for (fixture, protocol) in [("v5/cluster/n1", 5), ("v6/cluster/n1", 6)] {
+    for (fixture, protocol) in [("v5/cluster/n1", 5), ("v6/cluster/n1", 6), ("v8/cluster/n1", 8)] {
         let dir = tempfile::tempdir().unwrap();
         let (options, before) = (stored_in(dir.path(), fixture), contents(dir.path()));
         let stored = stored_placement(&options).unwrap();

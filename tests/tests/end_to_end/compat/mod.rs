@@ -16,11 +16,13 @@ use std::{
 };
 
 /// The released builds, oldest first. Each has a directory of files that it made.
-const BUILDS: [&str; 6] = ["v3", "v4", "v5", "v6", "v7", PREVIOUS_BUILD];
-/// Release 0.4.0.
-const PREVIOUS_BUILD: &str = "v8";
+const BUILDS: [&str; 7] = ["v3", "v4", "v5", "v6", "v7", "v8", PREVIOUS_BUILD];
+/// Release 0.5.0.
+const PREVIOUS_BUILD: &str = "v9";
 /// Those before protocol version 5.
 const OLD_BUILDS: [&str; 2] = [BUILDS[0], BUILDS[1]];
+/// The responses about the `planned` users hold until October 31, 2027. Their next scheduled status starts a few hours after this time.
+const PLANNED_UNTIL_MS: u64 = 1_825_000_000_000;
 
 fn kept(build: &str, file: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("compat").join(build).join(file)
@@ -99,6 +101,9 @@ async fn is_all_there(server: &Server, build: &str) {
         if was["status"]["setting"]["show_offline"].is_null() {
             was["status"]["setting"]["show_offline"] = json!(false); // the build had no such field
         }
+        for entry in is["history"].as_array_mut().into_iter().flatten().filter_map(Value::as_object_mut) {
+            entry.retain(|field, _| !matches!(field.as_str(), "cause" | "device")); // no build had these fields
+        }
         if was["status"]["setting"]["expires_at"].as_u64().is_some_and(|at| at <= now_ms()) {
             for part in ["status", "presence", "history"] {
                 (was[part], is[part]) = (json!(null), json!(null)); // the status has expired since
@@ -112,6 +117,9 @@ async fn is_all_there(server: &Server, build: &str) {
         for (path, was) in read(build, "more.json").as_object_mut().expect("paths") {
             let is_fresh = |body: &Value| body["stale"] != true;
             let mut is = eventually(path, async || Some(service.get(path).await.must(200)).filter(is_fresh)).await;
+            if path.starts_with("/v1/users/planned") && now_ms() >= PLANNED_UNTIL_MS {
+                continue;
+            }
             assert!(versions(&mut is) >= versions(was) && is == *was, "{path} of {build}: {is}");
         }
     }

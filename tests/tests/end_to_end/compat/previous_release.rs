@@ -15,9 +15,9 @@ use std::{
 
 #[derive(Clone, Copy)]
 enum Binary {
-    /// Release 0.3.0, with protocol version 7.
-    Old,
     /// Release 0.4.0, with protocol version 8.
+    Old,
+    /// Release 0.5.0, with protocol version 9.
     Previous,
     /// That release, with `cluster.auto_finalize = false`.
     PreviousHeld,
@@ -105,18 +105,18 @@ impl Loaded {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binary of 0.4.0 in PREVIOUS_PROGRAM"]
+#[ignore = "needs the binary of 0.5.0 in PREVIOUS_PROGRAM"]
 async fn an_upgrade_is_finalized_when_the_last_node_restarts() {
     let mut loaded = Loaded::start().await;
     for at in 0..3 {
         loaded.replace(at, Binary::Current).await;
     }
-    await_protocol(&loaded.cluster, 9, false).await;
+    await_protocol(&loaded.cluster, 10, false).await;
     loaded.check().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binary of 0.4.0 in PREVIOUS_PROGRAM"]
+#[ignore = "needs the binary of 0.5.0 in PREVIOUS_PROGRAM"]
 async fn a_held_upgrade_can_be_rolled_back_until_it_is_finalized() {
     let mut loaded = Loaded::start().await;
     loaded.replace(0, Binary::Held).await;
@@ -129,9 +129,9 @@ async fn a_held_upgrade_can_be_rolled_back_until_it_is_finalized() {
             loaded.replace(at, binary).await;
         }
     }
-    await_protocol(&loaded.cluster, 8, true).await;
-    assert_eq!(finalize(&loaded.cluster.admin(1)).await.must(200), json!({"protocol": 9}));
-    await_protocol(&loaded.cluster, 9, false).await;
+    await_protocol(&loaded.cluster, 9, true).await;
+    assert_eq!(finalize(&loaded.cluster.admin(1)).await.must(200), json!({"protocol": 10}));
+    await_protocol(&loaded.cluster, 10, false).await;
     // The gateway resumes under the new version too. It has left the node that restarted last.
     for at in 0..2 {
         loaded.replace(at, Binary::Held).await;
@@ -143,12 +143,12 @@ async fn a_held_upgrade_can_be_rolled_back_until_it_is_finalized() {
     let printed = cluster.try_restart(2).expect_err("the previous release cannot read the data").printed;
     assert!(printed.contains("written by a newer version"), "{printed}");
     restart_with(&mut cluster, 2, Binary::Held);
-    await_protocol(&cluster, 9, false).await;
+    await_protocol(&cluster, 10, false).await;
     equal_replicas(cluster).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binary of 0.4.0 in PREVIOUS_PROGRAM"]
+#[ignore = "needs the binary of 0.5.0 in PREVIOUS_PROGRAM"]
 async fn replicas_are_equal_after_a_restore_and_a_sweep_with_mixed_versions() {
     let mut loaded = Loaded::start().await;
     loaded.replace(0, Binary::Held).await;
@@ -214,7 +214,7 @@ async fn assert_kept_out(cluster: &mut ProcessCluster, running: Binary) {
         cluster.kill9(at);
         let before = contents(&cluster.node(at).data);
         cluster.relaunch(at, |launch| binary.launch(launch));
-        let printed = cluster.try_restart(at).expect_err("it cannot run at protocol version 7").printed;
+        let printed = cluster.try_restart(at).expect_err("it cannot run at protocol version 8").printed;
         assert!(printed.contains("`rollcall finalize`") && printed.contains("stop all nodes"), "{printed}");
         assert!(contents(&cluster.node(at).data) == before, "the directory has changed");
         restart_with(cluster, at, running);
@@ -223,12 +223,12 @@ async fn assert_kept_out(cluster: &mut ProcessCluster, running: Binary) {
 }
 
 #[tokio::test]
-#[ignore = "needs the binaries of 0.3.0 in OLD_PROGRAM, and of 0.4.0 in PREVIOUS_PROGRAM"]
+#[ignore = "needs the binaries of 0.4.0 in OLD_PROGRAM, and of 0.5.0 in PREVIOUS_PROGRAM"]
 async fn the_previous_release_can_share_a_cluster_only_once_it_is_finalized() {
     let mut cluster = cluster_of(Binary::Old).await;
     (0..3).for_each(|at| cluster.relaunch(at, |launch| Binary::PreviousHeld.launch(launch)));
     cluster.restart_all();
-    await_protocol(&cluster, 7, true).await;
+    await_protocol(&cluster, 8, true).await;
     assert_kept_out(&mut cluster, Binary::PreviousHeld).await;
 
     // A node that starts before the others finds them later.
@@ -239,9 +239,9 @@ async fn the_previous_release_can_share_a_cluster_only_once_it_is_finalized() {
     (1..3).for_each(|at| cluster.awake(at));
     until_printed(&cluster, 0, "runs an earlier release").await;
     restart_with(&mut cluster, 0, Binary::PreviousHeld);
-    await_protocol(&cluster, 7, true).await;
+    await_protocol(&cluster, 8, true).await;
 
-    assert_eq!(finalize(&cluster.admin(0)).await.must(200), json!({"protocol": 8}));
+    assert_eq!(finalize(&cluster.admin(0)).await.must(200), json!({"protocol": 9}));
     restart_with(&mut cluster, 0, Binary::Current);
     cluster.try_join(|launch| Binary::Held.launch(launch)).expect("it joins");
     cluster.await_formed(FORMING_MAX).await;
@@ -252,7 +252,7 @@ async fn until_printed(cluster: &ProcessCluster, at: usize, text: &str) {
 }
 
 #[tokio::test]
-#[ignore = "needs the binary of 0.3.0 in OLD_PROGRAM"]
+#[ignore = "needs the binary of 0.4.0 in OLD_PROGRAM"]
 async fn an_old_release_cannot_share_a_cluster_and_both_sides_log_what_to_do() {
     let mut cluster = cluster_of(Binary::Old).await;
     cluster.client(0, "alice", "user").set_status(json!({"status": "dnd", "text": "kept"})).await;
@@ -268,7 +268,7 @@ async fn an_old_release_cannot_share_a_cluster_and_both_sides_log_what_to_do() {
     cluster.awake(2);
     until_printed(&cluster, 2, "upgrade it to Rollcall").await;
     restart_with(&mut cluster, 2, Binary::Current);
-    await_protocol(&cluster, 9, false).await;
+    await_protocol(&cluster, 10, false).await;
     assert_eq!(
         cluster.client(2, "alice", "user").get("/v1/users/me/status").await.must(200)["setting"]["text"],
         "kept"
