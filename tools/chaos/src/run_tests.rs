@@ -1,5 +1,4 @@
-//! Two chaos runs that take a minute or two each. One injects nine kinds of faults on three nodes, the other cuts the power of all nodes
-//! ten times.
+//! Three chaos runs that take a minute or two each: nine kinds of faults on three nodes, ten power cuts of all nodes, and a reverted disk.
 //!
 //! Faults that the host cannot inject are printed as not run. `docs/fault-testing.md` describes longer runs.
 
@@ -14,6 +13,10 @@ const KINDS: &str = "kill,kill-all,pause-lease,rolling-restart,wiped,slow-reader
 /// This guarantee cannot be checked if every process was restarted, since there are no earlier samples to compare with.
 /// `tests/tests/end_to_end/invariants/under_faults.rs` tests it.
 const RESOURCES: &str = "memory, file descriptors and actors are released";
+
+/// These guarantees are checked only while a minority of the nodes is cut off or lost for long.
+const ISOLATED: &str = "an isolated node rejects writes and reports stale";
+const MAJORITY: &str = "a majority stays available during a fault";
 
 /// Performs a run and prints its report. Every guarantee must hold, and each except those in `untried` must have been tested. Up to `beyond`
 /// kinds of faults may be missing because the host cannot inject them.
@@ -66,7 +69,18 @@ async fn ten_power_cuts_of_all_nodes_lose_nothing_acknowledged() {
         ..ChaosPlan::default()
     };
     // All nodes are down at the same time, so no node is cut off, and none can take over.
-    let untried =
-        ["an isolated node rejects writes and reports stale", "a majority stays available during a fault", RESOURCES];
-    must_hold(plan, 10, 1, &untried).await;
+    must_hold(plan, 10, 1, &[ISOLATED, MAJORITY, RESOURCES]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_with_a_reverted_disk_is_fenced_and_replaced() {
+    let plan = ChaosPlan {
+        kinds: vec![FaultKind::RevertedDisk],
+        passes: Some(1),
+        writers: 12,
+        heartbeats: 4,
+        pace: Duration::from_millis(150),
+        ..ChaosPlan::default()
+    };
+    must_hold(plan, 1, 0, &[ISOLATED, MAJORITY, RESOURCES]).await;
 }

@@ -9,7 +9,7 @@ use super::{
         volume::SlowDisk,
     },
     members::ClusterMembers,
-    store_damage,
+    reverted_disk, store_damage,
     stutter::Stutter,
 };
 use rollcall_tests::{
@@ -55,6 +55,8 @@ enum HeldFault {
     Damaged(usize),
     /// A stopped node without a store.
     Wiped(usize),
+    /// A stopped node with an old copy of its data directory.
+    Reverted(usize),
     Joined(usize),
     Slow(Vec<Socket>),
     Nothing,
@@ -84,6 +86,9 @@ pub(super) async fn begin(
     let struck = victims(members, kind, step.draw).await?;
     let names = members.names(&struck);
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    if kind == FaultKind::RevertedDisk {
+        reverted_disk::take_snapshot(members, struck[0]).await?;
+    }
     let start = members.recorder.now();
     // Checkers rely on kills, pauses and cuts being in effect from the recorded start, so these are recorded afterwards. Every other fault
     // is recorded before it starts, so that no checker takes the time of its injection for a calm one.
@@ -132,7 +137,7 @@ async fn strike(
     let first = struck.first().copied().unwrap_or(0);
     Ok(match step.kind {
         FaultKind::Kill | FaultKind::KillHome | FaultKind::KillAll => {
-            struck.iter().for_each(|at| members.cluster.kill9(*at));
+            struck.iter().for_each(|at| members.kill(*at));
             HeldFault::Down(struck.to_vec())
         }
         FaultKind::PauseLease | FaultKind::PauseTtl => {
@@ -143,7 +148,7 @@ async fn strike(
         FaultKind::PowerCut | FaultKind::PowerCutAll => {
             let volumes = equipment.volumes.as_ref().ok_or("no disks")?;
             struck.iter().try_for_each(|at| volumes.cut_power(*at))?;
-            struck.iter().for_each(|at| members.cluster.kill9(*at));
+            struck.iter().for_each(|at| members.kill(*at));
             HeldFault::Dark(struck.to_vec())
         }
         FaultKind::FullDisk => {
@@ -161,18 +166,21 @@ async fn strike(
             HeldFault::Skewed(first)
         }
         FaultKind::TornTail | FaultKind::FlippedBits => {
-            members.cluster.kill9(first);
+            members.kill(first);
             let data = members.cluster.node(first).data.clone();
-            let done = match step.kind {
-                FaultKind::TornTail => store_damage::tear(&data, step.draw),
-                _ => store_damage::flip(&data, step.draw),
-            };
-            eprintln!("  {}", done?);
+            let damage = if step.kind == FaultKind::TornTail { store_damage::tear } else { store_damage::flip };
+            eprintln!("  {}", damage(&data, step.draw)?);
             HeldFault::Damaged(first)
         }
         FaultKind::Wiped => {
+            members.kill(first);
             members.cluster.wipe(first);
             HeldFault::Wiped(first)
+        }
+        FaultKind::RevertedDisk => {
+            members.kill(first);
+            reverted_disk::restore_snapshot(members, first)?;
+            HeldFault::Reverted(first)
         }
         FaultKind::RollingRestart => {
             members.restart_each().await?;
@@ -181,7 +189,7 @@ async fn strike(
         FaultKind::JoinAndLeave => HeldFault::Joined(members.join().await?),
         FaultKind::CutLinks => {
             let (cut, network) = (CutLinks::draw(members, step.draw).await?, equipment.network.as_ref());
-            cut.dead().into_iter().for_each(|at| members.cluster.kill9(at));
+            cut.dead().into_iter().for_each(|at| members.kill(at));
             let network = network.ok_or("no network")?;
             cut.pairs().try_for_each(|(one, other)| network.part(&[one], &[other]))?;
             HeldFault::Links(cut)
@@ -251,6 +259,9 @@ pub(super) async fn end(
             members.recorder.push(outage);
         }
     }
+    if let HeldFault::Reverted(at) = held {
+        reverted_disk::check_fenced(members, at);
+    }
     let end = members.recorder.now();
     members.recorder.fault_ends(fault);
     members.struck.retain(|at| !struck.contains(at));
@@ -318,12 +329,12 @@ async fn take_back(
         }
         HeldFault::Skewed(at) => equipment.clocks.as_ref().ok_or("no clocks")?.set(at, 0)?,
         HeldFault::Damaged(at) => damaged(members, at).await?,
-        HeldFault::Wiped(at) => replace(members, at).await?,
+        HeldFault::Wiped(at) | HeldFault::Reverted(at) => replace(members, at).await?,
         HeldFault::Joined(at) => {
             members.whole("a node joined").await?;
             members.remove(at).await?;
             members.whole("a node left").await?;
-            members.cluster.kill9(at);
+            members.kill(at);
         }
         HeldFault::Slow(sockets) => drop(sockets),
         HeldFault::Nothing => {}

@@ -48,6 +48,7 @@ pub(crate) enum FaultKind {
     ThinLink,
     Distant,
     Stutter,
+    RevertedDisk,
 }
 
 /// One row of the table of faults.
@@ -83,7 +84,7 @@ const LOST_MS: u64 = 11_000;
 const SLOW_MS: u64 = 20_000;
 
 /// All kinds, in the order of the enum. The durations assume a node lease of 5 s and a session TTL of [`super::TTL_MS`].
-const ROWS: [FaultRow; 29] = [
+const ROWS: [FaultRow; 30] = [
     row(FaultKind::Kill, "kill", KILL, LOST_MS, None, "kill -9 of a random node"),
     row(FaultKind::KillHome, "kill-home", KILL, LOST_MS, None, "kill -9 of the node that leads most partitions"),
     row(FaultKind::KillAll, "kill-all", KILL, 500, None, "kill -9 of all nodes at once"),
@@ -148,6 +149,7 @@ const ROWS: [FaultRow; 29] = [
     row(FaultKind::ThinLink, "thin-link", "thin_link", SLOW_MS, NETWORK, "all links of a node share 2 Mbit/s"),
     row(FaultKind::Distant, "distant", "delay", SLOW_MS, NETWORK, "a node is a round trip of 220 ms away"),
     row(FaultKind::Stutter, "stutter", "stutter", SLOW_MS, None, "SIGSTOP of a node for 700 ms of every second"),
+    row(FaultKind::RevertedDisk, "reverted-disk", KILL, 500, None, "a node's disk is reverted to an earlier moment"),
 ];
 
 impl FaultKind {
@@ -202,6 +204,7 @@ impl FaultKind {
                 | Self::TornTail
                 | Self::FlippedBits
                 | Self::Wiped
+                | Self::RevertedDisk
                 | Self::RollingRestart
                 | Self::JoinAndLeave
         )
@@ -231,7 +234,7 @@ impl FaultKind {
     /// Whether a node may have to be started under a new name, which needs a further place.
     #[must_use]
     pub(crate) fn takes_a_place(self) -> bool {
-        matches!(self, Self::TornTail | Self::FlippedBits | Self::Wiped | Self::JoinAndLeave)
+        matches!(self, Self::TornTail | Self::FlippedBits | Self::Wiped | Self::RevertedDisk | Self::JoinAndLeave)
     }
 
     /// Parses a list such as `kill,loss`, or `all`.

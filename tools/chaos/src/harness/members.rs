@@ -1,6 +1,9 @@
 //! The nodes of a run: which of them are members, which have a fault, and whether the cluster is whole.
 
-use super::Programs;
+use super::{
+    Programs,
+    last_output::{last_lines, names_runbook},
+};
 use rollcall_tests::{
     Client, Endpoints, ProcessCluster, StatusAnswer,
     history::{History, RESTART, Recorder},
@@ -21,8 +24,6 @@ const READY_MAX: Duration = Duration::from_secs(30);
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 /// How long to wait for a node to end after its disk failed.
 const ENDING_MAX: Duration = Duration::from_secs(3);
-/// How many of the last output lines of an ended node are reported.
-const TOLD_LINES: usize = 12;
 
 /// How many partitions each node led, according to the last record of each partition.
 fn last_led(history: &History) -> BTreeMap<String, usize> {
@@ -143,6 +144,9 @@ impl ClusterMembers {
             eprintln!("  {name} is not ready: {answer:?}\n  {status:?}");
         }
         let ready = tokio::task::block_in_place(|| self.cluster.server(at).get_ready());
+        if let Err(failure) = &ready {
+            self.check_exit(at, &failure.printed);
+        }
         ready.map_err(|refusal| format!("{name} did not serve ({:?}):\n{}", refusal.status, refusal.printed))
     }
 
@@ -160,10 +164,24 @@ impl ClusterMembers {
             return None;
         }
         let printed = server.output().to_string();
-        let lines: Vec<&str> = printed.lines().filter(|line| !line.is_empty()).collect();
-        let told = lines[lines.len().saturating_sub(TOLD_LINES)..].join("\n");
         server.kill9();
-        Some(told)
+        self.check_exit(at, &printed);
+        Some(last_lines(&printed))
+    }
+
+    /// Kills a node. If it has already exited, the reason is still checked.
+    pub(super) fn kill(&mut self, at: usize) {
+        self.has_ended(at);
+        self.cluster.kill9(at);
+    }
+
+    /// Records a finding if a node has exited as an old copy or as diverged, even under a fault that permits other exits. The starts from
+    /// a reverted disk do not come here.
+    fn check_exit(&mut self, at: usize, printed: &str) {
+        if names_runbook(printed) {
+            let (name, lines) = (self.name(at), last_lines(printed));
+            self.find(format!("{name} exited as an old copy or as diverged, but its disk was not reverted:\n{lines}"));
+        }
     }
 
     /// Restarts members that ended by themselves. Each of them is a finding, unless its disk had failed and its output says so.
@@ -245,7 +263,10 @@ impl ClusterMembers {
         self.programs.turn();
         for at in self.all() {
             let fault = self.recorder.fault_begins(RESTART, &[self.cluster.name(at)]);
-            tokio::task::block_in_place(|| self.cluster.terminate(at));
+            let output = self.cluster.node(at).output().clone();
+            if !tokio::task::block_in_place(|| self.cluster.terminate(at)).success() {
+                self.check_exit(at, &output.to_string());
+            }
             self.cluster.relaunch(at, |launch| self.programs.launch(launch));
             let whole = self.whole("a rolling restart").await;
             self.recorder.fault_ends(fault);

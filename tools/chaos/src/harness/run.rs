@@ -1,7 +1,7 @@
 //! Runs a chaos plan from the start of the cluster to the verdict.
 
 use super::{
-    ChaosPlan, Injected, PlannedFault, Programs, Report, Schedule, TTL_MS,
+    ChaosPlan, FaultKind, Injected, PlannedFault, Programs, Report, Schedule, TTL_MS,
     gateway_rooms::GatewayRooms,
     heartbeats::Heartbeats,
     host::{
@@ -66,8 +66,12 @@ const PLACES_MAX: usize = 250;
 pub(crate) async fn run(plan: &ChaosPlan) -> Report {
     let more = usize::try_from(plan.lasting.as_secs() / SECONDS_A_PLACE).unwrap_or(PLACES_MAX);
     let spare = if plan.kinds.iter().any(|kind| kind.takes_a_place()) { SPARE_PLACES + more } else { 0 };
-    let (equipment, kinds, not_run) =
+    let (equipment, mut kinds, mut not_run) =
         FaultEquipment::make(&plan.kinds, (plan.nodes + spare).min(PLACES_MAX), plan.preload);
+    if plan.previous.is_some() && kinds.contains(&FaultKind::RevertedDisk) {
+        kinds.retain(|kind| *kind != FaultKind::RevertedDisk);
+        not_run.push((FaultKind::RevertedDisk, "an old copy is reliably fenced only in a finalized cluster".into()));
+    }
     let mut cluster = ProcessCluster::plan(plan.nodes)
         .on(equipment.places())
         .set("presence.grace_ms", GRACE_MS)
@@ -136,7 +140,7 @@ struct Running<'a> {
 }
 
 impl Running<'_> {
-    async fn run(mut self, kinds: &[super::FaultKind], not_run: Vec<NotRun>) -> Report {
+    async fn run(mut self, kinds: &[FaultKind], not_run: Vec<NotRun>) -> Report {
         let (recorder, endpoints) = (self.members.recorder.clone(), self.members.endpoints.clone());
         let over = Arc::new(AtomicBool::new(false));
         let looking = tokio::spawn(look(recorder.clone(), endpoints.clone(), over.clone()));
@@ -220,7 +224,7 @@ impl Running<'_> {
         Duration::from_micros(guarantees.death_after_outage_us() + guarantees.delivery_us)
     }
 
-    async fn passes(&mut self, kinds: &[super::FaultKind], users: &[String]) {
+    async fn passes(&mut self, kinds: &[FaultKind], users: &[String]) {
         let begun = Instant::now();
         let mut schedule = Schedule::new(kinds, self.plan.overlap, self.plan.seed);
         let mut rounds = 0;

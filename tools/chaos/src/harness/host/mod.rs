@@ -2,5 +2,5 @@
 
 pub(crate) mod equipment;
 pub(crate) mod network;
-mod system;
+pub(super) mod system;
 pub(crate) mod volume;

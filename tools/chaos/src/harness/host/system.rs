@@ -10,7 +10,7 @@ use std::{
 ///
 /// # Errors
 /// If it fails; contains what it printed.
-pub(super) fn run(program: &str, arguments: &[&str]) -> Result<String, String> {
+pub(crate) fn run(program: &str, arguments: &[&str]) -> Result<String, String> {
     let output = Command::new(program)
         .args(arguments)
         .stdin(Stdio::null())
