@@ -11,9 +11,10 @@ pub(super) fn last_lines(printed: &str) -> String {
     lines[lines.len().saturating_sub(LINES)..].join("\n")
 }
 
-/// Whether an error names the runbook. A warning that names it is no reason for an exit.
-pub(super) fn names_runbook(printed: &str) -> bool {
-    printed.lines().any(|line| line.contains(RUNBOOK) && !line.contains("WARN") && !line.contains("INFO"))
+/// Whether the node has exited as an old copy or as diverged. Warnings and the error for a damaged store name the runbook too.
+pub(super) fn is_fenced(printed: &str) -> bool {
+    let is_other = |line: &str| ["WARN", "INFO", "is corrupt or incomplete"].iter().any(|text| line.contains(text));
+    printed.lines().any(|line| line.contains(RUNBOOK) && !is_other(line))
 }
 
 #[cfg(test)]
@@ -21,9 +22,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_runbook_counts_in_an_error_but_not_in_a_warning() {
+    fn neither_a_warning_nor_a_damaged_store_counts_as_fencing() {
         let (warning, error) = (format!("WARN n2 has diverged; see {RUNBOOK}"), format!("error: see {RUNBOOK}"));
-        assert!(!names_runbook(&format!("{warning}\nerror: the disk is full")));
-        assert!(names_runbook(&format!("{warning}\n{error}\n{}", "INFO stopping\n".repeat(2 * LINES))));
+        assert!(!is_fenced(&format!("{warning}\nerror: the disk is full")));
+        assert!(!is_fenced(&format!("error: the store in data is corrupt or incomplete: see {RUNBOOK}")));
+        assert!(is_fenced(&format!("{warning}\n{error}\n{}", "INFO stopping\n".repeat(2 * LINES))));
     }
 }

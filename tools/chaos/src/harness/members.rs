@@ -2,7 +2,7 @@
 
 use super::{
     Programs,
-    last_output::{last_lines, names_runbook},
+    last_output::{is_fenced, last_lines},
 };
 use rollcall_tests::{
     Client, Endpoints, ProcessCluster, StatusAnswer,
@@ -178,7 +178,7 @@ impl ClusterMembers {
     /// Records a finding if a node has exited as an old copy or as diverged, even under a fault that permits other exits. The starts from
     /// a reverted disk do not come here.
     fn check_exit(&mut self, at: usize, printed: &str) {
-        if names_runbook(printed) {
+        if is_fenced(printed) {
             let (name, lines) = (self.name(at), last_lines(printed));
             self.find(format!("{name} exited as an old copy or as diverged, but its disk was not reverted:\n{lines}"));
         }

@@ -2,7 +2,7 @@
 
 use super::{
     host::{equipment::signal, system::run},
-    last_output::{RUNBOOK, last_lines, names_runbook},
+    last_output::{RUNBOOK, is_fenced, last_lines},
     members::ClusterMembers,
 };
 use rollcall_tests::{DEADLINE, FailedStart, history::PAUSE, looked_for};
@@ -94,8 +94,8 @@ fn check_start(started: Result<(), FailedStart>, has_marker: bool) -> Result<(),
     let Err(FailedStart { status, printed }) = started else { return Err("became ready".into()) };
     let wrong = if status.code() != Some(1) {
         format!("did not exit with 1 ({status})")
-    } else if !names_runbook(&printed) {
-        format!("exited without naming {RUNBOOK}")
+    } else if !is_fenced(&printed) {
+        format!("exited without an error about an old copy that names {RUNBOOK}")
     } else if !has_marker {
         format!("exited without creating the file {MARKER}")
     } else {
@@ -119,7 +119,7 @@ mod tests {
         for (started, has_marker, expected) in [
             (Ok(()), true, "became ready"),
             (exited(2, &fenced), true, "did not exit with 1"),
-            (exited(1, "error: the disk is full"), true, "without naming"),
+            (exited(1, "error: the disk is full"), true, "without an error"),
             (exited(1, &fenced), false, "without creating"),
         ] {
             let wrong = check_start(started, has_marker).expect_err(expected);
