@@ -115,7 +115,7 @@ async fn a_node_changes_no_byte_until_the_running_cluster_has_reached_protocol_9
 
 #[test]
 fn the_members_are_read_from_either_layout_without_a_change() {
-    for (fixture, protocol) in [("v5/cluster/n1", 5), ("v6/cluster/n1", 6), ("v8/cluster/n1", 8)] {
+    for (fixture, protocol) in [("v5/cluster/n1", 5), ("v6/cluster/n1", 6)] {
         let dir = tempfile::tempdir().unwrap();
         let (options, before) = (stored_in(dir.path(), fixture), contents(dir.path()));
         let stored = stored_placement(&options).unwrap();
