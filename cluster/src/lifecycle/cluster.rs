@@ -213,12 +213,6 @@ impl Cluster {
         self.replica_set.death_count()
     }
 
-    /// Waits until this node has applied every change to the placement that was committed before this call; `false` if that took longer
-    /// than `max_wait`, or no placement leader responded.
-    pub fn catch_up(&self, max_wait: Duration) -> BoxFuture<'_, bool> {
-        Box::pin(self.control.contact.catch_up(max_wait))
-    }
-
     /// Sends a request to another node on the presence lane, and waits for the response.
     ///
     /// # Errors

@@ -7,7 +7,7 @@ use crate::base::limits::QUORUM_CONTACT_MS;
 use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::{Notify, watch},
-    time::{Instant, timeout},
+    time::Instant,
 };
 
 /// This node's contact with the rest of the cluster.
@@ -76,19 +76,6 @@ impl Contact {
     pub(super) fn confirm(&self, confirmed: Confirmed) {
         self.confirmed.send_replace(Some(confirmed));
         self.update(|contact| (contact.confirmed, contact.last_confirmed) = (true, Some(confirmed.sent_at)));
-    }
-
-    /// Waits until the local placement is as new as this call, as its leader confirms; `false` when that took longer than `max_wait`.
-    pub(crate) async fn catch_up(&self, max_wait: Duration) -> bool {
-        let (sent_at, mut confirmed, mut placement) =
-            (Instant::now(), self.confirmed.subscribe(), self.node.placement());
-        self.heartbeat_now.notify_one();
-        let caught_up = async {
-            let since = |confirmed: &Option<Confirmed>| confirmed.is_some_and(|confirmed| confirmed.sent_at >= sent_at);
-            let epoch = confirmed.wait_for(since).await.ok()?.map(|confirmed| confirmed.epoch)?;
-            placement.wait_for(|placement| placement.epoch >= epoch).await.ok().map(drop)
-        };
-        timeout(max_wait, caught_up).await.is_ok_and(|caught_up| caught_up.is_some())
     }
 
     /// Whether the local placement is older than the one by which this node was last confirmed. That lasts if the placement leader joined

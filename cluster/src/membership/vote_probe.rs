@@ -12,7 +12,11 @@ use super::{
     local_node::{LocalNode, name_by_id},
     next_step::{DesiredGroup, ObservedGroup},
 };
-use crate::{base::limits::VOTE_PROBE_TIMEOUT_MS, protocol::messages::RaftRequest, replicas::proposer::Group};
+use crate::{
+    base::limits::VOTE_PROBE_TIMEOUT_MS,
+    protocol::messages::RaftRequest,
+    replicas::{context::ReplicaContext, proposer::Group},
+};
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use openraft::{async_runtime::watch::WatchReceiver, raft::VoteRequest};
 use rollcall_presence::{Assignment, PartitionId};
@@ -54,7 +58,9 @@ async fn votes(local: &LocalNode, id: PartitionId, group: &Group, raft_id: u64) 
     let Some(name) = name_by_id(&local.current_placement(), raft_id) else { return false };
     // The request repeats the vote that this node has already. It changes nothing; only whether a response comes matters.
     let vote = group.metrics().borrow_watched().vote;
-    let probe = local.link().request(&name, id, RaftRequest::PreVote(VoteRequest::new(vote, None)));
+    let ReplicaContext { gate, writer, .. } = local.replica_set.context();
+    let request = RaftRequest::PreVote(VoteRequest::new(vote, None)).at(gate.position(writer.synced_batch()));
+    let probe = local.link().request(&name, id, request);
     let result = timeout(Duration::from_millis(VOTE_PROBE_TIMEOUT_MS), probe).await;
     local.link().reaches(&name, raft_id) && matches!(result, Ok(Ok(_)))
 }

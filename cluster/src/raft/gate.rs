@@ -251,7 +251,9 @@ impl Gate {
 
 /// Whether `request` may pass between verified nodes. Records this node's participation.
 fn admit(state: &mut GateState, group: PartitionId, request: &RaftRequest) -> bool {
+    // A leader's probe repeats its committed vote, and is no candidacy.
     if let RaftRequest::Vote(vote) | RaftRequest::PreVote(vote) = request
+        && !vote.vote.committed
         && state.is_behind_a_peer(group, vote.last_log_id.map(Into::into))
     {
         return false;
