@@ -421,3 +421,16 @@ fn nothing_is_found_in_a_new_directory() {
     assert!(opened.leftovers.is_empty() && opened.dropped.is_empty());
     opened.disks.close();
 }
+
+#[tokio::test]
+async fn the_log_refuses_to_truncate_a_committed_entry() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut replica = TestReplica::open(dir.path()).await;
+    replica.append(history()).await;
+    replica.log.save_committed(Some(id(50))).await.unwrap();
+    let error = replica.log.truncate_after(Some(id(49))).await.unwrap_err();
+    assert!(error.to_string().contains("committed up to 50"), "{error}");
+    replica.log.truncate_after(Some(id(50))).await.unwrap();
+    assert_eq!(replica.log.get_log_reader().await.try_get_log_entries(..).await.unwrap(), history()[..=50]);
+    replica.close();
+}

@@ -36,6 +36,7 @@ use crate::{
         data_dir::{self, OpenedDir},
         key,
         layout::Engines,
+        lineage::PeerRecords,
         metadata::{MetadataRow, StoredIdentity},
         migration::migrate,
         rewrite::Rewrite,
@@ -294,6 +295,9 @@ async fn restart_groups(
     let proposal = Proposal::for_placement(command, protocol_version, ClusterTime::default().unix_ms());
     let result = group.propose(proposal).await.map_err(|error| placement_failed(error.to_string()))?;
     result.map_err(|rejection| placement_failed(rejection.to_string()))?;
+    // The new cluster has none of the former peers.
+    let records = PeerRecords::default().sealed();
+    writer.queue().log(LogWork::PutMetadata(key::PEER_RECORDS.to_vec(), records, Box::new(|| {})));
     let (done, wait) = completion();
     let identity = StoredIdentity { cluster_id, ..identity };
     writer.queue().log(LogWork::PutMetadata(key::IDENTITY.to_vec(), identity.sealed(), done));

@@ -141,8 +141,8 @@ pub enum StartError {
     /// The directory lacks something that the node had synced, as after the restore of a disk snapshot.
     #[error(
         "{} is an old copy of this node's data directory: {} has seen the node further on. It would lose acknowledged writes, so \
-         it takes no part in the cluster. If most nodes have their current data, remove this node and let it join with an empty \
-         directory. Otherwise, see {DISK_SNAPSHOTS_RUNBOOK}",
+         it takes no part in the cluster. If the node has moved to another directory, use that. If most nodes have their current \
+         data, remove this node and let it join with an empty directory. Otherwise, see {DISK_SNAPSHOTS_RUNBOOK}",
         path.display(),
         witness.as_ref().map_or("a member", NodeName::as_str)
     )]

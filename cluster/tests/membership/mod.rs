@@ -5,5 +5,6 @@ mod forming;
 mod joining;
 mod leaving;
 mod move_reports;
+mod old_copies;
 mod recovering;
 mod zones;

@@ -51,8 +51,9 @@ pub(super) fn judge(
     for (group, theirs) in replicas {
         let Some((ours, is_serving)) = local(*group, theirs.commit) else { continue };
         is_unproven |= theirs.agreement == Agreement::Unknown;
-        // An old copy must prove that it has this node's entries.
-        let is_suspect = is_old_copy && theirs.agreement == Agreement::Unknown;
+        // With an old copy, only the same entry or a leader that this replica follows proves that the two have one history.
+        let is_unknown = theirs.agreement == Agreement::Unknown || (ours == Agreement::Unknown && !is_serving);
+        let is_suspect = is_old_copy && is_unknown;
         if ours == Agreement::Conflict || theirs.agreement == Agreement::Conflict || is_suspect {
             if theirs.is_serving && !is_serving {
                 return Verdict::Diverged(*group);
@@ -118,5 +119,8 @@ mod tests {
         let of = |seen| verdict(Participating, seen, (Unknown, true), (Consistent, false));
         assert_eq!(of(10), Verdict::Pass { is_old_copy: false, is_unproven: true });
         assert_eq!(of(11), Verdict::Diverged(GROUP));
+        let purged_here = |is_serving| verdict(Participating, 11, (Consistent, true), (Unknown, is_serving));
+        assert_eq!(purged_here(true), Verdict::Pass { is_old_copy: true, is_unproven: false });
+        assert_eq!(purged_here(false), Verdict::Diverged(GROUP));
     }
 }

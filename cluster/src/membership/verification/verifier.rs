@@ -147,9 +147,11 @@ impl Verifier {
     fn needs_survey(&self, started: Instant, unverified: &[Target]) -> bool {
         let state = self.copy.gate.state();
         if state.is_held && state.standing == Standing::Readmitted {
+            // A diverged member does not return.
+            let awaited = unverified.iter().filter(|target| !state.records.diverged.contains(&target.raft_id));
+            let absent: Vec<&str> = awaited.map(|target| target.name.as_str()).collect();
             drop(state);
-            if unverified.is_empty() || started.elapsed() > READMISSION_WAIT {
-                let absent: Vec<&str> = unverified.iter().map(|target| target.name.as_str()).collect();
+            if absent.is_empty() || started.elapsed() > READMISSION_WAIT {
                 tracing::info!(?absent, "this readmitted node has stopped waiting for the other members");
                 self.release();
             }

@@ -10,6 +10,7 @@ use std::{
     collections::BTreeMap,
     env, fs,
     path::{Path, PathBuf},
+    process::Command,
     time::Duration,
 };
 
@@ -174,6 +175,39 @@ async fn replicas_are_equal_after_a_restore_and_a_sweep_with_mixed_versions() {
     let rows = equal_replicas(loaded.check().await).await;
     let has = |id: &str| rows.iter().any(|(key, _)| String::from_utf8_lossy(key).contains(id));
     assert_eq!((has("banned1"), has("swept-")), (true, false));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the binary of 0.5.0 in PREVIOUS_PROGRAM"]
+async fn a_node_keeps_committed_entries_that_old_copies_of_the_previous_release_have_lost() {
+    let mut cluster = cluster_of(Binary::Previous).await;
+    restart_with(&mut cluster, 0, Binary::Held);
+    let copy_of = |cluster: &ProcessCluster, at| cluster.node(at).directory.join("snapshot");
+    for at in 1..3 {
+        cluster.kill9(at);
+        let mut copy = Command::new("cp");
+        assert!(copy.arg("-a").arg(&cluster.node(at).data).arg(copy_of(&cluster, at)).status().expect("cp").success());
+    }
+    (1..3).for_each(|at| cluster.awake(at));
+    cluster.await_formed(FORMING_MAX).await;
+    for user in 0..200 {
+        let path = format!("/v1/users/u{user}/blocks/late");
+        eventually(&path, async || (cluster.service(0).put_bare(&path).await.status == 204).then_some(())).await;
+    }
+    cluster.node(0).pause();
+    for at in 1..3 {
+        cluster.wipe(at);
+        cluster.node(at).copy_data_from(&copy_of(&cluster, at));
+    }
+    // Each start raises the terms. Without positions, only another term reveals another history.
+    for _ in 0..3 {
+        (1..3).for_each(|at| cluster.kill9(at));
+        (1..3).for_each(|at| cluster.awake(at));
+        (1..3).for_each(|at| cluster.server(at).get_ready().expect("0.5.0 fences no such copy"));
+    }
+    cluster.node(0).wake();
+    let output = cluster.node(0).output();
+    assert!(output.ended() && output.err().contains("has diverged"), "{output}");
 }
 
 /// Stops the cluster once it is idle, and returns the rows that all its nodes must have.

@@ -8,3 +8,4 @@ mod repair;
 mod replication;
 mod rolling_restart;
 mod single_node;
+mod two_clusters;

@@ -2,4 +2,5 @@
 
 mod bad_start;
 mod damaged_files;
+mod disk_snapshots;
 mod restart;
