@@ -136,6 +136,15 @@ groups:
           summary: "Less than 10% of the data disk of {{ $labels.instance }} is free"
           action: "Free up space or grow the disk. Growth is rejected when it is full."
 
+      - alert: RollcallDataAtRisk
+        expr: max by (job, code) (rollcall_warnings{job="rollcall", code=~"diverged|old_copy|foreign_cluster"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Nodes disagree on the cluster's data: {{ $labels.code }}"
+          action: "`rollcall status` names the node and the runbook. Delete no data directory before you have read it."
+
       - alert: RollcallDiskFull
         expr: rollcall_warnings{job="rollcall", code="disk_full"} > 0
         labels:
@@ -184,7 +193,7 @@ groups:
       - alert: RollcallWarning
         expr: >-
           max by (job, code) (rollcall_warnings{job="rollcall",
-          code!~"disk_nearly_full|disk_full|memory_nearly_full|certificate_expiring|replica_lagging|key_set_unavailable|slow_node|node_recovering"}) > 0
+          code!~"disk_nearly_full|disk_full|memory_nearly_full|certificate_expiring|replica_lagging|key_set_unavailable|slow_node|node_recovering|diverged|old_copy|foreign_cluster"}) > 0
         for: 10m
         labels:
           severity: warning

@@ -293,6 +293,22 @@ tests:
           - labels: '{alertname="RollcallMemoryNearlyFull"}'
             value: 1
 
+  - name: two nodes warn of a diverged one
+    interval: 60s1ms
+    input_series:
+      - series: 'up{job="rollcall", instance="n1"}'
+        values: "1x20"
+      - series: 'rollcall_warnings{job="rollcall", instance="n1", code="diverged"}'
+        values: "1x20"
+      - series: 'rollcall_warnings{job="rollcall", instance="n2", code="diverged"}'
+        values: "1x20"
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - labels: '{alertname="RollcallDataAtRisk"}'
+            value: 1
+
   - name: one node stays slow, and another was slow for a moment
     interval: 60s1ms
     input_series:
