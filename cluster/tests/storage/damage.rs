@@ -48,7 +48,7 @@ async fn start_damaged(bench: &TestNode, wanted: &[String], what: &str, damage: 
         }
         Err(error @ StartError::Corrupt { .. }) => {
             let text = error.to_string();
-            assert!(text.contains("restore this directory from a backup"), "{what}: {text}");
+            assert!(text.contains("docs/operations/disk-snapshots.md"), "{what}: {text}");
             true
         }
         Err(other) => panic!("{what}: {other}"),

@@ -115,7 +115,10 @@ async fn the_scrub_finds_damage_beyond_the_budget_and_the_next_start_rejects_it(
     cluster.stop().await;
     for _ in 0..2 {
         let rejected = rejection(&bench, unchecked().0).await;
-        assert!(rejected.contains("partition 1: digest mismatch") && rejected.contains("from a backup"), "{rejected}");
+        assert!(
+            rejected.contains("partition 1: digest mismatch") && rejected.contains("as a new member"),
+            "{rejected}"
+        );
     }
     assert!(recover::inspect(&data).await.unwrap_err().to_string().contains("digest mismatch"));
 
