@@ -48,8 +48,11 @@ const NODE_BUGS: [Expectation; injected_bugs::ALL.len()] = [
 ];
 
 /// Bugs of the cluster layer that only a reverted disk exposes, which takes whole nodes.
-const REVERT_BUGS: [Expectation; 2] =
-    [("old-copy-not-fenced", &["old-copy-is-fenced"]), ("committed-entries-given-up", &["committed-is-kept"])];
+const REVERT_BUGS: [Expectation; 2] = [
+    ("old-copy-not-fenced", &["old-copy-is-fenced"]),
+    // With debug assertions, openraft panics before the entries are gone.
+    ("committed-entries-given-up", &["committed-is-kept", "runs-on"]),
+];
 
 const CONSENSUS_BUGS: [Expectation; rollcall_cluster::injected::ALL.len() - REVERT_BUGS.len()] = [
     ("no-sync-data", &["starts-again", "acknowledged-is-kept"]),
