@@ -247,7 +247,7 @@ fn session_end(user: &str, HistoryEntry { at, device, cause }: &HistoryEntry) ->
     let ended = format!("{user}'s session on {} ended at {}", device.as_ref()?, utc(*at));
     let Some(cause) = cause else { return Some(format!("{ended}. The cause is not known.")) };
     let meaning = match cause.as_str() {
-        "closed" => "the client closed it",
+        "closed" => "it was closed normally",
         "connection_lost" => "the connection broke, or the page or a proxy closed it",
         "ping_timeout" => "the client stopped responding to pings",
         "token_expired" => "the token expired, and the client did not renew it",

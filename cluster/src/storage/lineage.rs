@@ -12,6 +12,7 @@ use crate::{
     protocol::{envelope::ContentKind, messages::SyncPosition},
 };
 use bincode::{Decode, Encode};
+use rollcall_presence::NodeName;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The latest runs of a data directory, oldest first. Each is stored as the position at which it began.
@@ -51,6 +52,8 @@ pub(crate) struct PeerRecords {
     pub(crate) old_copies: BTreeSet<u64>,
     /// Those that have exited because their logs contradict the cluster's.
     pub(crate) diverged: BTreeSet<u64>,
+    /// The name and the cluster of a foreign node whose calls suspend this one.
+    pub(crate) suspended_by: Option<(NodeName, String)>,
 }
 
 impl MetadataRow for Lineage {
@@ -74,8 +77,10 @@ pub(crate) fn read(metadata: &BTreeMap<Vec<u8>, Vec<u8>>) -> Result<(Lineage, Pe
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::random::random_cluster_id;
     use crate::{base::limits::VALUE_MAX_BYTES, protocol::envelope::HEADER_BYTES};
     use rollcall_presence::limits::MEMBERS_MAX;
+    use rollcall_presence::limits::NODE_NAME_MAX_BYTES;
 
     fn at(run: u64, batch: u64) -> SyncPosition {
         SyncPosition { run, batch }
@@ -105,7 +110,8 @@ mod tests {
         let (mut lineage, ids) = (Lineage::default(), || (0..MEMBERS_MAX as u64).map(|n| u64::MAX - n));
         (0..1_000).for_each(|_| lineage.begin(u64::MAX, u64::MAX));
         let positions = ids().map(|id| (id, at(u64::MAX, u64::MAX))).collect();
-        let records = PeerRecords { positions, old_copies: ids().collect(), diverged: ids().collect() };
+        let suspended_by = Some((NodeName::new(&"n".repeat(NODE_NAME_MAX_BYTES)).unwrap(), random_cluster_id()));
+        let records = PeerRecords { positions, old_copies: ids().collect(), diverged: ids().collect(), suspended_by };
         assert!(lineage.sealed().len().max(records.sealed().len()) <= VALUE_MAX_BYTES);
     }
 
@@ -113,8 +119,13 @@ mod tests {
     fn the_stored_rows_are_pinned() {
         let lineage = Lineage(vec![at(7, 8)]).sealed();
         assert_eq!((key::LINEAGE, lineage[2], &lineage[HEADER_BYTES..]), (&b"\0n"[..], 17, &[1, 7, 8][..]));
-        let records = PeerRecords { positions: [(2, at(7, 8))].into(), old_copies: [3].into(), diverged: [4].into() };
-        let (records, payload) = (records.sealed(), [1, 2, 7, 8, 1, 3, 1, 4]);
+        let records = PeerRecords {
+            positions: [(2, at(7, 8))].into(),
+            old_copies: [3].into(),
+            diverged: [4].into(),
+            suspended_by: Some((NodeName::new("n").unwrap(), "c".into())),
+        };
+        let (records, payload) = (records.sealed(), [1, 2, 7, 8, 1, 3, 1, 4, 1, 1, b'n', 1, b'c']);
         assert_eq!((key::PEER_RECORDS, records[2], &records[HEADER_BYTES..]), (&b"\0o"[..], 18, &payload[..]));
     }
 }

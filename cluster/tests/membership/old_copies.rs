@@ -5,7 +5,7 @@ use crate::support::{
     test_cluster::{TestCluster, node},
     until, user,
 };
-use rollcall_cluster::{Cluster, Environment, NoObserver, NoPresence, Options, PartitionReport, StartError};
+use rollcall_cluster::{Cluster, Environment, NoObserver, NoPresence, Options, PartitionReport, StartError, readmit};
 use rollcall_presence::PartitionId;
 use std::{
     path::PathBuf,
@@ -164,15 +164,18 @@ async fn a_founder_that_lost_its_directory_is_suspended_until_its_former_peers_h
     }
     sleep(Duration::from_secs(30)).await;
     assert!(founder.is_suspended(), "the callers may only be restarting");
-    sleep(Duration::from_secs(35)).await;
+    nodes.stop(1).await;
+    let founder = nodes.start(1).await;
+    assert!(founder.is_suspended(), "a restart does not end it");
+    sleep(Duration::from_secs(65)).await;
     assert_eq!((founder.is_suspended(), founder.peer_findings().foreign), (false, vec![]));
     nodes.stop_all().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_copy_from_before_the_first_join_is_suspended() {
+async fn a_copy_from_before_the_first_join_exits_although_its_cluster_was_restored() {
     let nodes = TestCluster::new(1);
-    nodes.start(1).await;
+    nodes.start(1).await.complete_restore().await.unwrap();
     nodes.stop(1).await;
     let copy = copy_of(&nodes, 1);
     tokio::join!(nodes.start(1), nodes.start(2), nodes.start(3));
@@ -180,8 +183,33 @@ async fn a_copy_from_before_the_first_join_is_suspended() {
     nodes.until_placement_voters(3).await;
     nodes.kill(1).await;
     revert(&nodes, 1, copy);
-    let alone = nodes.start(1).await;
-    until("the copy is suspended", || alone.is_suspended()).await;
-    assert!(!nodes.get(2).is_suspended());
+    let exit_reason = start_watched(&nodes).await;
+    until("the copy exits", || exit_reason.get().is_some_and(|reason| reason.contains("has diverged"))).await;
+    until("the cluster warns", || [2, 3].iter().any(|n| nodes.get(*n).peer_findings().diverged == [node(1)])).await;
+    nodes.stop_all().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn readmitted_nodes_do_not_wait_for_a_member_with_another_history() {
+    let nodes = three_nodes().await;
+    (2..=3).for_each(|n| nodes.network.isolate(&node(n)));
+    nodes.stop_all().await;
+    nodes.network.heal_all();
+    let copies = [2, 3].map(|n| (n, copy_of(&nodes, n)));
+    tokio::join!(nodes.start(1), nodes.start(2), nodes.start(3));
+    for n in 0..USERS {
+        nodes.write(n).await;
+    }
+    nodes.stop_all().await;
+    copies.into_iter().for_each(|(n, copy)| revert(&nodes, n, copy));
+    // The two start by themselves, before they are readmitted.
+    tokio::join!(nodes.start(2), nodes.start(3));
+    nodes.write(USERS).await;
+    nodes.stop_all().await;
+
+    (1..=3).for_each(|n| readmit::mark(&nodes.options(n, &[]).data_dir).unwrap());
+    let (exit_reason, ..) = tokio::join!(start_watched(&nodes), nodes.start(2), nodes.start(3));
+    until("node 1 exits", || exit_reason.get().is_some_and(|reason| reason.contains("has diverged"))).await;
+    nodes.write(USERS + 1).await;
     nodes.stop_all().await;
 }

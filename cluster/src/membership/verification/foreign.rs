@@ -56,6 +56,11 @@ impl ForeignPeers {
         self.contacts.lock().keys().cloned().collect()
     }
 
+    /// A peer whose calls suspend this node.
+    pub(super) fn suspended_by(&self) -> Option<ForeignPeer> {
+        self.contacts.lock().iter().find(|(_, (_, suspends))| *suspends).map(|(peer, _)| peer.clone())
+    }
+
     /// Whether this node must reject clients and new members.
     pub(crate) fn is_suspended(&self) -> bool {
         self.suspended.load(Ordering::Acquire)

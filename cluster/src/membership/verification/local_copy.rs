@@ -44,8 +44,11 @@ pub(crate) struct LocalCopy {
 
 impl LocalCopy {
     pub(crate) fn new(identity: StoredIdentity, lineage: Lineage, writer: Arc<Writer>, gate: Arc<Gate>) -> Self {
-        let stored = Mutex::new(gate.state().records.clone());
-        Self { identity, lineage, writer, gate, foreign: ForeignPeers::default(), stored }
+        let (stored, foreign) = (gate.state().records.clone(), ForeignPeers::default());
+        if let Some((name, cluster_id)) = stored.suspended_by.clone() {
+            foreign.record(ForeignPeer { name, cluster_id, is_caller: true }, true);
+        }
+        Self { identity, lineage, writer, gate, foreign, stored: Mutex::new(stored) }
     }
 
     /// The request for the evidence of the member `to`. `replicas` is `None` while the groups do not run.
@@ -73,7 +76,7 @@ impl LocalCopy {
         .sealed()
     }
 
-    /// The response to `inquiry`. `is_lone_founder` is asked only if the caller has another past than this node.
+    /// The response to `inquiry`. `is_lone_founder` is asked only if the caller belongs to another cluster.
     pub(crate) fn respond(
         &self,
         inquiry: Inquiry,
@@ -81,17 +84,12 @@ impl LocalCopy {
         is_lone_founder: impl FnOnce() -> bool,
     ) -> Option<MembershipResponse> {
         let StoredIdentity { cluster_id, node: name, raft_id, generation, .. } = self.identity.clone();
-        let caller =
-            || ForeignPeer { name: inquiry.from.clone(), cluster_id: inquiry.cluster_id.clone(), is_caller: true };
         if inquiry.cluster_id != cluster_id {
             // Under another name, the caller has only found an address that was reused.
             inquiry.to.as_ref().filter(|to| **to == name)?;
-            self.foreign.record(caller(), is_lone_founder());
+            let caller = ForeignPeer { name: inquiry.from, cluster_id: inquiry.cluster_id, is_caller: true };
+            self.foreign.record(caller, is_lone_founder());
             return Some(MembershipResponse::Rejected(JoinRejection::WrongCluster { ours: cluster_id }));
-        }
-        // A copy from before the first join knows no peer that could fence it, and runs as a cluster of its own.
-        if inquiry.to.as_ref() == Some(&name) && self.is_behind(inquiry.seen) && is_lone_founder() {
-            self.foreign.record(caller(), true);
         }
         self.learn(inquiry.is_enforced, &inquiry.diverged);
         let replicas = replicas.map(|set| {
@@ -145,6 +143,13 @@ impl LocalCopy {
         }
     }
 
+    /// Whether the member that sends `inquiry` has seen this node further on.
+    pub(super) fn is_behind_for(&self, inquiry: &Inquiry) -> bool {
+        inquiry.cluster_id == self.identity.cluster_id
+            && inquiry.to.as_ref() == Some(&self.identity.node)
+            && self.is_behind(inquiry.seen)
+    }
+
     /// Whether this directory lacks something that it had when a peer saw it at `seen`.
     fn is_behind(&self, seen: Option<SyncPosition>) -> bool {
         seen.is_some_and(|seen| !self.lineage.covers(seen, self.writer.synced_batch()))
@@ -180,7 +185,8 @@ impl LocalCopy {
     /// Hands the records of the peers to the writer, if they have changed.
     pub(crate) fn store_records(&self) {
         let mut stored = self.stored.lock();
-        let records = self.gate.state().records.clone();
+        let suspended_by = self.foreign.suspended_by().map(|peer| (peer.name, peer.cluster_id));
+        let records = PeerRecords { suspended_by, ..self.gate.state().records.clone() };
         if *stored != records {
             self.writer.queue().log(LogWork::PutMetadata(
                 key::PEER_RECORDS.to_vec(),

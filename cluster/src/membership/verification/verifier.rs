@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     base::{
-        group_ids::name_of,
+        group_ids::{PLACEMENT, name_of},
         limits::{
             DIVERGENCE_REPORTS, FINDING_TTL, LONGEST_LOG_ELECTIONS, READMISSION_WAIT, SURVEY_TIMEOUT,
             SYNC_POSITION_INTERVAL, VERIFICATION_INTERVAL, VERIFICATION_RETRY, VERIFICATION_TIMEOUT,
@@ -32,7 +32,7 @@ use futures::{
     future::{BoxFuture, join_all},
     stream::FuturesUnordered,
 };
-use rollcall_presence::{NodeName, PROTOCOL_WITH_SYNC_POSITIONS, limits::EVENTS_MAX};
+use rollcall_presence::{ClusterEvent, EventDetail, NodeName, PROTOCOL_WITH_SYNC_POSITIONS, limits::EVENTS_MAX};
 use std::{
     collections::{BTreeMap, btree_map::Entry},
     path::PathBuf,
@@ -147,8 +147,9 @@ impl Verifier {
     fn needs_survey(&self, started: Instant, unverified: &[Target]) -> bool {
         let state = self.copy.gate.state();
         if state.is_held && state.standing == Standing::Readmitted {
-            // A diverged member does not return.
-            let awaited = unverified.iter().filter(|target| !state.records.diverged.contains(&target.raft_id));
+            // A member with another history will never be verified.
+            let is_apart = |id| state.records.diverged.contains(id) || state.conflicts.contains_key(id);
+            let awaited = unverified.iter().filter(|target| !is_apart(&target.raft_id));
             let absent: Vec<&str> = awaited.map(|target| target.name.as_str()).collect();
             drop(state);
             if absent.is_empty() || started.elapsed() > READMISSION_WAIT {
@@ -294,16 +295,32 @@ impl Verifier {
 
     /// The response to a peer's inquiry.
     pub(in crate::membership) fn respond(&self, inquiry: Inquiry) -> Option<MembershipResponse> {
+        // A copy from before the first join knows no peer that could have fenced it, and has committed entries on its own.
+        if self.copy.is_behind_for(&inquiry) && self.has_had_no_peer() {
+            self.copy.gate.state().records.diverged.insert(self.copy.identity.raft_id);
+            self.copy.gate.close(Closure::Diverged(PLACEMENT, inquiry.from.clone()));
+        }
         self.copy.respond(inquiry, Some(&self.node.replica_set), || self.is_lone_founder())
+    }
+
+    /// The events of the cluster, newest first, if this node is its only member.
+    fn events_if_alone(&self) -> Option<Vec<ClusterEvent>> {
+        (self.node.current_placement().members.len() == 1).then_some(())?;
+        self.node.placement_group()?.events(EVENTS_MAX as usize).ok()
+    }
+
+    /// Whether no node has joined this one since its cluster was created or recovered.
+    fn has_had_no_peer(&self) -> bool {
+        self.events_if_alone().is_some_and(|events| {
+            let details = events.into_iter().map(|event| event.detail);
+            !details.take_while(|it| *it != EventDetail::ClusterRecovered).any(|it| it == EventDetail::NodeJoined)
+        })
     }
 
     /// Whether this node is still the only member of the empty cluster that it has founded.
     fn is_lone_founder(&self) -> bool {
-        let placement = self.node.current_placement();
-        let events = || self.node.placement_group()?.events(EVENTS_MAX as usize).ok();
-        placement.members.len() == 1
-            && !placement.awaits_restore
-            && events().is_some_and(|events| is_untouched(&events))
+        !self.node.current_placement().awaits_restore
+            && self.events_if_alone().is_some_and(|events| is_untouched(&events))
     }
 
     pub(crate) fn findings(&self) -> PeerFindings {
