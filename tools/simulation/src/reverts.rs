@@ -42,7 +42,7 @@ const CHECKS: [&str; 7] = [
     "runs-on",
 ];
 
-/// Users, each with someone whom they have blocked.
+/// Pairs of a user and a blocked user.
 type Blocks = BTreeSet<(UserId, UserId)>;
 
 /// Whether `seed` ends with reverted disks.
