@@ -44,6 +44,7 @@ impl LeaderClient {
         let mut sent = false;
         let mut hint = None;
         loop {
+            let follows_hint = hint.is_some();
             let leader = hint.take().or_else(|| self.node.placement_leader());
             if let Some(leader) = leader.clone() {
                 match timeout_at(deadline, self.request_node(&leader, request, deadline)).await {
@@ -60,8 +61,8 @@ impl LeaderClient {
             if Instant::now() >= deadline {
                 return Err(if sent { LeaderRequestError::OutcomeUnknown } else { LeaderRequestError::NoLeader });
             }
-            if hint.is_none() {
-                // No leader is known, or the request went to the wrong node. Wait for a new role, or for the link to come up.
+            if hint.is_none() || follows_hint {
+                // No leader is known, or two nodes may name each other. Wait for a new role, or for the link to come up.
                 let mut role = self.node.replica_set.placement_role_watch();
                 let changed = timeout(Duration::from_millis(LEADER_RETRY_MS), role.changed());
                 let _ = timeout_at(deadline, changed).await;
