@@ -206,6 +206,8 @@ impl Gate {
 
     /// Waits until a snapshot of `group` may come in from this generation of a peer. Returns whether it may.
     pub(crate) async fn pass_snapshot(&self, from: (&NodeName, u64), generation: u64, group: PartitionId) -> bool {
+        // A snapshot carries no position, and an old copy can have the generation of the run that was verified.
+        self.state().verified.remove(&from.1);
         let is_verified = |state: &mut GateState| {
             !state.holds_snapshots && state.peer(from.1).is_some_and(|peer| peer.generation == generation)
         };

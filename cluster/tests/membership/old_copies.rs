@@ -44,6 +44,12 @@ fn revert(nodes: &TestCluster, n: u64, copy: PathBuf) {
     std::fs::rename(copy, data_dir).unwrap();
 }
 
+/// Waits until every running node knows that the write of user `n` is committed.
+async fn until_all_have_applied(nodes: &TestCluster, n: u64) {
+    let has = |it: &Arc<Cluster>| it.partition(PARTITION).read(|it| it.record(&user(n)).unwrap()).unwrap().is_some();
+    until("all nodes have applied the write", || nodes.running().iter().all(has)).await;
+}
+
 /// Starts node 1, and returns why it would exit.
 async fn start_watched(nodes: &TestCluster) -> Arc<OnceLock<String>> {
     let exit_reason = Arc::new(OnceLock::new());
@@ -200,11 +206,13 @@ async fn readmitted_nodes_do_not_wait_for_a_member_with_another_history() {
     for n in 0..USERS {
         nodes.write(n).await;
     }
+    until_all_have_applied(&nodes, USERS - 1).await;
     nodes.stop_all().await;
     copies.into_iter().for_each(|(n, copy)| revert(&nodes, n, copy));
     // The two start by themselves, before they are readmitted.
     tokio::join!(nodes.start(2), nodes.start(3));
     nodes.write(USERS).await;
+    until_all_have_applied(&nodes, USERS).await;
     nodes.stop_all().await;
 
     (1..=3).for_each(|n| readmit::mark(&nodes.options(n, &[]).data_dir).unwrap());
