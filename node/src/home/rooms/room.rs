@@ -41,7 +41,7 @@ struct HomeMember {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Claim {
     Held,
-    /// A join has moved it there, but the response may have been lost.
+    /// A join has moved it to that node or to a new connection, but the response may have been lost.
     Moved,
     /// No node holds it, and its grace period began at this time of the monotonic clock.
     Abandoned(u64),
@@ -363,9 +363,14 @@ impl HomeRoom {
             }
             self.forget_hidden(&session.id);
             self.forget_invisible(from, &session);
-            let known = self.by_session.get(&session.id).and_then(|member| self.members.get(member));
-            if known.is_some_and(|held| held.session.as_ref().is_some_and(|s| s.attachment > session.attachment)) {
-                continue; // the session has moved on to another node
+            let mut known = self.by_session.get(&session.id).and_then(|member| self.members.get_mut(member));
+            let is_newer = |known: &HeldSession| known.attachment > session.attachment;
+            if let Some(held) = known.take_if(|held| held.session.as_ref().is_some_and(is_newer)) {
+                // A newer connection has joined. If it is on this node, the node has missed the response.
+                if held.shown.node == *from.instance && held.claim == Claim::Held {
+                    held.claim = Claim::Moved;
+                }
+                continue;
             }
             if let Some(other) = known.map(|held| &held.shown.member).filter(|member| **member != shown.member).cloned()
             {

@@ -277,6 +277,22 @@ fn members_missing_from_an_announcement_are_removed() {
 }
 
 #[test]
+fn a_member_whose_rejoin_on_the_same_node_timed_out_stays_for_its_grace_period() {
+    for rejoins in [true, false] {
+        let (mut home, [alice, _]) = with_two();
+        home.enter("n1", session("alice", 2));
+        home.announce("n1", vec![(session("alice", 1), alice.clone())], Vec::new());
+        home.pass(GRACE_MS - 1);
+        assert_eq!(home.users(), ["alice", "bob"]);
+        if rejoins {
+            assert_eq!(home.enter("n1", session("alice", 2)).member, alice.member);
+        }
+        home.pass(GRACE_MS);
+        assert_eq!(home.users().contains(&"alice".into()), rejoins);
+    }
+}
+
+#[test]
 fn a_change_of_only_the_total_is_sent_at_most_once_a_second() {
     let (mut home, _) = with_two();
     home.pass(2_000);
