@@ -447,12 +447,17 @@ fn ask_ready(address: &str) -> std::io::Result<String> {
     Ok(answer)
 }
 
+/// Unpacks the `.gz` files of a fixture.
 fn copy_directory(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("a directory");
     for entry in fs::read_dir(from).expect("a directory to copy").flatten() {
         let target = to.join(entry.file_name());
         if entry.metadata().expect("a file").is_dir() {
             copy_directory(&entry.path(), &target);
+        } else if target.extension().is_some_and(|extension| extension == "gz") {
+            let unpacked = fs::File::create(target.with_extension("")).expect("a file");
+            let status = Command::new("gzip").arg("-dc").arg(entry.path()).stdout(unpacked).status();
+            assert!(status.expect("gzip runs").success());
         } else {
             fs::copy(entry.path(), target).expect("a copied file");
         }
