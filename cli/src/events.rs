@@ -8,7 +8,7 @@ use super::{
     status::{BAD, GOOD, IN_PROGRESS, columns},
 };
 use anstyle::Style;
-use chrono::DateTime;
+use jiff::Timestamp;
 use rollcall_client::ClientError;
 use serde::Deserialize;
 use std::io::Write as _;
@@ -50,7 +50,7 @@ fn table(events: &[Event]) -> String {
     }
     let mut rows = vec![(Style::new().dimmed(), ["time (UTC)", "kind", "node", "message"].map(String::from))];
     rows.extend(events.iter().map(|Event { at, kind, node, message }| {
-        let time = DateTime::from_timestamp_millis(*at).map_or_else(|| "?".into(), |at| at.format("%F %T").to_string());
+        let time = Timestamp::from_millisecond(*at).map_or_else(|_| "?".into(), |at| at.strftime("%F %T").to_string());
         (style(kind), [time, kind.clone(), node.clone().unwrap_or_else(|| "-".into()), message.clone()])
     }));
     let mut text = String::new();

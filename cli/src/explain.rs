@@ -9,7 +9,7 @@ use super::{
     retry::RetryingClient,
     terminal,
 };
-use chrono::DateTime;
+use jiff::Timestamp;
 use rollcall_client::{ClientError, Presence, Status};
 use rollcall_presence::{Device, GroupId, ScheduledStatusId};
 use serde::Deserialize;
@@ -208,8 +208,7 @@ fn do_not_disturb(user: &str, dnd: Dnd) -> Vec<String> {
 }
 
 fn utc(unix_ms: i64) -> String {
-    DateTime::from_timestamp_millis(unix_ms)
-        .map_or_else(|| unix_ms.to_string(), |at| at.format("%F %R UTC").to_string())
+    Timestamp::from_millisecond(unix_ms).map_or_else(|_| unix_ms.to_string(), |at| at.strftime("%F %R UTC").to_string())
 }
 
 fn scheduled(user: &str, entry: &ScheduledStatus) -> String {

@@ -134,9 +134,9 @@ fn reason_to_wait(options: &RestoreOptions, backup: &ValidatedBackup) -> Option<
 
 /// Names the cluster and the time of a backup.
 fn origin(ValidatedBackup { cluster_id, taken_at, .. }: &ValidatedBackup) -> String {
-    let taken_at = i64::try_from(*taken_at).ok().and_then(chrono::DateTime::from_timestamp_millis).unwrap_or_default();
-    let taken_at = taken_at.to_rfc3339_opts(chrono::SecondsFormat::Secs, true);
-    format!("backup of cluster {}, taken at {taken_at}", cluster_id.escape_debug())
+    let taken_at =
+        i64::try_from(*taken_at).ok().and_then(|at| jiff::Timestamp::from_millisecond(at).ok()).unwrap_or_default();
+    format!("backup of cluster {}, taken at {taken_at:.0}", cluster_id.escape_debug())
 }
 
 /// Admits clients to a cluster that awaits a restore.

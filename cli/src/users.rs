@@ -7,7 +7,7 @@ use super::{
     retry::RetryingClient,
     terminal,
 };
-use chrono::DateTime;
+use jiff::Timestamp;
 use rollcall_client::ClientError;
 use rollcall_config::printable::escape;
 use rollcall_presence::{UserId, limits::PAGE_MAX};
@@ -36,9 +36,9 @@ pub(crate) async fn bans(options: &BansOptions) -> Result<(), Failure> {
         let Bans { bans, next } = client.read(&page)?;
         count += bans.len();
         for Ban { user, expires_at } in bans {
-            let line = match expires_at.and_then(DateTime::from_timestamp_millis) {
+            let line = match expires_at.and_then(|at| Timestamp::from_millisecond(at).ok()) {
                 _ if options.json => json!({"user": user, "expires_at": expires_at}).to_string(),
-                Some(end) => format!("{user}\tuntil {}", end.format("%F %T UTC")),
+                Some(end) => format!("{user}\tuntil {}", end.strftime("%F %T UTC")),
                 None => format!("{user}\tuntil lifted"),
             };
             writeln!(stdout(), "{line}").map_err(Failure::output)?;

@@ -1,4 +1,4 @@
-# Sourced by Bash. Puts a Dart SDK on the PATH, from conda-forge unless there is one, and changes to this directory.
+# Sourced by Bash. Puts a Dart SDK on the PATH, from conda-forge if possible, and changes to this directory.
 
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 source deploy/tools.sh

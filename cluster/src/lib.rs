@@ -51,7 +51,7 @@ pub use membership::{
     AdminError, QuorumContact,
     verification::{ForeignPeer, PeerFindings},
 };
-pub use protocol::messages::{RaftRequest, RaftResponse, SyncPosition};
+pub use protocol::messages::{AppendResponse, RaftRequest, RaftResponse, SyncPosition};
 pub use raft::{
     observer::{NoObserver, Observer},
     snapshot_transfers::SnapshotCounts,

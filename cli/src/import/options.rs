@@ -1,7 +1,7 @@
 //! The options of `rollcall import` that describe its input. The `///` comments on them are their help texts.
 
+use super::time_pattern;
 use crate::table::{Backslash, Quotes, Separator, Syntax};
-use chrono::FixedOffset;
 use clap::{Args, ValueEnum};
 use encoding_rs::Encoding;
 use std::path::PathBuf;
@@ -99,7 +99,7 @@ pub(crate) struct InputOptions {
     pub(super) quotes: Option<Quotes>,
     /// Offset of times without a time zone, such as +00:00 or -05:00
     #[arg(long, value_name = "OFFSET", allow_hyphen_values = true, value_parser = utc_offset)]
-    pub(super) utc_offset: Option<FixedOffset>,
+    pub(super) utc_offset: Option<i32>,
     /// strftime format of the times, such as '%m/%d/%Y %H:%M' [default: ISO 8601 or Unix time]
     #[arg(long, value_name = "FORMAT")]
     pub(super) time_format: Option<String>,
@@ -118,6 +118,7 @@ fn encoding(label: &str) -> Result<&'static Encoding, &'static str> {
     Encoding::for_label_no_replacement(label.as_bytes()).ok_or("unknown encoding: use a name such as windows-1252")
 }
 
-fn utc_offset(text: &str) -> Result<FixedOffset, &'static str> {
-    text.parse().map_err(|_| "must be an offset such as +00:00 or -05:00")
+/// In seconds.
+fn utc_offset(text: &str) -> Result<i32, &'static str> {
+    time_pattern::parse_offset(text).ok_or("must be an offset such as +00:00 or -05:00")
 }

@@ -2,12 +2,10 @@
 
 use super::{
     options::{InputOptions, TimeUnit},
+    time_pattern,
     values::is_float,
 };
-use chrono::{
-    NaiveTime,
-    format::{self, Parsed, StrftimeItems},
-};
+use jiff::civil::date;
 use std::ops::Range;
 
 /// Earlier times than this one, in 1973, are placeholders or a spreadsheet's count of days.
@@ -52,22 +50,17 @@ fn unix_time(text: &str, unit: TimeUnit) -> Option<u64> {
 }
 
 fn calendar_time(text: &str, options: &InputOptions) -> Result<u64, &'static str> {
-    let parse = |text: &str, pattern: &str| {
-        let mut parsed = Parsed::new();
-        format::parse(&mut parsed, text, StrftimeItems::new(pattern)).ok()?;
-        let time = if parsed.hour_mod_12().is_none() { NaiveTime::MIN } else { parsed.to_naive_time().ok()? };
-        Some((parsed.to_naive_date().ok()?.and_time(time), parsed.offset()))
-    };
     let (local, offset_s) = if let Some(pattern) = &options.time_format {
-        parse(text, pattern).ok_or("does not match --time-format")?
+        time_pattern::parse(text, pattern).ok_or("does not match --time-format")?
     } else {
         let iso = text.replace("UTC", "Z").replace('T', " ").replace('/', "-");
-        let parsed = TIME_FORMATS.into_iter().find_map(|pattern| parse(&iso, pattern));
+        let parsed = TIME_FORMATS.into_iter().find_map(|pattern| time_pattern::parse(&iso, pattern));
         parsed
             .filter(|_| iso.find('-') == Some(4))
             .ok_or("is neither ISO 8601 nor Unix time: pass its format, as in --time-format '%m/%d/%Y %H:%M'")?
     };
-    let offset_s = offset_s.or(options.utc_offset.map(|offset| offset.local_minus_utc()));
+    let offset_s = offset_s.or(options.utc_offset);
     let offset_s = offset_s.ok_or("has no time zone: pass one, as in --utc-offset +00:00")?;
-    Ok(u64::try_from(local.and_utc().timestamp_millis() - i64::from(offset_s) * 1_000).unwrap_or(0))
+    let local_ms = local.duration_since(date(1970, 1, 1).at(0, 0, 0, 0)).as_millis();
+    Ok(u64::try_from(local_ms - i128::from(offset_s) * 1_000).unwrap_or(0))
 }

@@ -1,7 +1,7 @@
 //! Reads JSON Lines as a table. The keys of objects are its columns. Numbers keep their digits, however many there are.
 
 use super::row::{Cell, CellKind, Row, Separator};
-use chrono::{DateTime, SecondsFormat};
+use jiff::Timestamp;
 use serde_json::{Map, Number, Value, value::RawValue};
 use std::collections::BTreeMap;
 
@@ -72,7 +72,8 @@ fn extended(text: &str) -> Option<Cell> {
         }
         ("$date", _) => {
             let ms = value.as_i64().or_else(|| value["$numberLong"].as_str()?.parse().ok())?;
-            let date = DateTime::from_timestamp_millis(ms)?.to_rfc3339_opts(SecondsFormat::AutoSi, true);
+            let digits = if ms % 1_000 == 0 { 0 } else { 3 };
+            let date = format!("{:.digits$}", Timestamp::from_millisecond(ms).ok()?);
             Some(Cell::new(&date, CellKind::Quoted))
         }
         _ => None,

@@ -126,6 +126,7 @@ impl GroupNode {
             // Without `pacing`, openraft sends the heartbeats.
             config: Arc::new(openraft::Config {
                 heartbeat_interval: options.heartbeat_ms,
+                enable_tick: true,
                 ..Arc::unwrap_or_clone(replica_set::config(options.heartbeat_ms, options.election_ms).unwrap())
             }),
             policy: options.policy.clone(),

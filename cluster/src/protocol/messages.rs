@@ -1,9 +1,12 @@
 //! The requests and responses that the replicas of a group exchange.
 
-use super::{types::TypeConfig, wire::entry_bytes};
+use super::{
+    types::{LogId, TypeConfig, Vote},
+    wire::entry_bytes,
+};
 use bincode::{Decode, Encode};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
     VoteResponse,
 };
 
@@ -61,11 +64,50 @@ impl RaftRequest {
     }
 }
 
+/// A follower's response to an append. Unlike openraft's, it does not repeat what the leader knows from its request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AppendResponse {
+    /// The follower has all of the entries.
+    Success,
+    /// It has them up to this one.
+    PartialSuccess(Option<LogId>),
+    /// It lacks the entry before them.
+    Conflict,
+    /// It has this vote, which is above the sender's.
+    HigherVote(Vote),
+}
+
+impl AppendResponse {
+    pub(crate) fn is_success(&self) -> bool {
+        *self == Self::Success
+    }
+
+    /// openraft's form, for an append of the entries after `before` up to `last`. `None` if it cannot be the response to that.
+    pub(crate) fn into_result(self, before: Option<LogId>, last: Option<LogId>) -> Option<AppendResult<TypeConfig>> {
+        Some(match self {
+            Self::Success => Ok(last),
+            Self::PartialSuccess(upto) => Ok(upto),
+            Self::Conflict => Err(AppendError::Conflict { log_id: before?, hint: None }),
+            Self::HigherVote(vote) => Err(AppendError::HigherVote(vote)),
+        })
+    }
+}
+
+impl From<AppendResult<TypeConfig>> for AppendResponse {
+    fn from(result: AppendResult<TypeConfig>) -> Self {
+        match result {
+            Ok(_) => Self::Success,
+            Err(AppendError::Conflict { .. }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote),
+        }
+    }
+}
+
 /// The response of a peer.
 #[derive(Debug)]
 pub enum RaftResponse {
     /// To an append.
-    Append(AppendEntriesResponse<TypeConfig>),
+    Append(AppendResponse),
     /// To both kinds of vote.
     Vote(VoteResponse<TypeConfig>),
     /// To a transfer.

@@ -1,38 +1,15 @@
-//! tokio as the runtime of openraft, with the timers of all groups on one grid of times.
-//!
-//! openraft ticks each group at a phase of its own, so many idle groups wake the process at many different moments. On a grid they
-//! wake it together, which costs half as much (decision 0001). A timer never fires early.
+//! tokio as the runtime of openraft, with the clock of the task's machine and smaller watch channels.
 
 use super::watch::SmallWatch;
-use crate::base::{
-    limits::WAKE_GRID_MS,
-    time::instant::{MachineClock, MachineInstant},
-};
-use openraft::{AsyncRuntime, OptionalSend, TokioInstant, TokioRuntime, async_runtime::Instant};
-use std::{future::Future, pin::Pin, sync::OnceLock, time::Duration};
+use crate::base::time::instant::{MachineClock, MachineInstant};
+use openraft::{AsyncRuntime, OptionalSend, TokioRuntime};
+use std::{future::Future, pin::Pin, time::Duration};
 
-/// tokio, except that deadlines are rounded up to the grid, and that watch channels are smaller.
+/// The runtime of all groups.
 #[derive(Debug)]
-pub struct GridRuntime;
+pub struct GroupRuntime;
 
-/// The first point of the grid at or after `deadline`. The grid starts at `origin`; an earlier deadline stays as it is.
-fn on_grid(origin: TokioInstant, deadline: TokioInstant) -> TokioInstant {
-    if deadline <= origin {
-        return deadline;
-    }
-    // Exact to the nanosecond. A task that is woken slightly early waits for the same moment again, and would be woken repeatedly.
-    let past_ns = u64::try_from((deadline - origin).as_nanos()).unwrap_or(u64::MAX);
-    let grid_ns = WAKE_GRID_MS * 1_000_000;
-    origin + Duration::from_nanos(past_ns.div_ceil(grid_ns).saturating_mul(grid_ns))
-}
-
-/// The start of the grid: the time of the first call.
-fn origin() -> TokioInstant {
-    static ORIGIN: OnceLock<TokioInstant> = OnceLock::new();
-    *ORIGIN.get_or_init(TokioInstant::now)
-}
-
-impl AsyncRuntime for GridRuntime {
+impl AsyncRuntime for GroupRuntime {
     type JoinError = <TokioRuntime as AsyncRuntime>::JoinError;
     type JoinHandle<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::JoinHandle<T>;
     type Sleep = <TokioRuntime as AsyncRuntime>::Sleep;
@@ -65,7 +42,7 @@ impl AsyncRuntime for GridRuntime {
     }
 
     fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
-        TokioRuntime::sleep_until(on_grid(origin(), deadline.real()))
+        TokioRuntime::sleep_until(deadline.real())
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Self::Timeout<R, F> {
@@ -94,28 +71,5 @@ impl AsyncRuntime for GridRuntime {
         F: Future<Output = T>,
     {
         TokioRuntime::new(1).block_on(future)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_deadline_one_nanosecond_past_a_grid_point_rounds_up_to_the_next() {
-        let origin = TokioInstant::now();
-        let deadline = origin + Duration::from_millis(WAKE_GRID_MS) + Duration::from_nanos(1);
-        assert_eq!(on_grid(origin, deadline), origin + Duration::from_millis(2 * WAKE_GRID_MS));
-    }
-
-    #[test]
-    fn deadlines_are_aligned_to_the_grid_and_are_never_early() {
-        let origin = TokioInstant::now();
-        let at = |us| origin + Duration::from_micros(us);
-        let grid_us = WAKE_GRID_MS * 1_000;
-        for (deadline, wanted) in [(1, grid_us), (grid_us, grid_us), (grid_us + 1, 2 * grid_us)] {
-            assert!(on_grid(origin, at(deadline)) == at(wanted), "{deadline} µs");
-        }
-        assert!(on_grid(at(5), at(3)) == at(3), "what lies before the grid stays");
     }
 }

@@ -3,7 +3,7 @@
 //! A term has at most one leader (`leader_id_std`), because commands are fenced by the term of their home. openraft's default
 //! allows two leaders in one term, whose commands would pass each other's fence.
 
-use super::runtime::GridRuntime;
+use super::runtime::GroupRuntime;
 use openraft::{impls::leader_id_std, type_config::alias};
 use rollcall_presence::{
     Applied, Entry, NodeName, Outcome, PROTOCOL_WITH_EVENTS, PlacementCommand, PlacementRejection, TimedAction,
@@ -19,7 +19,7 @@ openraft::declare_raft_types!(
         NodeId = u64,
         Node = GroupMember,
         LeaderId = leader_id_std::LeaderId<u64, u64>,
-        AsyncRuntime = GridRuntime,
+        AsyncRuntime = GroupRuntime,
 );
 
 /// The content of a log entry. It is cheap to clone.

@@ -154,7 +154,7 @@ impl<T> Drop for Receiver<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::runtime::GridRuntime;
+    use crate::protocol::runtime::GroupRuntime;
     use std::time::Duration;
     use tokio::time::timeout;
 
@@ -162,7 +162,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn it_passes_the_tests_of_openraft() {
-        type Suite = openraft::testing::runtime::Suite<GridRuntime>;
+        type Suite = openraft::testing::runtime::Suite<GroupRuntime>;
         let all = async {
             Suite::test_watch_init_value().await;
             Suite::test_watch_overwrite_init_value().await;

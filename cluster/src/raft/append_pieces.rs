@@ -5,6 +5,7 @@
 use crate::{
     base::limits::{PROBED_APPEND_BYTES, PROBED_PARTS, SMALL_APPEND_BYTES},
     protocol::{
+        messages::AppendResponse,
         types::{LogId, RaftEntry, TypeConfig},
         wire::entry_bytes,
     },
@@ -14,12 +15,12 @@ use futures::future::try_join_all;
 use openraft::{
     AnyError,
     errors::{RPCError, Unreachable},
-    raft::{AppendEntriesRequest, AppendEntriesResponse},
+    raft::AppendEntriesRequest,
 };
 
 type Append = AppendEntriesRequest<TypeConfig>;
 /// The outcome of an append.
-pub(super) type AppendResult = Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>>;
+pub(super) type AppendOutcome = Result<AppendResponse, RPCError<TypeConfig>>;
 
 /// The last entry that a follower has after `append`.
 pub(super) fn end_of(append: &Append) -> Option<LogId> {
@@ -27,12 +28,12 @@ pub(super) fn end_of(append: &Append) -> Option<LogId> {
 }
 
 /// Sends `append` through `send`. `continues` says that it begins where the previous one ended, and that one succeeded.
-pub(super) async fn send_in_pieces<F: Future<Output = AppendResult>>(
+pub(super) async fn send_in_pieces<F: Future<Output = AppendOutcome>>(
     mut append: Append,
     continues: bool,
     budgets: &PeerBudgets,
     send: impl Fn(Append) -> F,
-) -> AppendResult {
+) -> AppendOutcome {
     let mut sizes: Vec<usize> = append.entries.iter().map(entry_bytes).collect();
     let bytes: usize = sizes.iter().sum();
     if bytes <= SMALL_APPEND_BYTES {
@@ -57,22 +58,22 @@ pub(super) async fn send_in_pieces<F: Future<Output = AppendResult>>(
         let (prev, count) = (append.prev_log_id, append.entries.len() - sizes.len());
         let response = send(take_front(&mut append, count)).await?;
         match response {
-            AppendEntriesResponse::Success => reservation.acknowledge(),
+            AppendResponse::Success => reservation.acknowledge(),
             // The replica was recreated meanwhile. openraft would take this for a conflict at `start`.
-            AppendEntriesResponse::Conflict if prev != start => {
+            AppendResponse::Conflict if prev != start => {
                 return Err(RPCError::Unreachable(Unreachable::new(&AnyError::error("the follower lost its log"))));
             }
             _ => return Ok(response),
         }
     }
-    Ok(AppendEntriesResponse::Success)
+    Ok(AppendResponse::Success)
 }
 
 /// Finds out with empty appends how many of the entries the follower has at least. The response is no success if it rejects `append`.
-async fn probe<F: Future<Output = AppendResult>>(
+async fn probe<F: Future<Output = AppendOutcome>>(
     append: &Append,
     send: &impl Fn(Append) -> F,
-) -> Result<(usize, AppendEntriesResponse<TypeConfig>), RPCError<TypeConfig>> {
+) -> Result<(usize, AppendResponse), RPCError<TypeConfig>> {
     let mut counts: Vec<usize> = (0..=PROBED_PARTS).map(|part| append.entries.len() * part / PROBED_PARTS).collect();
     counts.dedup();
     let mut probes = Vec::new();
@@ -81,7 +82,7 @@ async fn probe<F: Future<Output = AppendResult>>(
         probes.push(send(Append { prev_log_id, entries: Vec::new(), ..*append }));
     }
     let mut responses = try_join_all(probes).await?;
-    let at = responses.iter().rposition(AppendEntriesResponse::is_success).unwrap_or(0);
+    let at = responses.iter().rposition(AppendResponse::is_success).unwrap_or(0);
     Ok((counts[at], responses.swap_remove(at)))
 }
 
@@ -132,10 +133,10 @@ mod tests {
             assert_eq!(last - prev, piece.entries.len() as u64);
             pieces.borrow_mut().extend((last > prev).then_some(last - prev));
             if prev > end.get() {
-                return std::future::ready(Ok(AppendEntriesResponse::Conflict));
+                return std::future::ready(Ok(AppendResponse::Conflict));
             }
             end.set(end.get().max(last));
-            std::future::ready(Ok(AppendEntriesResponse::Success))
+            std::future::ready(Ok(AppendResponse::Success))
         };
         let response = send_in_pieces(append, false, &Budgets::default().of(2), follower).await.unwrap();
         assert_eq!(response.is_success(), end.get() == LAST);

@@ -4,13 +4,14 @@
 //! waits for that. The next append or heartbeat includes the same commit index, so this request is left out, which saves half of the
 //! messages between groups.
 
+use super::append_pieces::end_of;
 use crate::protocol::types::{LogId, TypeConfig};
 use futures::{Stream, StreamExt, stream};
 use openraft::{
     OptionalSend,
     errors::{RPCError, Unreachable},
     network::{RPCOption, RaftNetworkV2},
-    raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult},
+    raft::{AppendEntriesRequest, AppendResult},
 };
 use std::time::Duration;
 
@@ -44,7 +45,7 @@ pub(super) fn append_stream<'s, S>(
     requests: S,
     option: RPCOption,
     sends_commits: bool,
-) -> stream::BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>
+) -> stream::BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
 {
@@ -67,23 +68,10 @@ where
                     break request;
                 }
             };
-            let before = request.prev_log_id;
-            let last = request.entries.last().map(|entry| entry.log_id).or(before);
-            let (result, known) = match link.append_entries(request, option).await {
-                Ok(response) => {
-                    let is_complete = match &response {
-                        AppendEntriesResponse::PartialSuccess(upto) => *upto == last,
-                        _ => true,
-                    };
-                    let result = response.into_stream_result(before, last);
-                    let known = match &result {
-                        Ok(matching) if is_complete => FollowerState::Matches(*matching),
-                        _ => FollowerState::Ended,
-                    };
-                    (Ok(result), known)
-                }
-                Err(error) => (Err(error), FollowerState::Ended),
-            };
+            let last = end_of(&request);
+            let result = link.append_entries(request, option).await;
+            let is_complete = matches!(result, Ok(Ok(matching)) if matching == last);
+            let known = if is_complete { FollowerState::Matches(last) } else { FollowerState::Ended };
             Some((result, (link, requests, known)))
         }
     })

@@ -1,10 +1,10 @@
 //! The network of a group for openraft, over the links of this node.
 //!
-//! Votes have short time limits. An append waits for as long as its link exists: a link that stays up loses nothing, so a repeated append
+//! Votes and heartbeats have short time limits. An append waits for as long as its link exists: a link that stays up loses nothing, so a repeated append
 //! would only queue behind the first.
 
 use super::{
-    append_pieces::{AppendResult, end_of, send_in_pieces},
+    append_pieces::{AppendOutcome, end_of, send_in_pieces},
     append_stream::{FollowerLink, append_stream},
     gate::Gate,
     read_lease::{ReadLease, VotePromise},
@@ -17,7 +17,7 @@ use crate::{
         limits::{APPEND_CHECK_MS, APPEND_MAX_MS},
     },
     protocol::{
-        messages::{RaftRequest, RaftResponse},
+        messages::{AppendResponse, RaftRequest, RaftResponse},
         types::{GroupMember, LogId, TypeConfig, Vote},
     },
     state::stream::SnapshotStream,
@@ -33,8 +33,8 @@ use openraft::{
     errors::{RPCError, ReplicationClosed, StreamingError, Unreachable},
     network::{RPCOption, RaftNetworkV2},
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-        TransferLeaderResponse, VoteRequest, VoteResponse,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+        VoteRequest, VoteResponse,
     },
     type_config::alias::SnapshotOf,
 };
@@ -45,7 +45,7 @@ use std::{future::Future, sync::Arc, time::Duration};
 const LINK_CHECKS: u32 = 4;
 
 /// The results of a stream of appends.
-type AppendResults<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
+type AppendResults<'s> = BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
 /// Creates a group's links to its members.
 pub(crate) struct GroupNetwork {
@@ -90,7 +90,12 @@ impl RaftNetworkFactory<TypeConfig> for GroupNetwork {
             gate: Arc::clone(&self.gate),
             writer: Arc::clone(&self.writer),
             acknowledged: None,
+            is_for_heartbeats: false,
         }
+    }
+
+    async fn new_heartbeat_client(&mut self, target: u64, node: &GroupMember) -> MemberLink {
+        MemberLink { is_for_heartbeats: true, ..self.new_client(target, node).await }
     }
 }
 
@@ -107,6 +112,8 @@ pub(crate) struct MemberLink {
     writer: Arc<Writer>,
     /// The end of the last append, if that succeeded.
     acknowledged: Option<LogId>,
+    /// openraft sends no further heartbeat while one is in flight, so these have a time limit.
+    is_for_heartbeats: bool,
 }
 
 fn unreachable(text: impl std::fmt::Display) -> Unreachable<TypeConfig> {
@@ -160,12 +167,12 @@ impl MemberLink {
     }
 
     /// Sends one append as it is, and records the follower's promise.
-    async fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> AppendResult {
+    async fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> AppendOutcome {
         let (term, sent) = (rpc.vote.leader_id.term, self.lease.now());
         let response = self.request_while_linked(RaftRequest::Append(rpc)).await;
         let withheld_ms = match response.map_err(RPCError::Unreachable)? {
             RaftResponse::Promised { withheld_ms } => u64::from(withheld_ms),
-            RaftResponse::Append(AppendEntriesResponse::Success)
+            RaftResponse::Append(AppendResponse::Success)
                 if injected::is_active(InjectedClusterBug::PromiseAssumed) =>
             {
                 self.lease.own_promise_ms()
@@ -174,7 +181,7 @@ impl MemberLink {
             _ => return Err(self.unexpected_response()),
         };
         self.lease.record(self.raft_id, VotePromise { term, sent, withheld_ms });
-        Ok(AppendEntriesResponse::Success)
+        Ok(AppendResponse::Success)
     }
 
     /// Sends a snapshot when it is its turn. There is no time limit: the link is interrupted when the peer falls silent.
@@ -216,16 +223,25 @@ impl FollowerLink for MemberLink {
 impl RaftNetworkV2<TypeConfig> for MemberLink {
     type SnapshotData = SnapshotStream;
 
-    async fn append_entries(&mut self, rpc: AppendEntriesRequest<TypeConfig>, _option: RPCOption) -> AppendResult {
-        if injected::is_active(InjectedClusterBug::RetryStorm) {
-            let response = tokio::time::timeout(Duration::from_millis(APPEND_CHECK_MS), self.append(rpc)).await;
-            return response.map_err(|elapsed| RPCError::Unreachable(unreachable(elapsed)))?;
-        }
-        let continues = self.acknowledged.take().is_some_and(|end| Some(end) == rpc.prev_log_id);
-        let end = end_of(&rpc);
-        let response = send_in_pieces(rpc, continues, &self.budgets, |piece| self.append(piece)).await?;
+    async fn append_entries(
+        &mut self,
+        rpc: AppendEntriesRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
+        let (before, end) = (rpc.prev_log_id, end_of(&rpc));
+        let max_wait = match injected::is_active(InjectedClusterBug::RetryStorm) {
+            true => Some(Duration::from_millis(APPEND_CHECK_MS)),
+            false => self.is_for_heartbeats.then(|| option.hard_ttl()),
+        };
+        let response = if let Some(max_wait) = max_wait {
+            let response = tokio::time::timeout(max_wait, self.append(rpc)).await;
+            response.map_err(|elapsed| RPCError::Unreachable(unreachable(elapsed)))??
+        } else {
+            let continues = self.acknowledged.take().is_some_and(|end| Some(end) == before);
+            send_in_pieces(rpc, continues, &self.budgets, |piece| self.append(piece)).await?
+        };
         self.acknowledged = end.filter(|_| response.is_success());
-        Ok(response)
+        response.into_result(before, end).ok_or_else(|| self.unexpected_response())
     }
 
     fn stream_append<'s, S>(

@@ -1,8 +1,6 @@
-//! Paces the groups of this node: sends the heartbeats of those that it leads, and lets the others tick only while they may need an
-//! election.
+//! Paces the groups of this node: sends the heartbeats of those that it leads, and starts early elections in the others.
 //!
-//! openraft ticks every group twelve times a second, and nearly all of these ticks find nothing to do. Here one task checks all groups ten
-//! times a second. A follower that has heard from its leader recently does not tick. It ticks again long before its election timeout.
+//! One task checks all groups ten times a second, so that their heartbeats share a wake-up and a write to each link.
 //!
 //! Heartbeats are most of what an idle cluster costs, and a leader's lease lasts for six of them. So they are sent every 1.5 ×
 //! `cluster.heartbeat_ms`: two may still be lost, and after the loss of a node the lease ends sooner.
@@ -41,16 +39,14 @@ pub(crate) async fn pace_groups(replica_set: Arc<ReplicaSet>, heartbeat: Duratio
     }
 }
 
-/// Sends a heartbeat if the replica leads its group and `is_beat`. Lets it tick unless it leads, or has heard from its leader within
-/// `recently`. Returns whether it ticks.
+/// Sends a heartbeat if the replica leads its group and `is_beat`. Returns whether it neither leads nor has heard from its leader
+/// within `recently`.
 fn pace(replica: &Replica, is_beat: bool, recently: Duration) -> bool {
     let leads = replica.is_leader();
-    let is_leaderless = !leads && !replica.last_append().is_within(recently);
-    replica.group().runtime_config().tick(is_leaderless);
     if leads && is_beat {
         // A group that has no room for this is busy, and its appends are as good as heartbeats. Unconstrained, because tokio's budget would
         // make a task that serves many groups wait for its next turn.
         let _ = unconstrained(replica.group().trigger().heartbeat()).now_or_never();
     }
-    is_leaderless
+    !leads && !replica.last_append().is_within(recently)
 }

@@ -16,6 +16,7 @@ use super::{
 use crate::{
     base::{group_ids::PLACEMENT, tasks::spawn_boxed, time::instant::MachineClock},
     protocol::{
+        messages::AppendResponse,
         types::{GroupMember, TypeConfig},
         wire::StoredLogId,
     },
@@ -35,10 +36,8 @@ use crate::{
     },
 };
 use openraft::{
-    Config, Raft, ReadPolicy, ServerState,
-    async_runtime::watch::WatchReceiver,
-    metrics::RaftMetrics,
-    raft::{AppendEntriesRequest, AppendEntriesResponse},
+    Config, Raft, ReadPolicy, ServerState, async_runtime::watch::WatchReceiver, metrics::RaftMetrics,
+    raft::AppendEntriesRequest,
 };
 use rollcall_presence::{PartitionId, Placement};
 use siphasher::sip::SipHasher13;
@@ -198,23 +197,20 @@ impl Replica {
     /// Handles an append from a leader. It may end the probation. The leader gets its response once that is on disk, so that no group
     /// counts on a replica that a restart would put on probation again. `None` when the group or the writer has ended, or when
     /// the replica must first apply what it has.
-    pub(crate) async fn append(
-        &self,
-        mut append: AppendEntriesRequest<TypeConfig>,
-    ) -> Option<AppendEntriesResponse<TypeConfig>> {
+    pub(crate) async fn append(&self, mut append: AppendEntriesRequest<TypeConfig>) -> Option<AppendResponse> {
         catch_up::admit(&self.group, &self.log, &append).await.then_some(())?;
         if self.is_participating() {
             // Every node waits for each step of the placement.
             if self.id != PLACEMENT {
                 self.deferred_commits.defer(&mut append);
             }
-            let response = self.group.append_entries(append).await.ok()?;
+            let response = self.group.append_entries(append).await.ok()?.into();
             self.record_append(&response);
             return Some(response);
         }
         self.record_probation();
         let (term, committed) = (append.vote.leader_id.term, append.leader_commit.map(StoredLogId::from));
-        let response = self.group.append_entries(append).await.ok()?;
+        let response = self.group.append_entries(append).await.ok()?.into();
         if self.record_append(&response) && self.probation.on_append(term, committed, self.log.durable_end()) {
             self.end_probation().await.then_some(())?;
         }
@@ -222,8 +218,8 @@ impl Replica {
     }
 
     /// Records the response to an append. Returns whether the sender leads the group.
-    fn record_append(&self, response: &AppendEntriesResponse<TypeConfig>) -> bool {
-        let from_leader = !matches!(response, AppendEntriesResponse::HigherVote(_));
+    fn record_append(&self, response: &AppendResponse) -> bool {
+        let from_leader = !matches!(response, AppendResponse::HigherVote(_));
         if from_leader {
             self.last_append.accepted();
         }

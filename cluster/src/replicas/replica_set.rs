@@ -15,7 +15,7 @@ use super::{
     replica::Replica,
     role::Role,
     stats::{ReplicaLag, ReplicationStats},
-    vote_promise,
+    vote_promise::{self, transferring_leader},
 };
 use crate::{
     base::{
@@ -25,8 +25,8 @@ use crate::{
         tasks::spawn_boxed,
     },
     protocol::{
-        messages::{RaftRequest, RaftResponse},
-        types::{GroupMember, LogId, TypeConfig},
+        messages::{AppendResponse, RaftRequest, RaftResponse},
+        types::{GroupMember, LogId},
     },
     raft::{
         gate::Closure,
@@ -44,7 +44,7 @@ use crate::{
     transport::interface::{GroupSnapshot, GroupSnapshotResponse, LeaderVote, Peer, PeerLink},
 };
 use futures::future::{join_all, try_join_all};
-use openraft::{Config, SnapshotPolicy, raft::AppendEntriesResponse};
+use openraft::{Config, SnapshotPolicy, async_runtime::watch::WatchReceiver};
 use parking_lot::Mutex;
 use rollcall_presence::{EventSummary, NodeName, PartitionId, Placement};
 use std::{
@@ -102,9 +102,10 @@ pub(crate) fn config(heartbeat_ms: u64, election_ms: u64) -> Result<Arc<Config>,
         cluster_name: "rollcall".into(),
         // `pacing` sends the heartbeats. openraft uses this as their timeout, and discards later responses.
         heartbeat_interval: heartbeat_ms * limits::HEARTBEAT_TIMEOUT_FACTOR,
+        enable_tick: false,
         election_timeout_min: election_ms,
         election_timeout_max: election_ms * 2,
-        // A leader that restarted and went on in its old term would look unchanged, although it has lost its sessions.
+        // A restarted leader would campaign at once, even while it must withhold its vote.
         enable_leader_restore: Some(false),
         enable_pre_vote: Some(true),
         // A replica can be dropped and opened again while its leader still sends to it. Without this setting the leader would panic. A
@@ -118,10 +119,9 @@ pub(crate) fn config(heartbeat_ms: u64, election_ms: u64) -> Result<Arc<Config>,
         max_append_entries: Some(limits::RAFT_BATCH_ENTRIES),
         replication_lag_threshold: limits::RAFT_LAG_ENTRIES,
         api_channel_size: Some(limits::RAFT_CHANNEL_SIZE),
-        api_batch_capacity: limits::RAFT_BATCH_ENTRIES,
+        api_batch_capacity: Some(limits::RAFT_BATCH_ENTRIES),
         // openraft remembers when each of its last entries reached each stage. This crate does not use that.
         log_stage_capacity: Some(1),
-        notification_channel_size: Some(limits::RAFT_NOTIFICATION_CHANNEL_SIZE),
         state_machine_channel_size: Some(limits::RAFT_CHANNEL_SIZE),
         ..Config::default()
     };
@@ -453,10 +453,13 @@ impl ReplicaSet {
             RaftRequest::TransferLeader(rpc) => {
                 group.handle_transfer_leader(rpc).await.ok().map(RaftResponse::TransferLeader)
             }
-            // A leader that transfers leadership no longer reads under its lease, so this vote need not wait for that.
-            RaftRequest::Vote(rpc) if rpc.leadership_transfer => group.vote(rpc).await.ok().map(RaftResponse::Vote),
+            // A leader that transfers leadership no longer reads under its lease, so the vote for its successor need not wait for that.
+            RaftRequest::Vote(mut rpc) => {
+                rpc.leadership_transfer_from = transferring_leader(&rpc, group.server_metrics().borrow_watched().vote);
+                (rpc.leadership_transfer_from.is_some() || replica.may_vote()).then_some(())?;
+                group.vote(rpc).await.ok().map(RaftResponse::Vote)
+            }
             _ if !replica.may_vote() => None,
-            RaftRequest::Vote(rpc) => group.vote(rpc).await.ok().map(RaftResponse::Vote),
             RaftRequest::PreVote(rpc) => {
                 let response = group.pre_vote(rpc).await.ok()?;
                 if !response.vote_granted {
@@ -468,8 +471,8 @@ impl ReplicaSet {
     }
 
     /// Adds this node's promise to the response to a successful append.
-    fn with_promise(&self, response: AppendEntriesResponse<TypeConfig>) -> RaftResponse {
-        let is_success = matches!(response, AppendEntriesResponse::Success);
+    fn with_promise(&self, response: AppendResponse) -> RaftResponse {
+        let is_success = matches!(response, AppendResponse::Success);
         if !is_success {
             return RaftResponse::Append(response);
         }

@@ -8,7 +8,10 @@ use crate::{
         injected::{self, InjectedClusterBug},
         off_worker::off_worker,
     },
-    protocol::envelope::ContentKind,
+    protocol::{
+        envelope::ContentKind,
+        types::{TypeConfig, Vote},
+    },
     storage::{
         disk::Disk,
         key,
@@ -18,7 +21,7 @@ use crate::{
     },
 };
 use bincode::{Decode, Encode};
-use openraft::Config;
+use openraft::{Config, raft::VoteRequest};
 use std::{io, sync::Arc, time::Duration};
 
 /// The longest promise that may still be in force. Earlier releases ignore this row.
@@ -44,6 +47,16 @@ pub(crate) fn withheld_at_start(disk: &dyn Disk, config: &Config) -> io::Result<
     let earlier_ms =
         if injected::is_active(InjectedClusterBug::PromiseForgottenAtRestart) { 0 } else { stored_ms(disk)? };
     Ok(Duration::from_millis(earlier_ms.max(promised_ms(config))))
+}
+
+/// The leader that has transferred its leadership to the sender of `request`, if a voter whose vote is `own` follows that leader. This
+/// releases the voter from its promise.
+///
+/// The wire does not name the leader. But a term has only one, and its successor campaigns in the next term. So a delayed request cannot
+/// override the lease of a later leader.
+pub(crate) fn transferring_leader(request: &VoteRequest<TypeConfig>, own: Vote) -> Option<Vote> {
+    let from = request.leadership_transfer_from?;
+    (own.committed && own.leader_id.term == from.leader_id.term).then_some(own)
 }
 
 /// Stores the promise of this start if it is longer than the stored one. It is durable when this returns.

@@ -6,7 +6,7 @@
 use super::interface::{GroupSnapshot, GroupSnapshotResponse, LeaderVote};
 use crate::{
     protocol::{
-        messages::{RaftRequest, RaftResponse, SyncPosition},
+        messages::{AppendResponse, RaftRequest, RaftResponse, SyncPosition},
         types::{RaftEntry, SnapshotMeta, TypeConfig},
         wire::{StoredLogId, StoredMembers, StoredVote, decode_entry, encode_entry},
     },
@@ -14,8 +14,7 @@ use crate::{
 };
 use bincode::{Decode, Encode};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use rollcall_presence::{
     PartitionId,
@@ -32,15 +31,16 @@ struct WireVoteRequest {
 impl From<VoteRequest<TypeConfig>> for WireVoteRequest {
     fn from(request: VoteRequest<TypeConfig>) -> Self {
         let (vote, last) = (request.vote.into(), request.last_log_id.map(Into::into));
-        Self { vote, last, transfer: request.leadership_transfer }
+        Self { vote, last, transfer: request.leadership_transfer_from.is_some() }
     }
 }
 
 impl From<WireVoteRequest> for VoteRequest<TypeConfig> {
     fn from(form: WireVoteRequest) -> Self {
-        let mut request = VoteRequest::new(form.vote.into(), form.last.map(Into::into));
-        request.leadership_transfer = form.transfer;
-        request
+        // Only the leader's term is known here. The voter knows who led in it: `transferring_leader`.
+        let leader = StoredVote { term: form.vote.term.saturating_sub(1), node: 0, committed: true };
+        let leadership_transfer_from = form.transfer.then(|| leader.into());
+        Self { vote: form.vote.into(), last_log_id: form.last.map(Into::into), leadership_transfer_from }
     }
 }
 
@@ -166,12 +166,10 @@ pub(crate) fn encode_response(response: RaftResponse) -> Vec<u8> {
 fn wire_response(response: RaftResponse) -> WireResponse {
     match response {
         RaftResponse::At(_, response) => wire_response(*response),
-        RaftResponse::Append(AppendEntriesResponse::Success) => WireResponse::Appended,
-        RaftResponse::Append(AppendEntriesResponse::PartialSuccess(last)) => {
-            WireResponse::AppendedUpTo(last.map(Into::into))
-        }
-        RaftResponse::Append(AppendEntriesResponse::Conflict) => WireResponse::Conflict,
-        RaftResponse::Append(AppendEntriesResponse::HigherVote(vote)) => WireResponse::HigherVote(vote.into()),
+        RaftResponse::Append(AppendResponse::Success) => WireResponse::Appended,
+        RaftResponse::Append(AppendResponse::PartialSuccess(last)) => WireResponse::AppendedUpTo(last.map(Into::into)),
+        RaftResponse::Append(AppendResponse::Conflict) => WireResponse::Conflict,
+        RaftResponse::Append(AppendResponse::HigherVote(vote)) => WireResponse::HigherVote(vote.into()),
         RaftResponse::Vote(response) => WireResponse::Vote {
             vote: response.vote.into(),
             granted: response.vote_granted,
@@ -198,12 +196,10 @@ pub(crate) fn decode_response(bytes: &[u8]) -> Result<RaftResponse, CodecError> 
         _ => (None, codec::decode(bytes)?),
     };
     let response = match response {
-        WireResponse::Appended => RaftResponse::Append(AppendEntriesResponse::Success),
-        WireResponse::AppendedUpTo(last) => {
-            RaftResponse::Append(AppendEntriesResponse::PartialSuccess(last.map(Into::into)))
-        }
-        WireResponse::Conflict => RaftResponse::Append(AppendEntriesResponse::Conflict),
-        WireResponse::HigherVote(vote) => RaftResponse::Append(AppendEntriesResponse::HigherVote(vote.into())),
+        WireResponse::Appended => RaftResponse::Append(AppendResponse::Success),
+        WireResponse::AppendedUpTo(last) => RaftResponse::Append(AppendResponse::PartialSuccess(last.map(Into::into))),
+        WireResponse::Conflict => RaftResponse::Append(AppendResponse::Conflict),
+        WireResponse::HigherVote(vote) => RaftResponse::Append(AppendResponse::HigherVote(vote.into())),
         WireResponse::Vote { vote, granted, last } => RaftResponse::Vote(VoteResponse {
             vote: vote.into(),
             vote_granted: granted,
@@ -311,7 +307,8 @@ mod tests {
     }
 
     fn vote() -> VoteRequest<TypeConfig> {
-        VoteRequest { vote: Vote::new(3, 7), last_log_id: Some(id(2, 4)), leadership_transfer: true }
+        let leadership_transfer_from = Some(Vote::new_committed(2, 8));
+        VoteRequest { vote: Vote::new(3, 7), last_log_id: Some(id(2, 4)), leadership_transfer_from }
     }
 
     fn asked(request: RaftRequest) -> Vec<u8> {
@@ -339,10 +336,10 @@ mod tests {
         let changed = TransferLeaderError::VoteChanged { expected: one, actual: other };
         let unflushed = TransferLeaderError::LogNotFlushed { expected: Some(id(2, 4)), actual: None };
         for (response, bytes) in [
-            (RaftResponse::Append(AppendEntriesResponse::Success), &[0][..]),
-            (RaftResponse::Append(AppendEntriesResponse::PartialSuccess(Some(id(2, 4)))), &[1, 1, 2, 4]),
-            (RaftResponse::Append(AppendEntriesResponse::Conflict), &[2]),
-            (RaftResponse::Append(AppendEntriesResponse::HigherVote(one)), &[3, 2, 7, 1]),
+            (RaftResponse::Append(AppendResponse::Success), &[0][..]),
+            (RaftResponse::Append(AppendResponse::PartialSuccess(Some(id(2, 4)))), &[1, 1, 2, 4]),
+            (RaftResponse::Append(AppendResponse::Conflict), &[2]),
+            (RaftResponse::Append(AppendResponse::HigherVote(one)), &[3, 2, 7, 1]),
             (RaftResponse::Vote(VoteResponse::new(other, Some(id(2, 4)), true)), &[4, 3, 8, 0, 1, 1, 2, 4]),
             (RaftResponse::TransferLeader(Ok(())), &[5]),
             (RaftResponse::TransferLeader(Ok(())).at(Some(SyncPosition { run: 3, batch: 4 })), &[9, 3, 4, 5]),

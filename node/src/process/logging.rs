@@ -63,8 +63,7 @@ pub(crate) fn audited_change(change_filter: impl FnOnce(), audit: impl FnOnce())
 
 /// A line in the form of the log's JSON, for what the filter must not hide.
 pub(crate) fn json_line(level: &str, message: &str) -> String {
-    let now = chrono::DateTime::<chrono::Utc>::from(std::time::SystemTime::now());
-    let timestamp = now.to_rfc3339_opts(chrono::SecondsFormat::Micros, true);
+    let timestamp = format!("{:.6}", jiff::Timestamp::try_from(std::time::SystemTime::now()).unwrap_or_default());
     let fields = serde_json::json!({ "message": printable::message(message) });
     serde_json::json!({"timestamp": timestamp, "level": level, "fields": fields, "target": "rollcall"}).to_string()
 }

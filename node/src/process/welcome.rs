@@ -10,6 +10,9 @@ use std::{
 /// The server that client commands use by default.
 const DEFAULT_URL: &str = "http://127.0.0.1:7700";
 const DEFAULT_DATA_DIR: &str = "rollcall-data";
+/// What a build without optimizations says about itself.
+const DEBUG_NOTICE: &str =
+    "This is a debug build, which is not for load or production. Use `cargo run --release` for those.";
 
 /// The contents of the welcome text.
 pub struct WelcomeText<'a> {
@@ -32,7 +35,11 @@ impl WelcomeText<'_> {
                     io::stdout().is_terminal().then(|| playground::startup_link(&self.url(), self.http, self.settings));
                 self.text(&started_as(), link.flatten())
             }
-            LogFormat::Json => logging::json_line("INFO", &format!("listening on {}", self.url())) + "\n",
+            LogFormat::Json => {
+                let listening = format!("listening on {}", self.url());
+                let lines = [&*listening].into_iter().chain(cfg!(debug_assertions).then_some(DEBUG_NOTICE));
+                lines.map(|line| logging::json_line("INFO", line) + "\n").collect()
+            }
         };
         let _ = out.write_all(text.as_bytes());
         let _ = out.flush();
@@ -58,9 +65,10 @@ impl WelcomeText<'_> {
         );
         options.push_str(signing.as_deref().unwrap_or(" --token JWT"));
         let (name, data) = (&self.settings.node.name, self.settings.node.data_dir.display());
+        let notice = if cfg!(debug_assertions) { format!("{DEBUG_NOTICE}\n") } else { String::new() };
         format!(
             "rollcall {version} · node {name} · data in {data}\n\
-             listening on {url}\n\n\
+             listening on {url}\n{notice}\n\
              {playground}\n\
              Or run each of these commands in its own terminal:\n  \
              {program} connect{options} alice bob\n  \
@@ -128,6 +136,7 @@ mod tests {
         let text = WelcomeText { http: DEFAULT_HTTP, settings: &settings, config: None }.text("rollcall", None);
         assert!(text.contains("listening on http://127.0.0.1:7700\n"), "{text}");
         assert!(text.contains("  rollcall connect alice bob\n  rollcall connect bob alice\n"), "{text}");
+        assert_eq!(text.lines().take(3).any(|line| line.contains("not for load")), cfg!(debug_assertions), "{text}");
 
         let mut settings = Settings::default();
         settings.node.data_dir = "/var/lib/rollcall".into();

@@ -208,9 +208,8 @@ fn classify_error(error: &reqwest::Error) -> Response {
 
 /// The `webhook-id` and the body of an event.
 fn envelope(event: &str, data: &str, at: UnixMs) -> (String, String) {
-    let at = i64::try_from(at).ok().and_then(chrono::DateTime::from_timestamp_millis).unwrap_or_default();
-    let at = at.to_rfc3339_opts(chrono::SecondsFormat::Secs, true);
-    let body = format!("{{\"type\":\"{event}\",\"timestamp\":\"{at}\",\"data\":{data}}}");
+    let at = i64::try_from(at).ok().and_then(|at| jiff::Timestamp::from_millisecond(at).ok()).unwrap_or_default();
+    let body = format!("{{\"type\":\"{event}\",\"timestamp\":\"{at:.0}\",\"data\":{data}}}");
     let id = format!("msg_{}", base16ct::lower::encode_string(&Sha256::digest(body.as_bytes())[..16]));
     (id, body)
 }

@@ -6,10 +6,9 @@ use super::{
     medium::{Direction, Medium},
 };
 use futures::future::BoxFuture;
-use openraft::raft::AppendEntriesResponse;
 use rollcall_cluster::{
-    ChunkSource, GroupSnapshot, GroupSnapshotResponse, JoinFailure, LeaderVote, LinkError, PeerAddress, PeerLink,
-    RaftRequest, RaftResponse,
+    AppendResponse, ChunkSource, GroupSnapshot, GroupSnapshotResponse, JoinFailure, LeaderVote, LinkError, PeerAddress,
+    PeerLink, RaftRequest, RaftResponse,
 };
 use rollcall_presence::{NodeName, PartitionId};
 use std::{io, ops::Range, sync::Arc, time::Duration};
@@ -166,7 +165,7 @@ impl PeerLink for Link {
             let handling = async move { handler?.raft(&from, partition, request).await };
             Ok(match self.raft_round_trip(&other, bytes, handling).await?.split() {
                 (position, RaftResponse::Promised { .. }) if strips => {
-                    RaftResponse::Append(AppendEntriesResponse::Success).at(position)
+                    RaftResponse::Append(AppendResponse::Success).at(position)
                 }
                 (position, response) => response.at(position),
             })

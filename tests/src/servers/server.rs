@@ -456,7 +456,7 @@ fn copy_directory(from: &Path, to: &Path) {
             copy_directory(&entry.path(), &target);
         } else if target.extension().is_some_and(|extension| extension == "gz") {
             let unpacked = fs::File::create(target.with_extension("")).expect("a file");
-            let status = Command::new("gzip").arg("-dc").arg(entry.path()).stdout(unpacked).status();
+            let status = std::process::Command::new("gzip").arg("-dc").arg(entry.path()).stdout(unpacked).status();
             assert!(status.expect("gzip runs").success());
         } else {
             fs::copy(entry.path(), target).expect("a copied file");

@@ -299,6 +299,20 @@ fn the_extended_tests_are_those_that_cargo_test_leaves_out() {
     assert_eq!(selected.map(str::to_owned).collect::<BTreeSet<_>>(), left_out);
 }
 
+/// Otherwise `cargo test` compiles the server again after `cargo run`. Add what differs to `tools/features/Cargo.toml`.
+#[test]
+fn the_tests_add_no_feature_to_a_dependency_of_cargo_run() {
+    let features = |options: &[&str]| -> BTreeSet<String> {
+        let mut tree = std::process::Command::new(env!("CARGO"));
+        tree.args(["tree", "--frozen", "--prefix=none", "--format={p} {f}"]).args(options).current_dir(root());
+        let output = tree.output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap().lines().map(|line| line.trim_end_matches(" (*)").into()).collect()
+    };
+    let (run, tests) = (features(&["--edges=no-dev"]), features(&["--workspace"]));
+    assert_eq!(Vec::from_iter(run.difference(&tests)), Vec::<&String>::new());
+}
+
 #[test]
 fn every_source_file_starts_with_a_module_doc_comment() {
     for folder in RULES.iter().map(|rule| rule.folder).chain(["tools"]) {

@@ -68,10 +68,6 @@ pub(crate) const SNAPSHOT_PAUSE_MAX_MS: u64 = 250;
 
 /// Requests, and commands to the state machine, that can wait in a Raft group. Further senders wait for room.
 pub(crate) const RAFT_CHANNEL_SIZE: u64 = 256;
-/// Notifications that can be queued in a Raft group. The group sends some of them to itself, and would deadlock on a full queue. It handles
-/// up to 5,000 requests before it reads a notification, and each request produces at most two. While the disk hangs (`STALL_FATAL_MS` at
-/// most), ticks and responses of other members are added. Only queued notifications use memory.
-pub(crate) const RAFT_NOTIFICATION_CHANNEL_SIZE: u64 = 65_536;
 /// Entries in one append to a peer; [`LOG_READ_MAX_BYTES`] limits their size. A follower that is 50,000 small entries behind needs a
 /// hundred round trips and syncs.
 pub(crate) const RAFT_PAYLOAD_ENTRIES: u64 = 512;
@@ -79,9 +75,6 @@ pub(crate) const RAFT_PAYLOAD_ENTRIES: u64 = 512;
 pub(crate) const RAFT_BATCH_ENTRIES: u64 = 64;
 /// A learner that lacks at most this many entries counts as caught up. Entries hold up to 64 commands.
 pub(crate) const RAFT_LAG_ENTRIES: u64 = 64;
-/// The timers of all groups are rounded up to multiples of this, ms, so that one wake-up serves them all. It is well below openraft's tick of
-/// 81 ms, so that no tick is skipped.
-pub(crate) const WAKE_GRID_MS: u64 = 20;
 
 /// Raft's heartbeat where no setting gives one, as in an offline recovery.
 pub(crate) const DEFAULT_HEARTBEAT_MS: u64 = 200;

@@ -91,6 +91,14 @@ impl Instant for MachineInstant {
     fn elapsed(&self) -> Duration {
         Self::now_by(self.clock).saturating_duration_since(*self)
     }
+
+    fn checked_add(&self, more: Duration) -> Option<Self> {
+        Some(Self { at: self.at.checked_add(more)?, ..*self })
+    }
+
+    fn checked_sub(&self, less: Duration) -> Option<Self> {
+        Some(Self { at: self.at.checked_sub(less)?, ..*self })
+    }
 }
 
 impl PartialEq for MachineInstant {

@@ -1,6 +1,11 @@
 //! Tests of the read lease when nodes have different election timeouts.
 
 use super::*;
+use crate::{
+    protocol::types::{CommittedLeader, LogId, Vote},
+    transport::wire::RaftLaneRequest,
+};
+use openraft::raft::VoteRequest;
 
 /// An election timeout that outlasts every test, ms.
 const LONG_MS: u64 = 60_000;
@@ -61,6 +66,28 @@ async fn a_voter_that_restarts_with_a_shorter_timeout_keeps_its_earlier_promise(
     let votes = |n: u64| three.nodes[&n].replica_set.replica(P).unwrap().may_vote();
     until("the short promise has expired", || votes(3)).await;
     assert!(three.nodes[&2].replica_set.replica(P).unwrap().is_participating() && !votes(2));
+    three.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_transfer_by_the_current_leader_overrides_its_lease() {
+    let three = group_with([LONG_MS; 3], P).await;
+    let voter = &three.nodes[&3].replica_set;
+    let metrics = || voter.replica(P).unwrap().metrics();
+    until("the voter follows the leader", || metrics().current_leader == Some(1)).await;
+    let candidate = Peer { name: name(2), raft_id: 2, generation: 1 };
+    let term = metrics().current_term;
+    for (term, is_transfer, is_granted) in [(term + 1, false, false), (term + 2, true, false), (term + 1, true, true)] {
+        let last = LogId::new(CommittedLeader { term }, 1_000);
+        let mut request = VoteRequest::new(Vote::new(term, 2), Some(last));
+        request.leadership_transfer_from = is_transfer.then(|| Vote::new_committed(term - 1, 1));
+        // The wire drops the leader's id.
+        let bytes = RaftLaneRequest::Group(P, RaftRequest::Vote(request)).encoded();
+        let Ok(RaftLaneRequest::Group(_, request)) = RaftLaneRequest::decoded(&bytes) else { panic!("{bytes:?}") };
+        let response = voter.raft(&candidate, P, request).await.map(|response| response.split().1);
+        let granted = matches!(response, Some(RaftResponse::Vote(vote)) if vote.vote_granted);
+        assert_eq!(granted, is_granted, "term {term}, transfer: {is_transfer}");
+    }
     three.stop().await;
 }
 

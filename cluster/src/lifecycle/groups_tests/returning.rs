@@ -5,11 +5,7 @@ use crate::protocol::{
     types::{Membership, RaftEntry, Vote},
     wire::StoredLogId,
 };
-use openraft::{
-    EntryPayload,
-    entry::RaftEntry as _,
-    raft::{AppendEntriesRequest, AppendEntriesResponse},
-};
+use openraft::{EntryPayload, entry::RaftEntry as _, raft::AppendEntriesRequest};
 use std::collections::BTreeSet;
 
 /// The number of elections for which the tests wait to see that nothing happens.
@@ -137,7 +133,7 @@ async fn follows(three: &TestGroup, leader: u64, term: u64) -> bool {
     let append = AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
     let peer = Peer { name: name(leader), raft_id: leader, generation: 1 };
     match three.nodes[&2].replica_set.raft(&peer, P, RaftRequest::Append(append)).await {
-        Some(RaftResponse::Append(response)) => !matches!(response, AppendEntriesResponse::HigherVote(_)),
+        Some(RaftResponse::Append(response)) => !matches!(response, crate::AppendResponse::HigherVote(_)),
         Some(RaftResponse::Promised { .. }) => true,
         _ => panic!("no answer"),
     }

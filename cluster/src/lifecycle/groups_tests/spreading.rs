@@ -138,6 +138,7 @@ async fn a_home_that_reaches_only_one_of_three_other_voters_is_replaced() {
     let votes = |n: &u64| three.nodes[n].replica_set.replica(P).is_some_and(|replica| replica.may_vote());
     until("all others may vote", || [2, 3, 4].iter().all(votes)).await;
     // Unlike openraft's heartbeats, those of `pacing` pause without a quorum.
+    group.runtime_config().tick(false);
     let (heartbeat, election) = (Duration::from_millis(50), Duration::from_millis(three.election_ms));
     let pacing = tokio::spawn(pace_groups(Arc::clone(&three.nodes[&1].replica_set), heartbeat, election));
     for other in [3, 4] {

@@ -3,7 +3,7 @@
 use crate::{
     base::tasks::OnFatal,
     protocol::{
-        messages::{RaftRequest, RaftResponse},
+        messages::{AppendResponse, RaftRequest, RaftResponse},
         types::{TypeConfig, Vote},
     },
     state::stream::ChunkSource,
@@ -16,7 +16,7 @@ use crate::{
     },
 };
 use futures::future::BoxFuture;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, SnapshotResponse, VoteRequest, VoteResponse};
 use parking_lot::Mutex;
 use rollcall_presence::{NodeName, PartitionId};
 use std::{
@@ -136,7 +136,7 @@ impl PeerHandler for TestHandler {
         Box::pin(async move {
             match ask {
                 _ if partition == PartitionId(99) => None,
-                RaftRequest::Append(_) => Some(RaftResponse::Append(AppendEntriesResponse::Success)),
+                RaftRequest::Append(_) => Some(RaftResponse::Append(AppendResponse::Success)),
                 RaftRequest::Vote(request) => {
                     self.0.voting.acquire().await.unwrap().forget();
                     Some(RaftResponse::Vote(VoteResponse::new(request.vote, None, true)))

@@ -48,8 +48,9 @@ impl Certificate {
 }
 
 fn rfc_3339(unix_s: u64) -> String {
-    let time = i64::try_from(unix_s).ok().and_then(|s| chrono::DateTime::from_timestamp(s, 0)).unwrap_or_default();
-    time.to_rfc3339_opts(chrono::SecondsFormat::Secs, true)
+    // Not a `Timestamp`, whose range ends before the last second of 9999: the expiry of a certificate that has none.
+    let since_epoch = jiff::SignedDuration::from_secs(i64::try_from(unix_s).unwrap_or(i64::MAX));
+    format!("{:.0}Z", jiff::civil::date(1970, 1, 1).at(0, 0, 0, 0).saturating_add(since_epoch))
 }
 
 /// Verifies a chain like a handshake, except for the host name. Errors about dates are left to [`Validity::check`].
