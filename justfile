@@ -19,13 +19,13 @@ fmt:
 lint:
     .ci/run lint
 
-# Check dependency licenses, bans and sources
+# Check dependency licenses, bans and sources, and advisories if their database is reachable
 deny:
     .ci/run deny
 
 # Check for known vulnerabilities; needs the advisory database
 advisories:
-    cargo deny check advisories
+    .ci/run advisories
 
 # Run all tests
 test:

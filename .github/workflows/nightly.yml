@@ -32,6 +32,4 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup default 1.95
-      - run: .ci/run deny
-      # Unlike that stage, this fails if the advisory database is unreachable.
-      - run: target/ci-tools/bin/cargo-deny check advisories
+      - run: .ci/run deny advisories
