@@ -5,15 +5,16 @@ mkdir -p "$build"
 build="$(cd "$build" && pwd)"
 export PATH="$PATH:/usr/sbin:/sbin" PYTHONPATH="$PWD/deploy" PYTHONDONTWRITEBYTECODE=1 MYPY_CACHE_DIR="$build/deploy-mypy"
 
-# Usage: conda_tools PROGRAM PACKAGE... Installs the packages from conda-forge, unless PROGRAM is on the PATH.
+# Usage: conda_tools PROGRAM PACKAGE... Installs the packages from conda-forge. If that is impossible, PROGRAM must be on the PATH.
 conda_tools() {
     local program="$1" prefix="$build/deploy-$1"
     shift
-    ! command -v "$program" >/dev/null || return 0
     if [[ "$(cat "$prefix/installed" 2>/dev/null)" != "$*" ]]; then
-        command -v micromamba >/dev/null || { echo "$program is missing: install it, or micromamba, which can fetch it" >&2; return 1; }
         rm -rf "$prefix"
-        micromamba create --yes --quiet --prefix "$prefix" --override-channels --channel conda-forge "$@"
+        if ! { command -v micromamba >/dev/null && micromamba create --yes --quiet --prefix "$prefix" --override-channels --channel conda-forge "$@"; }; then
+            command -v "$program" >/dev/null || { echo "$program is missing: install it, or micromamba, which can fetch it" >&2; return 1; }
+            return 0
+        fi
         echo "$*" >"$prefix/installed"
     fi
     PATH="$prefix/bin:$PATH"
