@@ -26,6 +26,11 @@ for (const entry of ['', '/elements', '/react', '/react/ui', '/server', '/testin
   import(name);
 }
 """
+# Answers Cargo's queries about the toolchain, and compiles nothing.
+NO_COMPILER = """#!/bin/sh
+case "$*" in *--emit=*) echo "compilation has started" >&2; exit 1 ;; esac
+exec "$@"
+"""
 
 
 @contextmanager
@@ -73,10 +78,29 @@ def check_clients(binary: Path, npm_source: str, pip_source: str, work: Path) ->
         run("node", "--experimental-websocket", "example.mjs", env={"TOKEN": token}, cwd=app, timeout=TIMEOUT_S)
 
 
+def check_cargo_install(url: str, work: Path) -> None:
+    """Cargo finds the server and resolves its locked dependencies. A wrapper then stops the compiler."""
+    wrapper = work / "rustc-wrapper"
+    wrapper.write_text(NO_COMPILER)
+    wrapper.chmod(0o755)
+    # Cargo would keep each clone in its home.
+    home = work / "cargo"
+    home.mkdir()
+    for entry in Path(os.environ.get("CARGO_HOME", Path.home() / ".cargo")).resolve().iterdir():
+        if entry.name != "git":
+            (home / entry.name).symlink_to(entry)
+    env = {"CARGO_HOME": str(home), "CARGO_TARGET_DIR": str(work / "target"), "RUSTC_WRAPPER": str(wrapper)}
+    command = ["cargo", "install", "--locked", "--git", url, "rollcall", "--root", work / "installed"]
+    output = run(*command, cwd=work, env=env, status=101)
+    assert "compilation has started" in output, output
+
+
 def git_installs() -> None:
-    """npm and pip install the clients from a git URL."""
+    """Cargo installs the server from a git URL, and npm and pip the clients."""
     with tempfile.TemporaryDirectory() as directory:
-        url = f"git+{copy_checkout(Path(directory, 'repository')).as_uri()}"
+        repository = copy_checkout(Path(directory, "repository")).as_uri()
+        check_cargo_install(repository, Path(directory))
+        url = f"git+{repository}"
         check_clients(
             Path(os.environ["ROLLCALL"]).resolve(), url, f"{url}#subdirectory=clients/python", Path(directory)
         )
