@@ -30,8 +30,8 @@ x-settings: &settings
   ROLLCALL_CLUSTER__JOIN: n1:7701,n2:7701,n3:7701
   ROLLCALL_CLUSTER__KEY_FILE: /etc/rollcall/cluster.key
   ROLLCALL_AUTH__KEY_FILE: /etc/rollcall/auth.key
-  # HAProxy has an address in one of Docker's default networks.
-  ROLLCALL_HTTP__TRUSTED_PROXIES: 172.16.0.0/12,192.168.0.0/16
+  # HAProxy has an address in one of the default networks: the first two are Docker's, and the third is Podman's.
+  ROLLCALL_HTTP__TRUSTED_PROXIES: 172.16.0.0/12,192.168.0.0/16,10.89.0.0/16
 
 services:
   # Generates the two shared keys on the first run.
