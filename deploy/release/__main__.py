@@ -2,18 +2,32 @@
 
 import shutil
 import sys
+import tarfile
 import tempfile
-import tomllib
 from pathlib import Path
 
-from commands import CHART, ROOT, copy_checkout, offline_helm, run
-from release import debian, image, layout, licenses, sbom
+from commands import CHART, copy_checkout, offline_helm, run
+from release import checksums, debian, image, layout, licenses, sbom, workspace
+
+
+def check_binary(binary: Path, version: str) -> None:
+    try:
+        reported = run(binary, "--version").split()[:2]
+    except OSError as error:
+        sys.exit(f"{binary} does not run here ({error.strerror}): build each platform's artifacts on that platform")
+    if reported != ["rollcall", version]:
+        sys.exit(f"{binary} is not rollcall {version}: pass a binary that is built from this checkout")
+
+
+def owned_by_root(member: tarfile.TarInfo) -> tarfile.TarInfo:
+    member.uid = member.gid = 0
+    member.uname = member.gname = "root"
+    return member
 
 
 def build(binary: Path, work: Path, out: Path) -> None:
-    version = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
-    if run(binary, "--version").split()[:2] != ["rollcall", version]:
-        sys.exit(f"{binary} is not rollcall {version}: pass a binary that is built from this checkout")
+    version = workspace.version()
+    check_binary(binary, version)
     platform = run("rustc", "--print", "host-tuple").strip()
     name = f"rollcall-{version}-{platform}"
     checkout = copy_checkout(work / "checkout")
@@ -26,7 +40,11 @@ def build(binary: Path, work: Path, out: Path) -> None:
     binary = work / name / "rollcall"
     notice = work / name / "THIRD-PARTY-LICENSES.txt"
     notice.write_text(licenses.notice(compiled))
-    run("tar", "--create", "--gzip", "--owner=0", "--group=0", "--file", out / f"{name}.tar.gz", name, cwd=work)
+    # The tar of macOS would add extended attributes.
+    with tarfile.open(out / f"{name}.tar.gz", "w:gz", compresslevel=6, format=tarfile.GNU_FORMAT) as tarball:
+        tarball.add(work / name, name, filter=owned_by_root)
+    if platform.endswith("-darwin"):
+        return
 
     print("building the image")
     packages = image.build(checkout, binary, notice, version, work / "image", out / f"{name}.oci.tar")
@@ -41,13 +59,12 @@ def build(binary: Path, work: Path, out: Path) -> None:
     run("npm", "pack", "--pack-destination", out, cwd=checkout / "clients/typescript")
     run(sys.executable, "-m", "pip", "wheel", "--no-deps", "--wheel-dir", out, checkout / "clients/python")
 
-    (out / "SHA256SUMS").write_text(run("sha256sum", *sorted(file.name for file in out.iterdir()), cwd=out))
-
 
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as directory:
         built = Path(directory, "artifacts")
         built.mkdir()
         build(Path(sys.argv[1]), Path(directory), built)
+        checksums.write(built)
         shutil.rmtree(sys.argv[2], ignore_errors=True)
         shutil.move(built, sys.argv[2])

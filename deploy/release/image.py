@@ -4,7 +4,7 @@ import re
 import shutil
 from pathlib import Path
 
-from commands import run
+from commands import run, tool
 from release import layout
 
 PROGRAMS = (
@@ -56,6 +56,11 @@ def native(package: str) -> str:
     return names[0] if len(names) == 1 else f"{package}:{run('dpkg', '--print-architecture').strip()}"
 
 
+def buildah(work: Path) -> list[str]:
+    """The command, with its storage in `work`."""
+    return [tool("buildah", "buildah"), "--storage-driver=vfs", f"--root={work}/storage", f"--runroot={work}/run"]
+
+
 def build(checkout: Path, binary: Path, notice: Path, version: str, work: Path, archive: Path) -> list[str]:
     """Writes the archive, and returns the Debian packages in it."""
     context = work / "context"
@@ -77,10 +82,9 @@ def build(checkout: Path, binary: Path, notice: Path, version: str, work: Path, 
         f"LABEL org.opencontainers.image.title=rollcall org.opencontainers.image.version={version}\n"
         "ENV PATH=/usr/bin" + dockerfile[dockerfile.index("\nENV ") :]
     )
-    buildah = ["buildah", "--storage-driver=vfs", f"--root={work}/storage", f"--runroot={work}/run"]
     name = f"rollcall:{version}"
-    run(*buildah, "build", "--isolation=chroot", "--pull-never", "--tag", name, context)
-    run(*buildah, "push", name, f"oci-archive:{archive}:{name}")
+    run(*buildah(work), "build", "--isolation=chroot", "--pull-never", "--tag", name, context)
+    run(*buildah(work), "push", name, f"oci-archive:{archive}:{name}")
     # Without root, only buildah can delete its files.
-    run(*buildah, "rmi", name)
+    run(*buildah(work), "rmi", name)
     return packages
