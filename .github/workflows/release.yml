@@ -9,8 +9,22 @@ jobs:
   checks:
     uses: ./.github/workflows/checks.yml
 
-  build:
+  # A wrong tag or a missing repository URL fails here, before the builds.
+  notes:
     runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: deploy/publish notes "$GITHUB_REF_NAME"
+
+  linux:
+    needs: notes
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 150
     container:
       image: rust:1.95-bookworm
@@ -20,14 +34,6 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - name: Check the version, and extract its notes
-        run: |
-          version="${GITHUB_REF_NAME#v}"
-          grep -Fx "version = \"$version\"" Cargo.toml || { echo "Cargo.toml does not have version $version"; exit 1; }
-          mkdir -p target
-          awk -v version="$version" '/^## / { found = $2 == version; next } found' CHANGELOG.md |
-            sed -E "s|]\(#|](CHANGELOG.md#|g; s|]\(([^):]+)\)|]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/\1)|g" >target/notes.md
-          test -s target/notes.md || { echo "CHANGELOG.md has no section for $version"; exit 1; }
       - uses: ./.github/actions/setup
       # The image takes its libraries from this container.
       - run: apt-get upgrade --yes && apt-get install --yes buildah debhelper umoci mmdebstrap iproute2
@@ -36,21 +42,48 @@ jobs:
       - run: deploy/check-release artifacts
       - uses: actions/upload-artifact@v4
         with:
-          name: release
-          path: |
-            target/dist-files
-            target/notes.md
+          name: ${{ matrix.runner }}
+          path: target/dist-files
 
-  draft:
-    needs: [checks, build]
+  macos:
+    needs: notes
+    runs-on: macos-15
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.12"
+      - run: rustup default 1.95
+      - run: deploy/dist
+      - uses: actions/upload-artifact@v4
+        with:
+          name: macos
+          path: target/dist-files
+
+  publish:
+    needs: [checks, linux, macos]
     runs-on: ubuntu-24.04
-    timeout-minutes: 15
+    timeout-minutes: 20
     permissions:
       contents: write
+      packages: write
     steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
       - uses: actions/download-artifact@v5
         with:
-          name: release
-      - run: gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --draft --verify-tag --notes-file notes.md dist-files/*
+          path: target/builds
+      - run: deploy/publish collect target/dist-files target/builds/*
+      - run: deploy/publish notes "$GITHUB_REF_NAME" >target/notes.md
+      - run: buildah login --username "$GITHUB_ACTOR" --password-stdin ghcr.io <<<"$TOKEN"
+        env:
+          TOKEN: ${{ github.token }}
+      - run: deploy/publish image target/dist-files ghcr.io
+      # Last, because a rerun would create a second draft.
+      - run: gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --draft --verify-tag --notes-file target/notes.md target/dist-files/*
         env:
           GH_TOKEN: ${{ github.token }}
