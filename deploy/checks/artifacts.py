@@ -1,7 +1,6 @@
 """Installs each artifact outside the checkout, and runs its first example. Started by `deploy/check-release`."""
 
 import json
-import platform
 import re
 import shlex
 import sys
@@ -10,10 +9,11 @@ from pathlib import Path
 import httpx
 
 from checks.container import Image
+from checks.debian_system import bootstrap
 from checks.installs import check_clients, server
 from checks.package_managers import package_managers
 from checks.sources import assert_links_work
-from commands import offline_helm, run, tool
+from commands import offline_helm, run
 
 ARTIFACTS, WORK = map(Path, sys.argv[1:3])
 
@@ -84,15 +84,13 @@ def image_and_chart(work: Path) -> None:
 def debian_package(work: Path) -> None:
     """Installs the package into a minimal Debian system from this machine's sources, and runs the unit's command."""
     root = work / "root"
-    sources = [*Path("/etc/apt").glob("sources.list"), *Path("/etc/apt").glob("sources.list.d/debian.sources")]
-    suite = platform.freedesktop_os_release()["VERSION_CODENAME"]
     run("cp", artifact("*.deb"), work / "rollcall.deb")
     options = [
         "--variant=essential",
         f"--include={work}/rollcall.deb",
         "--hook-dir=/usr/share/mmdebstrap/hooks/file-mirror-automount",
     ]
-    run(tool("mmdebstrap", "mmdebstrap"), *options, suite, root, *sources)
+    bootstrap(root, *options)
     assert_links_work(root / "usr/share/doc/rollcall")
     assert (root / "etc/ssl/certs/ca-certificates.crt").exists(), "HTTPS requests would fail"
     assert not list(root.glob("etc/systemd/system/*/rollcall*")), "the installation enabled a unit"

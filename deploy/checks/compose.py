@@ -1,0 +1,119 @@
+"""Runs compose.yml with Docker Compose, on Podman's API."""
+
+import json
+import re
+import resource
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import httpx
+import yaml
+
+from checks.images import COMPOSE_FILE
+from checks.podman import inspect, podman
+from commands import run, until
+
+NODES = ("n1", "n2", "n3")
+URL = "http://127.0.0.1:7700"
+SOCKET = Path("/run/podman.sock")
+
+
+@contextmanager
+def api_service(work: Path) -> Iterator[None]:
+    log = work / "podman.log"
+    with log.open("w") as output:
+        command = ["podman", "system", "service", "--time=0", f"unix://{SOCKET}"]
+        service = subprocess.Popen(command, stdout=output, stderr=output)
+    try:
+        until(SOCKET.exists, log.read_text)
+        yield
+    finally:
+        service.terminate()
+        service.wait()
+
+
+class Project:
+    def __init__(self, work: Path, cgroup: str) -> None:
+        """Overrides only the cgroup, and the limits that a container cannot raise above this machine's."""
+        self.work = work
+        limits = {"nofile": resource.RLIMIT_NOFILE, "nproc": resource.RLIMIT_NPROC}
+        ulimits = {name: resource.getrlimit(limit)[1] for name, limit in limits.items()}
+        services = yaml.safe_load(COMPOSE_FILE.read_text())["services"]
+        shared = {"cgroup_parent": cgroup, "ulimits": ulimits}
+        override: dict[str, dict[str, object]] = {name: dict(shared) for name in services}
+        # HAProxy does not start without file descriptors for its limit of connections.
+        override["haproxy"]["environment"] = {"MAXCONN": "100"}
+        (work / "override.json").write_text(json.dumps({"services": override}))
+
+    def compose(self, *arguments: str) -> str:
+        env = {"DOCKER_HOST": f"unix://{SOCKET}", "DOCKER_CONFIG": str(self.work)}
+        files = ["--file", COMPOSE_FILE, "--file", self.work / "override.json"]
+        return run("docker-compose", *files, *arguments, env=env).strip()
+
+    def rollcall(self, *arguments: str) -> str:
+        return self.compose("exec", "-T", "n1", "rollcall", *arguments)
+
+    def start(self) -> None:
+        self.compose("up", "--detach")
+        assert "healthy, 3 of 3" in self.rollcall("status", "--wait", "2m", "--expect-nodes", "3")
+        for node in NODES:
+            podman("healthcheck", "run", container(node))
+
+
+def container(service: str) -> str:
+    return f"rollcall-{service}-1"
+
+
+def network(service: str, field: str) -> str:
+    return inspect(container(service), f"{{{{.NetworkSettings.Networks.rollcall_default.{field}}}}}")
+
+
+def wait_for_proxy(client: httpx.Client) -> None:
+    def status() -> int | str:
+        try:
+            return client.get("/v1/cluster/status").status_code
+        except httpx.TransportError as error:
+            return repr(error)
+
+    until(lambda: status() == 200, lambda: f"HAProxy responds with {status()}")
+
+
+def check_audit_log(project: Project, client: httpx.Client) -> None:
+    client.post("/v1/cluster/backup/confirm").raise_for_status()
+
+    def audited() -> list[str]:
+        return re.findall(r'action="confirmBackup".* client=(\S+)', project.compose("logs", *NODES))
+
+    until(audited, lambda: "the call is not in the audit log")
+    # This machine has the address of the gateway in the containers' network.
+    address, proxy = network("haproxy", "Gateway"), network("haproxy", "IPAddress")
+    assert audited() == [address], f"the audit log has {audited()}; the client is {address}, and HAProxy is {proxy}"
+
+
+def check_recreation(project: Project, client: httpx.Client) -> None:
+    """New containers keep the keys and the data, and the running HAProxy finds their new addresses."""
+    client.put("/v1/users/alice/status", json={"status": "dnd", "text": "reading"}).raise_for_status()
+    before = {network(node, "IPAddress") for node in NODES}
+    project.compose("rm", "--stop", "--force", *NODES)
+    project.start()
+    assert before.isdisjoint(network(node, "IPAddress") for node in NODES), "a node has an earlier address"
+    wait_for_proxy(client)
+    assert "reading" in client.get("/v1/users/alice/export").raise_for_status().text
+
+
+def compose_file(work: Path, cgroup: str) -> None:
+    project = Project(work, cgroup)
+    with api_service(work):
+        try:
+            project.start()
+            headers = {"Authorization": f"Bearer {project.rollcall('token', 'ops', '--scope', 'admin')}"}
+            with httpx.Client(base_url=URL, headers=headers, timeout=30, trust_env=False) as client:
+                wait_for_proxy(client)
+                assert client.get("/metrics").status_code == 404, "clients reach /metrics"
+                check_audit_log(project, client)
+                check_recreation(project, client)
+        finally:
+            (work / "containers.log").write_text(project.compose("logs"))
+            project.compose("down", "--volumes", "--timeout=0")
