@@ -9,7 +9,7 @@ jobs:
   checks:
     uses: ./.github/workflows/checks.yml
 
-  # A wrong tag or a missing repository URL fails here, before the builds.
+  # A wrong tag or a missing or outdated repository URL fails here, before the builds.
   notes:
     runs-on: ubuntu-24.04
     timeout-minutes: 10
@@ -18,6 +18,11 @@ jobs:
         with:
           persist-credentials: false
       - run: deploy/publish notes "$GITHUB_REF_NAME"
+      - name: The image is named after this repository
+        run: |
+          url="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
+          grep --quiet --ignore-case --line-regexp --fixed-strings "repository = \"$url\"" Cargo.toml ||
+            { echo "Cargo.toml names another repository: run deploy/set-repository-url $url, and commit" >&2; exit 1; }
 
   linux:
     needs: notes
