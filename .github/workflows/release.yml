@@ -27,6 +27,8 @@ jobs:
   linux:
     needs: notes
     strategy:
+      # A rerun then repeats only the build that failed.
+      fail-fast: false
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
