@@ -20,6 +20,7 @@ def repository_url() -> None:
         checkout = copy_checkout(Path(directory, "checkout"))
         script = checkout / "deploy/set-repository-url"
         assert "usage" in run(script, f"{first}/tree/main", status=1)
+        assert "replace OWNER" in run(script, "https://github.com/OWNER/NAME", status=1)
         run(script, first)
         run(script, f"{second}.git")
         assert not run(script, second), "a repeated run changed files"

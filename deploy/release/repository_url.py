@@ -59,6 +59,8 @@ if __name__ == "__main__":
     argument = re.fullmatch(r"(https://github\.com/[\w-]+/\w[\w.-]*?)(\.git)?/?", " ".join(sys.argv[1:]), re.ASCII)
     if not argument:
         sys.exit("usage: deploy/set-repository-url https://github.com/OWNER/NAME")
+    if argument[1].endswith("/OWNER/NAME"):
+        sys.exit("replace OWNER and NAME with those of your repository")
     for file, content in contents(argument[1]).items():
         if content != file.read_text():
             file.write_text(content)
