@@ -17,7 +17,7 @@ from checks import platforms
 from checks.control_plane import create_certificate
 from checks.sources import assert_links_work
 from commands import ROOT, copy_checkout, run, tool, until
-from release import workspace
+from release import checksums, workspace
 
 ARTIFACTS, WORK = map(Path, sys.argv[1:3])
 CHECKOUT = WORK / "checkout"
@@ -97,6 +97,12 @@ def collect(*builds: Path) -> Path:
     damaged = shutil.copytree(builds[-1], WORK / "damaged")
     os.truncate(next(damaged.glob("rollcall*")), 100)
     assert "do not match" in run(PUBLISH, "collect", WORK / "rejected", builds[0], damaged, status=1)
+    assert "same platform" in run(PUBLISH, "collect", WORK / "rejected", builds[0], builds[0], status=1)
+    older = WORK / "older"
+    older.mkdir()
+    (older / f"rollcall-0.0.1-{platforms.MACOS}.tar.gz").touch()
+    checksums.write(older)
+    assert "no build of version" in run(PUBLISH, "collect", WORK / "rejected", builds[0], older, status=1)
     return out
 
 
