@@ -121,6 +121,7 @@ def push(release: Path, address: str) -> None:
         twice = WORK / "twice"
         twice.mkdir()
         assert "has no image" in run(PUBLISH, "image", twice, address, status=1)
+        assert "only one architecture" in run(PUBLISH, "image", ARTIFACTS, address, status=1)
         for target, _ in platforms.LINUX.values():
             shutil.copy(next(ARTIFACTS.glob("*.oci.tar")), twice / f"rollcall-{VERSION}-{target}.oci.tar")
         assert "same architecture" in run(PUBLISH, "image", twice, address, status=1)

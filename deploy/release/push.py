@@ -17,6 +17,9 @@ def push(artifacts: Path, registry: str, work: Path) -> str:
     archives = sorted(artifacts.glob(f"rollcall-{version}-*.oci.tar"))
     if not archives:
         sys.exit(f"{artifacts} has no image of version {version}")
+    if len(archives) == 1:
+        # It would replace the tag, which the other architecture could no longer pull.
+        sys.exit(f"{artifacts} has the image of only one architecture: run `deploy/publish collect` first")
     manifest = [*image.buildah(work), "manifest"]
     run(*manifest, "create", "index")
     try:
