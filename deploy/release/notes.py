@@ -10,7 +10,7 @@ from release import workspace
 def notes(tag: str) -> str:
     version = workspace.version()
     if tag != f"v{version}":
-        sys.exit(f"the tag is {tag}, but Cargo.toml has version {version}")
+        sys.exit(f"the tag is {tag}, but Cargo.toml has version {version}: use the tag v{version}")
     files = f"{workspace.repository()}/blob/{tag}"
     sections = re.split(r"(?m)^## (\S+).*\n", (ROOT / "CHANGELOG.md").read_text())[1:]
     text = dict(zip(sections[::2], sections[1::2], strict=True)).get(version, "").strip()
