@@ -4,7 +4,7 @@
 //! and lets a repeated field overwrite the first.
 
 use jiff::{
-    civil::{DateTime, Time},
+    civil::{Date, DateTime, Time},
     fmt::strtime::{BrokenDownTime, Meridiem},
 };
 
@@ -16,7 +16,7 @@ pub(super) fn parse(text: &str, pattern: &str) -> Option<(DateTime, Option<i32>)
     if let Some((century, year)) = reader.century.zip(reader.fields.year()) {
         reader.fields.set_year(Some(century * 100 + year % 100)).ok()?;
     }
-    Some((reader.fields.to_date().ok()?.to_datetime(reader.time()?), reader.offset_s))
+    Some((reader.date()?.to_datetime(reader.time()?), reader.offset_s))
 }
 
 /// An offset such as `+05:30` or `-0800`, in seconds.
@@ -31,6 +31,7 @@ struct Reader<'a> {
     rest: &'a str,
     fields: BrokenDownTime,
     century: Option<i16>,
+    quarter: Option<i8>,
     hour_of_12: Option<i8>,
     meridiem: Option<Meridiem>,
     offset_s: Option<i32>,
@@ -68,17 +69,20 @@ impl Reader<'_> {
                 self.read("%Y -%m -%d")?;
                 self.rest = self.rest.strip_prefix(['T', 't', ' '])?;
                 self.read("%H :%M :%S%.f ")?;
-                if self.rest.eq_ignore_ascii_case("UTC") {
-                    self.rest = "Z";
+                match self.rest.split_at_checked(3).filter(|(name, _)| name.eq_ignore_ascii_case("UTC")) {
+                    Some((_, rest)) => (self.rest, self.offset_s) = (rest, Some(0)),
+                    None => self.read("%#z")?,
                 }
-                self.read("%#z")?;
             }
             "n" | "t" => self.read(" ")?,
             "%" => self.rest = self.rest.strip_prefix('%')?,
             // Abbreviations are ambiguous, so they give no offset.
             "Z" => self.rest = self.rest.trim_start_matches(|c: char| !c.is_whitespace()),
             "z" | ":z" | "::z" | ":::z" | "#z" => self.offset_s = Some(self.offset(specifier == "#z")?),
-            "q" => self.rest = self.rest.trim_start().strip_prefix(['1', '2', '3', '4'])?,
+            // The day of the week is the other field with one digit.
+            "q" => self.quarter = Some(self.field("%u")?.weekday()?.to_monday_one_offset()),
+            // It gives no date of its own.
+            "s" => drop(self.field("%s")?),
             "C" => self.century = Some(self.field("%C")?.year()? / 100),
             "I" | "l" => self.hour_of_12 = self.field("%I")?.hour(),
             "p" | "P" => self.meridiem = self.field("%p")?.meridiem(),
@@ -155,10 +159,20 @@ impl Reader<'_> {
         digits.parse().ok().filter(|_| digits.bytes().all(|byte| byte.is_ascii_digit()))
     }
 
+    /// The date, unless a redundant field contradicts it.
+    fn date(&self) -> Option<Date> {
+        let date = self.fields.to_date().ok()?;
+        let agrees = self.fields.day_of_year().is_none_or(|day| day == date.day_of_year())
+            && self.fields.iso_week().is_none_or(|week| week == date.iso_week_date().week())
+            && self.quarter.is_none_or(|quarter| quarter == (date.month() + 2) / 3);
+        agrees.then_some(date)
+    }
+
     fn time(&self) -> Option<Time> {
         let is_pm = self.meridiem.map(|meridiem| meridiem == Meridiem::PM);
         let hour = match (self.hour_of_12, self.fields.hour()) {
             (None, None) => return Some(Time::MIN),
+            (Some(of_12), Some(hour)) if of_12 % 12 != hour % 12 => return None,
             (_, Some(hour)) => is_pm.is_none_or(|is_pm| is_pm == (hour >= 12)).then_some(hour)?,
             (Some(hour), None) => hour % 12 + 12 * i8::from(is_pm?),
         };
@@ -183,7 +197,8 @@ mod tests {
             ("%x %X", "11/02/24 22:14:05", "2024-11-02T22:14:05"),
             ("%v %r", " 2-Nov-2024 12:14:05 am", "2024-11-02T00:14:05"),
             ("%+", "2024-11-02t22:14:05.25+05:30", "2024-11-02T22:14:05.25 19800"),
-            ("%+", "2024-11-02 22:14:05 UTC", "2024-11-02T22:14:05 0"),
+            ("%F %s", "2024-11-02 1730505600", "2024-11-02T00:00:00"),
+            ("[%+]", "[2024-11-02 22:14:05 UTC]", "2024-11-02T22:14:05 0"),
             ("%A, %B %-d, %Y %l:%M %p", "Sat, nov 2, 2024 1:14\u{202f}PM", "2024-11-02T13:14:00"),
             ("%A %_d %B %Y", "Saturday 2 November 2024", "2024-11-02T00:00:00"),
             ("%a %h %e %T %Z %Y", "Sat Nov 2 22:14:05 CET 2024", "2024-11-02T22:14:05"),
@@ -210,6 +225,10 @@ mod tests {
             ("%F %H:%m", "2024-11-02 22:05"),
             ("%F %R %Y", "2024-11-02 22:05 2023"),
             ("%a %F", "Mon 2024-11-02"),
+            ("%F %j", "2024-11-02 001"),
+            ("%F %V", "2024-11-02 01"),
+            ("%F %q", "2024-11-02 1"),
+            ("%F %R %I", "2024-11-02 22:14 09"),
             ("%F %R %Q", "2024-11-02 22:14 Asia/Tokyo"),
             ("%F", "2024-11-02 22:14"),
             ("%F", "2024-02-30"),

@@ -119,7 +119,7 @@ impl Replica {
         let lease = Arc::new(ReadLease::new(context.raft_id, promised_ms, Arc::clone(&context.clock_jumps)));
         let ReplicaContext { link, budgets, gate, writer, .. } = context;
         let links = GroupNetwork::new(id, Arc::clone(link), Arc::clone(&lease), transfers, budgets, gate, writer);
-        // Set before the group starts, so that it holds from the first tick on.
+        // Set before the group starts, so that it starts no election before that.
         let enable_elect = probation.is_over() && withhold_vote_until.is_none();
         let config = Config { enable_elect, ..Config::clone(&context.config) };
         let group = Raft::new(context.raft_id, Arc::new(config), links, store, machine);
@@ -132,8 +132,10 @@ impl Replica {
         if alone && probation.is_over() {
             gate.state().participate();
             withhold_vote_until = None;
-            group.runtime_config().elect(true);
+            // In the other order, the group could campaign twice.
             group.trigger().elect(false).await.map_err(|e| e.to_string())?;
+            group.is_initialized().await.map_err(|e| e.to_string())?;
+            group.runtime_config().elect(true);
         }
         if let Some(until) = withhold_vote_until {
             allow_campaigns_after(until, id, group.clone(), Arc::clone(&probation), context);

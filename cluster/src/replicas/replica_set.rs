@@ -100,7 +100,7 @@ pub(crate) struct ReplicaSet {
 pub(crate) fn config(heartbeat_ms: u64, election_ms: u64) -> Result<Arc<Config>, StartError> {
     let config = Config {
         cluster_name: "rollcall".into(),
-        // `pacing` sends the heartbeats. openraft uses this as their timeout, and discards later responses.
+        // `pacing` sends the heartbeats. This is their timeout.
         heartbeat_interval: heartbeat_ms * limits::HEARTBEAT_TIMEOUT_FACTOR,
         enable_tick: false,
         election_timeout_min: election_ms,

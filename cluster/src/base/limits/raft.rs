@@ -75,6 +75,8 @@ pub(crate) const RAFT_PAYLOAD_ENTRIES: u64 = 512;
 pub(crate) const RAFT_BATCH_ENTRIES: u64 = 64;
 /// A learner that lacks at most this many entries counts as caught up. Entries hold up to 64 commands.
 pub(crate) const RAFT_LAG_ENTRIES: u64 = 64;
+/// Committed entries that a follower may have left to apply when it takes more. openraft would read 2,048 into memory, whatever their size.
+pub(crate) const UNAPPLIED_ENTRIES_MAX: u64 = 256;
 
 /// Raft's heartbeat where no setting gives one, as in an offline recovery.
 pub(crate) const DEFAULT_HEARTBEAT_MS: u64 = 200;
