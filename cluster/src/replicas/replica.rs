@@ -17,7 +17,7 @@ use crate::{
     base::{group_ids::PLACEMENT, tasks::spawn_boxed, time::instant::MachineClock},
     protocol::{
         messages::AppendResponse,
-        types::{GroupMember, TypeConfig},
+        types::{GroupMember, RaftEntry, TypeConfig},
         wire::StoredLogId,
     },
     raft::{
@@ -310,6 +310,17 @@ impl Replica {
             ids.any(|id| commit_point::contradict(committed, id))
                 && committed.term <= term
                 && self.log.last_voted_in(term)
+        })
+    }
+
+    /// Whether the last of `entries` that this replica has committed has the id of its own entry, but is another one. Its term was
+    /// then used twice, and openraft would take the two for the same.
+    pub(crate) fn has_committed_twin(&self, entries: &[RaftEntry]) -> bool {
+        let Some(committed) = self.committed() else { return false };
+        let overlap = entries.iter().take_while(|entry| entry.log_id.index <= committed.index);
+        overlap.map(CommitPoint::from).filter(|theirs| theirs.at.is_some()).last().is_some_and(|theirs| {
+            let ours = self.log.entry(theirs.id.index).as_ref().map(CommitPoint::from);
+            ours.is_some_and(|ours| ours.id == theirs.id && ours.at != theirs.at)
         })
     }
 

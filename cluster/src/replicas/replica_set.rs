@@ -443,6 +443,11 @@ impl ReplicaSet {
             {
                 None
             }
+            // The two had one history when they verified each other. The next verification decides which of them has diverged.
+            RaftRequest::Append(rpc) if replica.has_committed_twin(&rpc.entries) => {
+                self.context.gate.state().verified.remove(&from.raft_id);
+                None
+            }
             RaftRequest::Append(rpc) => {
                 let ids = rpc.prev_log_id.into_iter().chain(rpc.entries.iter().map(|entry| entry.log_id));
                 self.keeps_commits(&replica, from, rpc.vote.leader_id.term, ids).then_some(())?;
