@@ -429,11 +429,15 @@ impl Homes {
         request: &HomeRequest,
         tries: &Attempts,
     ) -> Attempt {
-        let others = self.peers.live().into_iter().skip(1).filter(|other| other.node != *home);
+        // A node that is cut off from the placement leader may have missed that a member is up again.
+        let placement = self.peers.placement();
+        let members = |is_down| placement.members.iter().filter(move |(_, member)| member.is_down() == is_down);
+        let mut others = Vec::from_iter(members(false).chain(members(true)).map(|(name, _)| name));
+        others.retain(|other| *other != home && **other != self.peers.this().node);
         let mut hint = None;
         for other in others {
             let relayed = PeerRequest::Relay { to: home.clone(), partition: partition.id(), request: request.clone() };
-            match self.peers.request(&other.node, &relayed, tries.left(request)).await {
+            match self.peers.request(other, &relayed, tries.left(request)).await {
                 // That home cannot send its changes to this node, so the presences are marked as stale from the start.
                 Ok(PeerReply::Home(Ok(HomeReply::Subscribed { grants, revision, .. }))) => {
                     return Attempt::Responded(Ok(HomeReply::Subscribed { grants, revision, stale: true }));
