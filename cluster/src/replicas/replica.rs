@@ -17,7 +17,7 @@ use crate::{
     base::{group_ids::PLACEMENT, tasks::spawn_boxed, time::instant::MachineClock},
     protocol::{
         messages::AppendResponse,
-        types::{GroupMember, RaftEntry, TypeConfig},
+        types::{GroupMember, TypeConfig},
         wire::StoredLogId,
     },
     raft::{
@@ -313,11 +313,15 @@ impl Replica {
         })
     }
 
-    /// Whether the last of `entries` that this replica has committed has the id of its own entry, but is another one. Its term was
-    /// then used twice, and openraft would take the two for the same.
-    pub(crate) fn has_committed_twin(&self, entries: &[RaftEntry]) -> bool {
+    /// Whether `append` shows that a term was used twice, so that openraft would take different entries for the same. The term then has
+    /// another leader here, or this replica has committed another entry with the same id.
+    pub(crate) fn is_term_reused(&self, append: &AppendEntriesRequest<TypeConfig>) -> bool {
+        let own = self.group.server_metrics().borrow_watched().vote;
+        if own.committed && own.leader_id.term == append.vote.leader_id.term && own != append.vote {
+            return true;
+        }
         let Some(committed) = self.committed() else { return false };
-        let overlap = entries.iter().take_while(|entry| entry.log_id.index <= committed.index);
+        let overlap = append.entries.iter().take_while(|entry| entry.log_id.index <= committed.index);
         overlap.map(CommitPoint::from).filter(|theirs| theirs.at.is_some()).last().is_some_and(|theirs| {
             let ours = self.log.entry(theirs.id.index).as_ref().map(CommitPoint::from);
             ours.is_some_and(|ours| ours.id == theirs.id && ours.at != theirs.at)

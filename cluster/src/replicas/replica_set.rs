@@ -444,7 +444,7 @@ impl ReplicaSet {
                 None
             }
             // The two had one history when they verified each other. The next verification decides which of them has diverged.
-            RaftRequest::Append(rpc) if replica.has_committed_twin(&rpc.entries) => {
+            RaftRequest::Append(rpc) if replica.is_term_reused(&rpc) => {
                 self.context.gate.state().verified.remove(&from.raft_id);
                 None
             }
