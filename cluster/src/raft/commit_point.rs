@@ -21,6 +21,27 @@ pub(crate) struct CommitPoint {
     /// When it was proposed, if it has a time and is still in the log. That tells apart the entries of a term that was used twice. Unlike
     /// a checksum, it does not depend on how a release encodes the entry.
     pub(crate) at: Option<UnixMs>,
+    /// The Raft id of the leader of its term, if the replica is still in that term.
+    pub(crate) leader: Option<u64>,
+}
+
+/// A replica's current term, once it has a leader.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Leadership {
+    pub(crate) term: u64,
+    pub(crate) leader: u64,
+    /// The last index of the log, if the replica itself leads.
+    pub(crate) end: Option<u64>,
+}
+
+impl Leadership {
+    /// Whether `theirs` is from another use of this term: it has another leader, or this leader has never written it. That holds also
+    /// where both logs are purged, and before the first write of the second use.
+    pub(crate) fn is_reuse_of(self, theirs: CommitPoint) -> bool {
+        self.term == theirs.id.term
+            && (theirs.leader.is_some_and(|leader| leader != self.leader)
+                || self.end.is_some_and(|end| end < theirs.id.index))
+    }
 }
 
 /// What a replica finds when it looks for a peer's commit point in its own log.
@@ -41,7 +62,7 @@ impl From<&RaftEntry> for CommitPoint {
             EntryPayload::Normal(Proposal::Timed(entry)) => Some(entry.at),
             _ => None,
         };
-        Self { id: entry.log_id.into(), at }
+        Self { id: entry.log_id.into(), at, leader: None }
     }
 }
 
@@ -83,7 +104,7 @@ mod tests {
     use super::{Agreement::*, *};
 
     fn point(term: u64, index: u64, at: Option<u64>) -> CommitPoint {
-        CommitPoint { id: StoredLogId { term, index }, at }
+        CommitPoint { id: StoredLogId { term, index }, at, leader: None }
     }
 
     /// Compares with a log of the entries 10 to 30, in term 2 up to 19 and then in term 4. Each was proposed at its index.
@@ -106,6 +127,20 @@ mod tests {
             assert_eq!(compared(term, index, None), Conflict, "{term}, {index}");
         }
         assert_eq!(compared(4, 25, Some(7_000)), Conflict, "the term was used twice");
+    }
+
+    #[test]
+    fn a_term_is_reused_if_it_has_two_leaders_or_its_leader_lacks_an_entry() {
+        let follower = Leadership { term: 4, leader: 1, end: None };
+        let led_by = |term, leader| CommitPoint { leader, ..point(term, 30, None) };
+        assert!(follower.is_reuse_of(led_by(4, Some(2))));
+        for (term, leader) in [(4, Some(1)), (4, None), (3, Some(2)), (5, Some(2))] {
+            assert!(!follower.is_reuse_of(led_by(term, leader)), "{term}, {leader:?}");
+        }
+        let leader = |end| Leadership { end: Some(end), ..follower };
+        assert!(leader(29).is_reuse_of(led_by(4, Some(1))));
+        assert!(!leader(30).is_reuse_of(led_by(4, Some(1))));
+        assert!(!leader(29).is_reuse_of(led_by(5, Some(2))), "a deposed leader lacks the entries of later terms");
     }
 
     #[test]

@@ -21,7 +21,7 @@ use crate::{
         wire::StoredLogId,
     },
     raft::{
-        commit_point::{self, Agreement, CommitPoint},
+        commit_point::{self, Agreement, CommitPoint, Leadership},
         link::GroupNetwork,
         log::{LogStore, SharedLog},
         machine::{ApplyReceiver, StateMachine},
@@ -295,11 +295,25 @@ impl Replica {
     pub(crate) fn commit_point(&self) -> Option<CommitPoint> {
         let id = self.committed()?;
         let entry = self.log.entry(id.index).as_ref().map(CommitPoint::from);
-        Some(entry.filter(|entry| entry.id == id).unwrap_or(CommitPoint { id, at: None }))
+        let leader = self.leadership().filter(|it| it.term == id.term).map(|it| it.leader);
+        Some(CommitPoint { id, at: entry.filter(|entry| entry.id == id).and_then(|entry| entry.at), leader })
+    }
+
+    fn leadership(&self) -> Option<Leadership> {
+        // Read first: a log is truncated only after a vote in a later term.
+        let end = self.log.last_id().map(|last| last.index);
+        let server = self.group.server_metrics();
+        let server = server.borrow_watched();
+        let (term, leader) = (server.vote.leader_id.term, server.vote.leader_id.voted_for);
+        let leads = server.state == ServerState::Leader && self.log.last_voted_in(term);
+        server.vote.committed.then_some(Leadership { term, leader, end: end.filter(|_| leads) })
     }
 
     /// Looks for the commit point of another replica in this one's log.
     pub(crate) fn compare(&self, theirs: CommitPoint) -> Agreement {
+        if self.leadership().is_some_and(|it| it.is_reuse_of(theirs)) {
+            return Agreement::Conflict;
+        }
         let read = |index| self.log.entry(index).as_ref().map(CommitPoint::from);
         self.committed().map_or(Agreement::Consistent, |committed| commit_point::compare(committed, theirs, read))
     }

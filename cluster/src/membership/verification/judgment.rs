@@ -77,7 +77,7 @@ mod tests {
     fn verdict(standing: Standing, seen: u64, theirs: (Agreement, bool), ours: (Agreement, bool)) -> Verdict {
         let mut lineage = Lineage::default();
         lineage.begin(1, 0);
-        let commit = CommitPoint { id: StoredLogId { term: 1, index: 1 }, at: None };
+        let commit = CommitPoint { id: StoredLogId { term: 1, index: 1 }, at: None, leader: None };
         let evidence = Evidence {
             name: rollcall_presence::NodeName::new("n2").unwrap(),
             raft_id: 2,

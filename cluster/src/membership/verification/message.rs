@@ -76,7 +76,7 @@ mod tests {
     #[test]
     fn golden_bytes() {
         let (name, group) = (NodeName::new("n").unwrap(), PartitionId(3));
-        let commit = CommitPoint { id: StoredLogId { term: 4, index: 5 }, at: Some(6) };
+        let commit = CommitPoint { id: StoredLogId { term: 4, index: 5 }, at: Some(6), leader: None };
         let inquiry = MembershipRequest::Verify(Box::new(Inquiry {
             cluster_id: "c".into(),
             from: name.clone(),
@@ -87,7 +87,7 @@ mod tests {
             diverged: [8].into(),
             commits: [(group, commit)].into(),
         }));
-        assert_eq!(inquiry.sealed()[HEADER_BYTES..], [15, 1, b'c', 1, b'n', 7, 0, 0, 1, 1, 8, 1, 3, 4, 5, 1, 6]);
+        assert_eq!(inquiry.sealed()[HEADER_BYTES..], [15, 1, b'c', 1, b'n', 7, 0, 0, 1, 1, 8, 1, 3, 4, 5, 1, 6, 0]);
         let position = SyncPosition { run: 9, batch: 10 };
         assert_eq!(MembershipRequest::Synced(position).sealed()[HEADER_BYTES..], [16, 9, 10]);
         let evidence = MembershipResponse::Evidence(Box::new(Evidence {
@@ -105,7 +105,7 @@ mod tests {
                     .into(),
             ),
         }));
-        let wanted = [11, 1, b'n', 7, 2, 2, 0, 11, 1, 9, 10, 1, 1, 8, 1, 1, 3, 4, 5, 1, 6, 0, 1, 2];
+        let wanted = [11, 1, b'n', 7, 2, 2, 0, 11, 1, 9, 10, 1, 1, 8, 1, 1, 3, 4, 5, 1, 6, 0, 0, 1, 2];
         assert_eq!(evidence.sealed()[HEADER_BYTES..], wanted);
     }
 }
