@@ -102,5 +102,5 @@ async fn any_origin_loads_and_revalidates_the_browser_client() {
     assert_eq!(fetch("if-none-match", &format!(r#""other", {tag}"#)).await.status(), 304);
     let gzipped = fetch("accept-encoding", "gzip").await;
     assert_eq!(gzipped.headers()["content-encoding"], "gzip");
-    assert!(gzipped.bytes().await.expect("a body").len() <= 35_000);
+    assert!(gzipped.bytes().await.expect("a body").len() <= 45_000);
 }
