@@ -1,18 +1,18 @@
 import { Activity, type ActivityOptions } from './activity.js';
 import { CLOSE_NORMAL, Connection, type ConnectionOptions, type ConnectionState } from './connection.js';
 import { DndState, toDnd, type Dnd, type DndSchedule } from './dnd.js';
-import { closed, toError, type RollcallError } from './errors.js';
+import { closed, type RollcallError } from './errors.js';
 import type { Group, MemberPage, PageOptions } from './group.js';
 import { Groups } from './groups.js';
 import type { IdleOptions } from './idle.js';
 import { toId, type Id } from './ids.js';
-import { Lingering } from './lingering.js';
 import { add, call, type Listener } from './listeners.js';
 import { SessionMeta } from './meta.js';
 import { observePage, type PageEvents } from './page.js';
-import { isNewer, toMyStatus, toPresence, type MyStatus, type Presence, type SettableStatus } from './presence.js';
+import { PresenceStore } from './presence-store.js';
+import { toMyStatus, type MyStatus, type Presence, type SettableStatus } from './presence.js';
 import { Profiles, roomOf, type Profile, type ProfileOptions } from './profiles.js';
-import type { ErrorFrame, ServerFrame, Welcome, WirePresence } from './protocol.js';
+import type { ServerFrame, Welcome } from './protocol.js';
 import { observeApp, type AppOptions } from './react-native.js';
 import { bind, publish } from './reactivity.js';
 import { releasePosition, storeSession, takeSession, type StoredSession } from './resume.js';
@@ -28,9 +28,8 @@ import {
 import { ManualStatus } from './status.js';
 import { Suspension } from './suspension.js';
 import { announce, observeSignOuts } from './tabs.js';
+import { Watches } from './watches.js';
 
-/** The maximum number of users per frame. */
-const FRAME_MAX_USERS = 500;
 /** The first protocol version in which a join can resume a membership. */
 const ROOM_RESUME_PROTOCOL = 8;
 /** The first protocol version with snoozes and quiet hours. */
@@ -111,33 +110,8 @@ export class Rollcall {
   #revision = 0;
   readonly #notifyProxy: () => void;
 
-  /** The presences as the server sent them. */
-  readonly #presences = new Map<string, Presence>();
-  /** Stale copies, shown instead of the presences that the server has not confirmed since the connection was lost. */
-  readonly #staleCopies = new Map<string, Presence>();
-  readonly #friends = new Set<string>();
-  /** Friends that the current snapshot has not contained yet. The server reports the removal only of those that were named. */
-  #unconfirmed = new Set<string>();
-  /** Whether the server has sent all friends on this connection. */
-  #complete = false;
-  /** The sorted ids of the friends. */
-  #order: string[] | undefined;
-  #list: readonly Presence[] = [];
-  /** The list before the connection was lost. It is used again if nothing has changed. */
-  #listBeforeLoss = this.#list;
-  #listIsOutdated = true;
-
-  /** The users that the app watches, and the listeners for each. */
-  readonly #watched = new Map<string, Set<Listener<Presence>>>();
-  /** The users that this connection watches explicitly. The value is 0, the id of a pending `unwatch`, or `REJECTED`. */
-  readonly #sent = new Map<string, number>();
-  /** Users who became friends while an `unwatch` was in flight. It has stopped their updates, so they need an explicit watch. */
-  readonly #unwatchedFriends = new Set<string>();
-  readonly #lingering = new Lingering(() => this.#scheduleSync());
-  #syncing = false;
-  /** The function that ends each watch, and whether the watch is from before `#markEarlier()`. */
-  readonly #watches = new Map<() => void, boolean>();
-
+  readonly #presences = new PresenceStore();
+  readonly #watches: Watches;
   readonly #rooms: Rooms;
   readonly #groups: Groups;
   readonly #profiles: Profiles;
@@ -170,10 +144,10 @@ export class Rollcall {
         // The client is connected once it has all friends.
         if (state === 'connected') return;
         if (state !== 'connecting') {
-          this.#dropLingering();
+          this.#watches.dropLingering();
           this.#rooms.onDisconnected(state === 'disconnected');
           this.#groups.onDisconnected(state === 'disconnected');
-          this.#markStale();
+          this.#watches.markStale();
         }
         // A listener has called `close()` or `connect()`.
         if (state !== this.#connection.state) return;
@@ -183,6 +157,12 @@ export class Rollcall {
       error: (error) => {
         if (!this.#emit('error', error)) console.warn(String(error));
       },
+    });
+    this.#watches = new Watches(this.#connection, this.#presences, {
+      presence: (presence) => this.#emit('presence', presence),
+      friends: () => this.#emit('friends', this.friends()),
+      touch: () => this.#touch(),
+      complete: () => this.#setState('connected'),
     });
     this.#activity = new Activity(this.#connection, options);
     this.#rooms = new Rooms(this.#connection, (room, members) => this.#profiles.onListed(room, members));
@@ -281,20 +261,12 @@ export class Rollcall {
 
   /** The user's contacts, sorted by id. Returns the same array until one of them changes. */
   friends(): readonly Presence[] {
-    if (this.#isGated()) return NO_FRIENDS;
-    if (this.#listIsOutdated && this.#complete) {
-      this.#listIsOutdated = false;
-      this.#order ??= [...this.#friends].sort();
-      const list = this.#order.map((user) => this.#shown(user)).filter((presence) => !!presence);
-      const before = this.#listBeforeLoss;
-      this.#list = list.length === before.length && list.every((friend, i) => friend === before[i]) ? before : list;
-    }
-    return this.#list;
+    return this.#isGated() ? NO_FRIENDS : this.#presences.list();
   }
 
   /** The presence of a friend or watched user. Returns the same object until it changes. */
   presence(user: Id): Presence | undefined {
-    return this.#isGated() ? undefined : this.#shown(toId(user));
+    return this.#isGated() ? undefined : this.#presences.get(toId(user));
   }
 
   /**
@@ -302,16 +274,7 @@ export class Rollcall {
    * not see appear as offline. `presence(user)` stays up to date for up to 30 seconds after the last watch has ended.
    */
   watch(users: Id | readonly Id[], listener?: Listener<Presence>): () => void {
-    const ids = [users].flat().map(toId);
-    const ends = ids.map((user) => add(this.#watched, user, (presence: Presence) => listener?.(presence)));
-    this.#scheduleSync();
-    const stop = () => {
-      this.#watches.delete(stop);
-      for (const end of ends) end();
-      this.#scheduleSync();
-    };
-    this.#watches.set(stop, false);
-    return stop;
+    return this.#watches.add([users].flat().map(toId), listener);
   }
 
   /**
@@ -535,15 +498,14 @@ export class Rollcall {
     if (this.#isGated()) return;
     this.#activity.sync();
     this.#meta.sync();
-    this.#scheduleSync();
+    this.#watches.scheduleSync();
     const isNewPage = this.#isNewPage && this.#state !== 'connecting';
     if (isNewPage) this.#isNewPage = false;
     // The cached data may still turn out to be another user's.
     if (this.#state === 'connecting' && !this.#isOpen()) return;
     if (this.#status.value) this.#emit('status', this.#status.value);
     if (this.#dnd.value) this.#emit('dnd', this.#dnd.value);
-    this.#listIsOutdated = true;
-    this.#emitChanges([...this.#presences.keys()].flatMap((user) => this.#shown(user) ?? []));
+    this.#watches.replay();
     this.#profiles.replay();
     if (isNewPage) this.#emit('connection', this.#state);
   }
@@ -629,12 +591,6 @@ export class Rollcall {
     return this.#connection.state === 'connected';
   }
 
-  /** Calls `again` after the server's retry delay. An error without a delay is final and is reported. */
-  #retry(response: ErrorFrame, again: () => void): void {
-    if (response.after_ms === null) this.#connection.report(toError(response));
-    else setTimeout(again, response.after_ms);
-  }
-
   #setState(state: ConnectionState): void {
     if (state === this.#state) return;
     this.#state = state;
@@ -669,83 +625,17 @@ export class Rollcall {
     this.#rooms.onConnected(user, hasNewToken, resumed && protocol >= ROOM_RESUME_PROTOCOL);
     this.#groups.onConnected();
     call(this.#tokenListeners, undefined);
-    const earlier = [...this.#sent.keys()];
-    this.#sent.clear();
-    this.#unwatchedFriends.clear();
-    earlier.forEach((user) => this.#dropUnused(user));
-    this.#complete = false;
-    if (this.#connection.legacy) {
-      this.#unconfirmed = new Set(this.#friends);
-      return;
-    }
-    this.#trackContacts();
-    // The server would not send a contact at version 0 that the frame names.
-    for (const friend of this.#friends) if (!this.#presences.has(friend)) this.#friends.delete(friend);
-    this.#unconfirmed = new Set([...this.#friends].filter((user) => !this.#hasVersion(user)));
-    const friends = [...this.#friends].filter((user) => this.#hasVersion(user));
-    do {
-      const contacts = this.#versions(friends.splice(0, FRAME_MAX_USERS));
-      // The frame has no id. An error then ends the connection, and the next one sends the list again.
-      this.#connection.send({ type: 'watch', contacts, more: friends.length > 0 });
-    } while (friends.length);
+    this.#watches.onConnected();
     if (protocol >= DND_PROTOCOL) this.#dnd.onConnected(protocol >= DND_TRANSITIONS_PROTOCOL);
-  }
-
-  /** Requests `contacts` frames. No other frame shows that an explicitly watched user has become a friend, or ceased to be one. */
-  #trackContacts(): void {
-    if (!this.#isOpen()) return;
-    this.#connection.request({ type: 'track_contacts' }, (response) => {
-      // Older servers do not know the frame, which is not worth an error.
-      if (response.type === 'error' && response.after_ms !== null) this.#retry(response, () => this.#trackContacts());
-    });
-  }
-
-  /** Whether to name a version. For a stale presence that is the previous one, and naming 0 would suppress a version 0. */
-  #hasVersion(user: string): boolean {
-    const presence = this.#presences.get(user);
-    return !!presence && (!presence.stale || presence.version > 1);
-  }
-
-  /** The known versions. The server sends only newer ones. */
-  #versions(users: string[]): Record<string, number> {
-    return Object.fromEntries(
-      users.map((user) => {
-        const { version = 0, stale = false } = this.#presences.get(user) ?? {};
-        // The server also has to send a stale presence again, which may be confirmed now at the same version.
-        return [user, stale && version ? version - 1 : version];
-      }),
-    );
   }
 
   #receive(frame: ServerFrame): void {
     switch (frame.type) {
       case 'snapshot':
-        for (const { user } of frame.presences) this.#addFriend(user);
-        if (frame.more) return this.#merge(frame.presences, [], frame.unconfirmed);
-        this.#complete = true;
-        this.#removeFriends(this.#unconfirmed);
-        this.#merge(frame.presences, this.#friends, frame.unconfirmed);
-        this.#scheduleSync();
-        // A listener may have closed the client.
-        if (this.#isOpen()) this.#setState('connected');
-        return;
       case 'presence':
-        for (const { user } of frame.presences) if (!this.#sent.has(user)) this.#addFriend(user);
-        return this.#merge(frame.presences);
       case 'contacts':
-        for (const user of frame.added) this.#addFriend(user);
-        // For the others, presences can still arrive until `unwatched`.
-        this.#removeFriends(
-          frame.removed.filter(
-            (user) => this.#sent.has(user) || this.#unwatchedFriends.has(user) || !this.#presences.has(user),
-          ),
-        );
-        this.#scheduleSync();
-        return this.#merge([]);
       case 'unwatched':
-        this.#removeFriends(frame.users);
-        this.#scheduleSync();
-        return this.#merge([]);
+        return this.#watches.receive(frame);
       case 'setting':
         return this.#status.receive(toMyStatus(frame.setting));
       case 'dnd':
@@ -762,182 +652,19 @@ export class Rollcall {
     }
   }
 
-  #addFriend(user: string): void {
-    this.#unconfirmed.delete(user);
-    if (this.#friends.has(user)) return;
-    this.#friends.add(user);
-    this.#order = undefined;
-    this.#listIsOutdated ||= this.#presences.has(user);
-  }
-
-  #removeFriends(users: Iterable<string>): void {
-    for (const user of users) {
-      this.#friends.delete(user);
-      this.#unwatchedFriends.delete(user);
-      this.#order = undefined;
-      this.#listIsOutdated = true;
-      this.#dropUnused(user);
-    }
-  }
-
-  #isUsed(user: string): boolean {
-    return this.#friends.has(user) || this.#watched.has(user);
-  }
-
-  /** Released watches end with their connection. */
-  #dropLingering(): void {
-    for (const user of this.#lingering.users.keys()) this.#dropUnused(user);
-    this.#lingering.users.clear();
-    this.#lingering.expire();
-  }
-
-  #dropUnused(user: string): void {
-    if (this.#isUsed(user)) return;
-    this.#presences.delete(user);
-    this.#staleCopies.delete(user);
-  }
-
-  #shown(user: string): Presence | undefined {
-    return this.#staleCopies.get(user) ?? this.#presences.get(user);
-  }
-
-  /** Shows all presences as stale. The originals are kept, so that the next connection requests only what has changed. */
-  #markStale(): void {
-    if (!this.#staleCopies.size) this.#listBeforeLoss = this.#list;
-    const fresh = [...this.#presences.values()].filter(({ user }) => !this.#shown(user)?.stale);
-    const copies = fresh.map((presence) => ({ ...presence, stale: true }));
-    for (const copy of copies) this.#staleCopies.set(copy.user, copy);
-    this.#emitChanges(copies);
-  }
-
-  /** Stores newer presences, then calls the listeners. `confirmed` are users who are unchanged unless `presences` has them. */
-  #merge(presences: WirePresence[], confirmed: Iterable<string> = [], unconfirmed: string[] = []): void {
-    const changed = new Set<string>();
-    for (const user of unconfirmed) {
-      const presence = this.#presences.get(user);
-      if (!presence || presence.stale) continue;
-      this.#presences.set(user, { ...presence, stale: true });
-      changed.add(user);
-    }
-    for (const wire of presences) {
-      if (!isNewer(this.#presences.get(wire.user), wire)) continue;
-      this.#presences.set(wire.user, toPresence(wire));
-      changed.add(wire.user);
-    }
-    for (const user of [...presences.map((wire) => wire.user), ...confirmed]) {
-      if (this.#staleCopies.delete(user)) changed.add(user);
-    }
-    this.#emitChanges([...changed].flatMap((user) => this.#presences.get(user) ?? []));
-  }
-
-  #emitChanges(updates: Presence[]): void {
-    this.#listIsOutdated ||= updates.some(({ user }) => this.#friends.has(user));
-    if (this.#isGated()) return;
-    const listChanged = this.#listIsOutdated && this.#complete;
-    for (const presence of updates) {
-      if (this.#lingering.users.has(presence.user)) {
-        this.#touch();
-        continue;
-      }
-      call(this.#watched.get(presence.user), presence);
-      this.#emit('presence', presence);
-    }
-    if (listChanged) this.#emit('friends', this.friends());
-  }
-
-  /** Sends the changes of `#watched` to the server, once for all changes in the same task. */
-  #scheduleSync(): void {
-    if (this.#syncing) return;
-    this.#syncing = true;
-    queueMicrotask(() => {
-      this.#syncing = false;
-      // Friends need no explicit watch, so the list of friends has to be complete.
-      if (this.#complete && this.#isOpen() && !this.#isGated()) this.#sync();
-    });
-  }
-
-  #sync(): void {
-    // An id of a pending `unwatch` is greater than 0.
-    const wanted = [...this.#watched.keys()].filter((user) => !this.#friends.has(user));
-    const missing = [...wanted, ...this.#unwatchedFriends].filter((user) => (this.#sent.get(user) ?? 1) > 0);
-    const cached = missing.filter((user) => this.#hasVersion(user));
-    const unknown = missing.filter((user) => !this.#hasVersion(user));
-    // `unwatch` would also stop the updates of a friend.
-    const unused = [...this.#sent.keys()].filter((user) => !this.#isUsed(user) && this.#sent.get(user) === 0);
-    const reused = [...this.#lingering.users.keys()].filter((user) => this.#isUsed(user));
-
-    // This comes first, to make room within the server's limit.
-    this.#unwatchNow(this.#lingering.update(new Set(unused)));
-    for (const users of chunks(cached)) this.#watchNow(users, true);
-    for (const users of chunks(unknown)) this.#watchNow(users, false);
-    // Listeners expect the first value of a new watch, and the server sends none for these.
-    if (reused.length) this.#emitChanges(reused.flatMap((user) => this.#shown(user) ?? []));
-  }
-
-  #unwatchNow(unused: string[]): void {
-    for (const users of chunks(unused)) {
-      const id = this.#connection.request({ type: 'unwatch', users }, (response) => {
-        // The app watches the other users again.
-        const ended = users.filter((user) => this.#sent.get(user) === id);
-        if (response.type === 'error') {
-          for (const user of ended) this.#sent.set(user, 0);
-          return this.#retry(response, () => this.#scheduleSync());
-        }
-        for (const user of ended) {
-          this.#sent.delete(user);
-          this.#dropUnused(user);
-          if (!this.#friends.has(user)) continue;
-          this.#unwatchedFriends.add(user);
-          this.#scheduleSync();
-        }
-      });
-      for (const user of users) this.#sent.set(user, id);
-    }
-  }
-
-  #watchNow(users: string[], areKnown: boolean): void {
-    const canMakeRoom = this.#lingering.users.size > 0;
-    for (const user of users) this.#sent.set(user, 0);
-    this.#connection.request({ type: 'watch', users: areKnown ? this.#versions(users) : users }, (response) => {
-      if (response.type === 'snapshot')
-        return this.#merge(response.presences, response.more ? [] : users, response.unconfirmed);
-      if (response.type !== 'error') return;
-      const isInvalid = response.code === 'invalid_request';
-      if (isInvalid && users[1] !== undefined) {
-        // One invalid ID fails the whole frame. Bisect the list to isolate it.
-        const half = users.length >> 1;
-        this.#watchNow(users.slice(0, half), areKnown);
-        return this.#watchNow(users.slice(half), areKnown);
-      }
-      for (const user of users) {
-        if (isInvalid) this.#sent.set(user, REJECTED);
-        else if (this.#sent.get(user) === 0) this.#sent.delete(user);
-      }
-      if (response.code === 'limit_exceeded' && canMakeRoom) this.#lingering.expire();
-      else this.#retry(response, () => this.#scheduleSync());
-    });
-  }
-
   /** What the app has requested so far is for the present user. What it requests from now on is also for a new one. */
   #markEarlier(): void {
-    for (const stop of this.#watches.keys()) this.#watches.set(stop, true);
-    for (const part of [this.#activity, this.#meta, this.#rooms, this.#groups]) part.markEarlier();
+    for (const part of [this.#watches, this.#activity, this.#meta, this.#rooms, this.#groups]) part.markEarlier();
   }
 
   #endEarlier(): void {
-    for (const [stop, isEarlier] of this.#watches) if (isEarlier) stop();
-    for (const part of [this.#activity, this.#meta, this.#groups]) part.endEarlier();
+    for (const part of [this.#watches, this.#activity, this.#meta, this.#groups]) part.endEarlier();
   }
 
   /** Drops everything of the earlier user. */
   #reset(): void {
-    for (const known of [this.#presences, this.#staleCopies, this.#friends, this.#unconfirmed, this.#sent])
-      known.clear();
+    this.#watches.onUserChanged();
     this.#user = '';
-    this.#order = undefined;
-    this.#list = this.#listBeforeLoss = [];
-    this.#listIsOutdated = true;
-    this.#complete = false;
     this.#status.value = this.#dnd.value = null;
     this.#dnd.stop();
     this.#connection.gate.onUserChanged();
@@ -945,7 +672,7 @@ export class Rollcall {
     this.#profiles.onUserChanged();
     this.#rooms.onUserChanged();
     if (this.#handover) this.#continueSession(this.#handover, true);
-    this.#emit('friends', this.#list);
+    this.#emit('friends', this.#presences.list());
     this.#emit('reset', undefined);
   }
 
@@ -966,11 +693,4 @@ export class Rollcall {
     this.#status.onClosed();
     this.#dnd.stop();
   }
-}
-
-/** Marks a user in `#sent` whose watch the server rejected. */
-const REJECTED = -1;
-
-function* chunks(users: string[]): Iterable<string[]> {
-  for (let at = 0; at < users.length; at += FRAME_MAX_USERS) yield users.slice(at, at + FRAME_MAX_USERS);
 }
