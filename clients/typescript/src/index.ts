@@ -1,11 +1,12 @@
 export type { ActivityOptions } from './activity.js';
 export { connect, Rollcall } from './client.js';
-export type { Events, Options, StatusOptions } from './client.js';
+export type { Options, StatusOptions } from './client.js';
 export type { ConnectionState, FetchLike, WebSocketLike } from './connection.js';
 export type { Dnd, DndSchedule } from './dnd.js';
 export { RollcallError } from './errors.js';
 export type { ErrorCode } from './errors.js';
 export { escapeGroup } from './escape.js';
+export type { Events } from './events.js';
 export type { Group, GroupStatus, MemberPage, PageOptions } from './group.js';
 export type { Id } from './ids.js';
 export type { Member, Room, RoomOptions, RoomStatus, RoomUser } from './room.js';

@@ -3,7 +3,7 @@ import type { Connection } from './connection.js';
 import { toError } from './errors.js';
 import { Lingering } from './lingering.js';
 import { add, call, type Listener } from './listeners.js';
-import type { PresenceStore } from './presence-store.js';
+import { PresenceStore } from './presence-store.js';
 import type { Presence } from './presence.js';
 import type { ErrorFrame, ServerFrame, WirePresence } from './protocol.js';
 
@@ -25,8 +25,9 @@ export interface WatchOwner {
 }
 
 export class Watches {
+  readonly store = new PresenceStore();
+
   readonly #connection: Connection;
-  readonly #store: PresenceStore;
   readonly #owner: WatchOwner;
   /** Friends that the current snapshot has not contained yet. The server reports the removal only of those that were named. */
   #unconfirmed = new Set<string>();
@@ -41,9 +42,8 @@ export class Watches {
   /** The function that ends each watch, and whether the watch is from before `markEarlier()`. */
   readonly #watches = new Map<() => void, boolean>();
 
-  constructor(connection: Connection, store: PresenceStore, owner: WatchOwner) {
+  constructor(connection: Connection, owner: WatchOwner) {
     this.#connection = connection;
-    this.#store = store;
     this.#owner = owner;
   }
 
@@ -62,7 +62,7 @@ export class Watches {
 
   /** Sends the known contacts on a new connection. */
   onConnected(): void {
-    const store = this.#store;
+    const { store } = this;
     const earlier = [...this.#sent.keys()];
     this.#sent.clear();
     this.#unwatchedFriends.clear();
@@ -89,9 +89,9 @@ export class Watches {
       case 'snapshot':
         for (const { user } of frame.presences) this.#addFriend(user);
         if (frame.more) return this.#merge(frame.presences, [], frame.unconfirmed);
-        this.#store.isComplete = true;
+        this.store.isComplete = true;
         this.#removeFriends(this.#unconfirmed);
-        this.#merge(frame.presences, this.#store.friends, frame.unconfirmed);
+        this.#merge(frame.presences, this.store.friends, frame.unconfirmed);
         this.scheduleSync();
         // A listener may have closed the client.
         if (this.#isOpen()) this.#owner.complete();
@@ -104,7 +104,7 @@ export class Watches {
         // For the others, presences can still arrive until `unwatched`.
         this.#removeFriends(
           frame.removed.filter(
-            (user) => this.#sent.has(user) || this.#unwatchedFriends.has(user) || !this.#store.has(user),
+            (user) => this.#sent.has(user) || this.#unwatchedFriends.has(user) || !this.store.has(user),
           ),
         );
         this.scheduleSync();
@@ -117,13 +117,13 @@ export class Watches {
   }
 
   markStale(): void {
-    this.#emitChanges(this.#store.markStale());
+    this.#emitChanges(this.store.markStale());
   }
 
   /** Emits every presence again, and the list of friends. */
   replay(): void {
-    this.#store.isListOutdated = true;
-    this.#emitChanges(this.#store.all());
+    this.store.isListOutdated = true;
+    this.#emitChanges(this.store.all());
   }
 
   markEarlier(): void {
@@ -135,7 +135,7 @@ export class Watches {
   }
 
   onUserChanged(): void {
-    for (const known of [this.#store, this.#unconfirmed, this.#sent]) known.clear();
+    for (const known of [this.store, this.#unconfirmed, this.#sent]) known.clear();
   }
 
   #isOpen(): boolean {
@@ -144,27 +144,27 @@ export class Watches {
 
   #addFriend(user: string): void {
     this.#unconfirmed.delete(user);
-    this.#store.addFriend(user);
+    this.store.addFriend(user);
   }
 
   #removeFriends(users: Iterable<string>): void {
     for (const user of users) {
-      this.#store.removeFriend(user);
+      this.store.removeFriend(user);
       this.#unwatchedFriends.delete(user);
       this.#dropUnused(user);
     }
   }
 
   #dropUnused(user: string): void {
-    if (!this.#isUsed(user)) this.#store.delete(user);
+    if (!this.#isUsed(user)) this.store.delete(user);
   }
 
   #merge(presences: WirePresence[], confirmed?: Iterable<string>, unconfirmed?: string[]): void {
-    this.#emitChanges(this.#store.merge(presences, confirmed, unconfirmed));
+    this.#emitChanges(this.store.merge(presences, confirmed, unconfirmed));
   }
 
   #emitChanges(updates: Presence[]): void {
-    const store = this.#store;
+    const { store } = this;
     store.isListOutdated ||= updates.some(({ user }) => store.friends.has(user));
     if (this.#connection.gate.isShut) return;
     const listChanged = store.isListOutdated && store.isComplete;
@@ -195,7 +195,7 @@ export class Watches {
   }
 
   #isUsed(user: string): boolean {
-    return this.#store.friends.has(user) || this.#watched.has(user);
+    return this.store.friends.has(user) || this.#watched.has(user);
   }
 
   /** Released watches end with their connection. */
@@ -212,16 +212,16 @@ export class Watches {
     queueMicrotask(() => {
       this.#syncing = false;
       // Friends need no explicit watch, so the list of friends has to be complete.
-      if (this.#store.isComplete && this.#isOpen() && !this.#connection.gate.isShut) this.#sync();
+      if (this.store.isComplete && this.#isOpen() && !this.#connection.gate.isShut) this.#sync();
     });
   }
 
   #sync(): void {
     // An id of a pending `unwatch` is greater than 0.
-    const wanted = [...this.#watched.keys()].filter((user) => !this.#store.friends.has(user));
+    const wanted = [...this.#watched.keys()].filter((user) => !this.store.friends.has(user));
     const missing = [...wanted, ...this.#unwatchedFriends].filter((user) => (this.#sent.get(user) ?? 1) > 0);
-    const cached = missing.filter((user) => this.#store.hasVersion(user));
-    const unknown = missing.filter((user) => !this.#store.hasVersion(user));
+    const cached = missing.filter((user) => this.store.hasVersion(user));
+    const unknown = missing.filter((user) => !this.store.hasVersion(user));
     // `unwatch` would also stop the updates of a friend.
     const unused = [...this.#sent.keys()].filter((user) => !this.#isUsed(user) && this.#sent.get(user) === 0);
     const reused = [...this.#lingering.users.keys()].filter((user) => this.#isUsed(user));
@@ -231,7 +231,7 @@ export class Watches {
     for (const users of chunks(cached)) this.#watchNow(users, true);
     for (const users of chunks(unknown)) this.#watchNow(users, false);
     // Listeners expect the first value of a new watch, and the server sends none for these.
-    if (reused.length) this.#emitChanges(reused.flatMap((user) => this.#store.get(user) ?? []));
+    if (reused.length) this.#emitChanges(reused.flatMap((user) => this.store.get(user) ?? []));
   }
 
   #unwatchNow(unused: string[]): void {
@@ -246,7 +246,7 @@ export class Watches {
         for (const user of ended) {
           this.#sent.delete(user);
           this.#dropUnused(user);
-          if (!this.#store.friends.has(user)) continue;
+          if (!this.store.friends.has(user)) continue;
           this.#unwatchedFriends.add(user);
           this.scheduleSync();
         }
@@ -258,7 +258,7 @@ export class Watches {
   #watchNow(users: string[], areKnown: boolean): void {
     const canMakeRoom = this.#lingering.users.size > 0;
     for (const user of users) this.#sent.set(user, 0);
-    this.#connection.request({ type: 'watch', users: areKnown ? this.#store.versions(users) : users }, (response) => {
+    this.#connection.request({ type: 'watch', users: areKnown ? this.store.versions(users) : users }, (response) => {
       if (response.type === 'snapshot')
         return this.#merge(response.presences, response.more ? [] : users, response.unconfirmed);
       if (response.type !== 'error') return;

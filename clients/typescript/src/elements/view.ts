@@ -1,5 +1,5 @@
 // The base of the visible elements. A render subscribes to what it reads, and ends the subscriptions that it no longer needs.
-import type { Events } from '../client.js';
+import type { Events } from '../events.js';
 import type { Presence } from '../presence.js';
 import type { Room } from '../room.js';
 import type { UserDetails } from '../ui/directory.js';
