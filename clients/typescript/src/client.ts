@@ -45,6 +45,8 @@ export interface StatusOptions {
   expiresIn?: number;
   /** Keeps `text` and `meta` visible while the user is offline. */
   showOffline?: boolean | undefined;
+  /** The IDs of the running scheduled statuses to dismiss, at most 16. Default, and below protocol version 10: all. */
+  dismiss?: readonly string[] | undefined;
 }
 
 const NO_FRIENDS: readonly Presence[] = [];
@@ -243,14 +245,14 @@ export class Rollcall {
     return this.#parts.connection.gate.pass(() => this.#setStatus(status, options), status === 'invisible');
   }
 
-  #setStatus(status: SettableStatus, { text, meta, expiresIn, showOffline }: StatusOptions): Promise<void> {
+  #setStatus(status: SettableStatus, { text, meta, expiresIn, showOffline, dismiss }: StatusOptions): Promise<void> {
     if (this.connectionState === 'disconnected') return Promise.reject(closed());
     const expires_at = expiresIn ? this.now() + expiresIn * 1_000 : null;
     // Older nodes reject the field, even if it is false.
     const body = { status, text, meta, ...(showOffline && { show_offline: true }) };
     const setting = toMyStatus({ ...body, text: text === '' ? null : (text ?? null), meta: meta ?? {}, expires_at });
     // The server accepts only whole seconds.
-    return this.#parts.status.set(setting, { ...body, expires_in_s: expiresIn && Math.ceil(expiresIn) });
+    return this.#parts.status.set(setting, { ...body, expires_in_s: expiresIn && Math.ceil(expiresIn), dismiss });
   }
 
   /** The user's snooze and quiet hours. It is `null` before the first connection, and with a cluster older than 0.4.0. */

@@ -128,6 +128,8 @@ export class Connection {
   state: ConnectionState = 'connecting';
   /** Whether the server rejects `setting=true` and `watch` with `contacts`, because it is an older version. */
   legacy = false;
+  /** The protocol version in the last `welcome`, or 0. */
+  protocol = 0;
   resume: string | null = null;
   /** The `invisible` from before `close()`, which a new session must not overtake. It never rejects. */
   hiding: Promise<void> | undefined;
@@ -441,6 +443,7 @@ export class Connection {
     if (frame.type === 'welcome') {
       this.#unansweredResumes = frame.resumed ? this.#unansweredResumes - 1 : 0;
       this.resume = frame.resume;
+      this.protocol = frame.protocol ?? 0;
       this.#omitted.clear();
       this.tokens.onConnected();
       this.state = 'connected';

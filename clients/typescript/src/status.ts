@@ -7,6 +7,8 @@ import type { MyStatus } from './presence.js';
 const FLUSH_MAX_MS = 10_000;
 const ATTEMPT_MAX_MS = 3_000;
 const RETRY_MS = 1_000;
+/** The first protocol version with `dismiss`. */
+const DISMISS_PROTOCOL = 10;
 
 interface Pending {
   status: MyStatus;
@@ -52,7 +54,7 @@ export class ManualStatus {
   send(): void {
     const [pending, before] = [this.#pending, this.value];
     if (!pending || this.#connection.state !== 'connected') return;
-    this.#connection.request({ type: 'status', ...pending.body }, (response) => {
+    this.#connection.request({ type: 'status', ...this.#supported(pending.body) }, (response) => {
       // A later status has replaced this one.
       if (pending !== this.#pending) return;
       if (response.type === 'error' && response.after_ms !== null)
@@ -88,6 +90,10 @@ export class ManualStatus {
     this.#connection.release();
   }
 
+  #supported(body: object): object {
+    return this.#connection.protocol < DISMISS_PROTOCOL ? { ...body, dismiss: undefined } : body;
+  }
+
   async #overHttp(status: object, newest: Pending | undefined, token: string, deadline: number): Promise<void> {
     let cause;
     for (let failures = 0; Date.now() < deadline; failures++) {
@@ -104,7 +110,7 @@ export class ManualStatus {
           if ((error as RollcallError).code !== 'unknown_session') throw error;
         });
         if (newest !== this.#newest) break;
-        await put('status', status);
+        await put('status', this.#supported(status));
         return;
       } catch (error) {
         if (!['unreachable', 'unavailable', 'rate_limited'].includes((error as RollcallError).code)) throw error;

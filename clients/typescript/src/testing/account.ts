@@ -1,11 +1,13 @@
 // The signed-in user's sessions and manual status, and the presence that follows from them.
-import type { WirePresence, WireSetting } from '../protocol.js';
+import type { WirePresence, WireScheduledStatus, WireSetting } from '../protocol.js';
 import { isSame } from './changes.js';
 import { DoNotDisturb } from './dnd.js';
 import type { Participant } from './rooms.js';
 import { ScheduledStatuses } from './scheduled.js';
 import type { Store } from './store.js';
-import { checkChoice, checkCount, checkObject, checkText, YEAR_S } from './validation.js';
+import { checkChoice, checkCount, checkObject, checkText, invalid, YEAR_S } from './validation.js';
+
+const DISMISS_MAX = 16;
 
 export interface StatusRequest {
   status: string;
@@ -13,6 +15,7 @@ export interface StatusRequest {
   meta?: unknown;
   expires_in_s?: number | null;
   show_offline?: boolean;
+  dismiss?: string[];
 }
 
 export interface SessionOwner {
@@ -45,6 +48,8 @@ export class Account {
   /** The last setting that was not `invisible`. Others see its text while the user appears offline. */
   #published = this.setting;
   #lastSeen = 0;
+  /** The scheduled statuses whose texts yield to the manual one. */
+  #overridden: WireScheduledStatus[] = [];
 
   constructor(store: Store, graceMs: number) {
     this.#store = store;
@@ -98,7 +103,12 @@ export class Account {
     this.#publish();
   }
 
-  setStatus({ status, text, meta, expires_in_s, show_offline = false }: StatusRequest, isExpiry = false): void {
+  setStatus(
+    { status, text, meta, expires_in_s, show_offline = false, dismiss }: StatusRequest,
+    isExpiry = false,
+  ): void {
+    if (dismiss && dismiss.length > DISMISS_MAX)
+      throw invalid('dismiss', `must have at most ${String(DISMISS_MAX)} IDs`);
     const { deadlines, rooms, subscribers, user } = this.#store;
     const wasInvisible = this.setting.status === 'invisible';
     this.setting = {
@@ -108,7 +118,9 @@ export class Account {
       expires_at: expires_in_s == null ? null : Date.now() + checkCount('expires_in_s', expires_in_s, YEAR_S) * 1_000,
       show_offline,
     };
-    if (!isExpiry && !wasInvisible && status !== 'invisible') this.scheduled.dismiss();
+    const dismisses = !isExpiry && !wasInvisible && status !== 'invisible';
+    if (dismisses) this.scheduled.dismiss(dismiss);
+    this.#overridden = dismisses && this.setting.text ? this.scheduled.running() : [];
     if (status !== 'invisible') this.#published = this.setting;
     else if (this.#published.show_offline && this.#published.expires_at)
       deadlines.add(this.#published.expires_at, () => this.#publish());
@@ -118,6 +130,10 @@ export class Account {
     for (const each of subscribers) each.onSetting();
     rooms.setInvisibleUser(status === 'invisible' ? user : undefined);
     this.#publish();
+  }
+
+  #isOverridden({ id, starts_at }: WireScheduledStatus): boolean {
+    return this.#overridden.some((each) => each.id === id && each.starts_at === starts_at);
   }
 
   #publish(): void {
@@ -131,7 +147,7 @@ export class Account {
       const statuses = [status === 'online' ? automatic : status, ...running.map((entry) => entry.status)];
       store.setPresence(store.user, {
         status: ['dnd', 'away'].find((each) => statuses.includes(each)) ?? 'online',
-        text: running.find((entry) => entry.text)?.text ?? text,
+        text: running.find((entry) => entry.text && !this.#isOverridden(entry))?.text ?? text,
         meta: Object.assign({}, ...sessions.map((session) => session.meta), meta) as WirePresence['meta'],
         devices: sessions.map(({ device }) => device),
       });

@@ -52,8 +52,9 @@ export class ScheduledStatuses {
     this.#onChange();
   }
 
-  dismiss(): void {
-    for (const entry of this.running()) entry.dismissed = true;
+  /** By default, dismisses all running entries. */
+  dismiss(ids?: string[]): void {
+    for (const entry of this.running()) if (ids?.includes(entry.id) ?? true) entry.dismissed = true;
   }
 }
 

@@ -178,3 +178,13 @@ test('connect waits for the invisible from before close', async () => {
   await hidden;
   expect(server.sessions).toHaveLength(2);
 });
+
+test.each([
+  [9, undefined],
+  [10, ['meeting']],
+])('dismiss is sent only if the cluster supports it: protocol %i', async (protocol, sent) => {
+  server.protocol = protocol;
+  const { rollcall } = await connected(server);
+  await rollcall.setStatus('away', { dismiss: ['meeting'] });
+  expect(server.session.sent('status').map(({ dismiss }) => dismiss)).toEqual([sent]);
+});
