@@ -4,6 +4,7 @@ import type { Connection } from './connection.js';
 import { RollcallError, toError } from './errors.js';
 import { Leases } from './leases.js';
 import { call, type Listener } from './listeners.js';
+import type { OverLimit } from './over-limit.js';
 import type { ResponseFrame, RoomFrame, WireMember } from './protocol.js';
 import { JOINING, Room, type Member, type RoomSnapshot, type RoomUser, type SharedRoom } from './room.js';
 
@@ -26,6 +27,7 @@ export interface MembershipOwner {
   readonly memberships: Map<string, Membership>;
   readonly observations: Map<string, Membership>;
   sendLeave(room: string): void;
+  readonly overLimit: OverLimit;
 }
 
 /** How a handle wants the member to appear. A plain lookup accepts either. */
@@ -95,6 +97,19 @@ export class Membership implements SharedRoom {
   /** Leaves the room for all handles. */
   leave(): void {
     if (!this.#ended) this.#end('left', null);
+    else if (this.#owner.overLimit.delete(this)) this.#update({ status: 'left', error: null });
+  }
+
+  /** Starts over after `limit_exceeded`. */
+  reopen(): void {
+    const { memberships, observations, overLimit } = this.#owner;
+    overLimit.delete(this);
+    (this.#observes ? observations : memberships).set(this.#id, this);
+    this.#ended = this.#isResuming = false;
+    this.#listed = this.#wantsListing();
+    this.snapshot = JOINING;
+    this.join();
+    call(this.listeners, undefined);
   }
 
   /** Rejoins with the current token if the session is still a member, and otherwise with a new one. */
@@ -115,6 +130,7 @@ export class Membership implements SharedRoom {
     this.#reset();
     const attempt = (this.#attempt = {});
     const refresh = this.#owner.prepareRefresh();
+    const waitForSpace = this.#owner.overLimit.prepareAdd();
     this.#request(
       this.#observes
         ? { type: 'join', observe: true, state: undefined }
@@ -133,7 +149,7 @@ export class Membership implements SharedRoom {
           this.#owner.joinWithNewToken(this);
         } else if (response.after_ms != null) {
           this.#retry = setTimeout(() => this.join(mayRefresh), response.after_ms);
-          this.#update({ error });
+          this.#markUnconfirmed({ error });
         } else if (response.code === 'forbidden' && this.#observes) {
           // A list would request a token for each row.
           this.#end('rejected', new RollcallError(response.code, NOT_OBSERVABLE, error));
@@ -146,6 +162,7 @@ export class Membership implements SharedRoom {
               connection.report(cause as RollcallError);
             },
           );
+          this.#markUnconfirmed();
         } else if (response.code === 'invalid_request' && (state !== this.#accepted || state !== this.#state)) {
           // An invalid state that was set without a connection must not end the membership.
           this.#discard(state);
@@ -154,13 +171,14 @@ export class Membership implements SharedRoom {
         } else if (
           response.code === 'limit_exceeded' &&
           this.#listed &&
-          (this.#handles.counted.count || this.snapshot.status === 'joined')
+          (this.#handles.counted.count || this.snapshot.status === 'joined' || this.#wasCounted())
         ) {
           // A full list must not remove a counted member from the room.
           this.#listed = false;
           this.join(mayRefresh);
           connection.report(error);
         } else {
+          if (response.code === 'limit_exceeded' && this.hasHandles()) waitForSpace(this, this.#id, this.#observes);
           this.#end('rejected', error);
         }
       },
@@ -222,7 +240,7 @@ export class Membership implements SharedRoom {
     const members = [...this.#members.values()].sort((a, b) => a.since - b.since || (a.id < b.id ? -1 : 1));
     const me = frame.type === 'members' ? frame.me : this.snapshot.me;
     const users = byUser(members);
-    const others = users.filter(({ user }) => user !== this.#owner.user);
+    const others = this.#othersOf(users);
     this.#update({ members, users, others, total: frame.total, me, status: 'joined', error: null });
     if (!this.#observes) this.#shareList();
   }
@@ -241,7 +259,7 @@ export class Membership implements SharedRoom {
   onLost(): void {
     this.#isResuming = false;
     this.#reset();
-    if (this.snapshot.status === 'joined') this.#update({ status: 'reconnecting' });
+    if (this.snapshot.status === 'joined') this.#update(this.#unconfirmed());
   }
 
   /** Sends and shows what the gate permits now. */
@@ -273,8 +291,35 @@ export class Membership implements SharedRoom {
   onUserChanged(): void {
     this.endEarlier();
     if (!this.hasHandles()) return this.leave();
-    this.#listed = this.#handles.listed.count > 0 || !this.#handles.counted.count;
+    this.#listed = this.#wantsListing();
     this.#update(JOINING);
+  }
+
+  /** The changes that mark a live list as the last known one. */
+  #unconfirmed(): Partial<RoomSnapshot<unknown>> {
+    if (this.snapshot.status !== 'joined') return {};
+    const members = this.snapshot.members.map((member) => ({ ...member, stale: true }));
+    const users = byUser(members).map((user) => ({ ...user, stale: true }));
+    return { members, users, others: this.#othersOf(users), status: 'reconnecting' };
+  }
+
+  /** The server sends no changes until a join succeeds, also to the observing handles that share this list. */
+  #markUnconfirmed(changes?: Partial<RoomSnapshot<unknown>>): void {
+    const observation = this.#owner.observations.get(this.#id);
+    if (observation && observation !== this && !observation.#joined) observation.onLost();
+    if (changes || this.snapshot.status === 'joined') this.#update({ ...this.#unconfirmed(), ...changes });
+  }
+
+  #othersOf(users: RoomUser<unknown>[]): RoomUser<unknown>[] {
+    return users.filter(({ user }) => user !== this.#owner.user);
+  }
+
+  #wantsListing(): boolean {
+    return this.#handles.listed.count > 0 || !this.#handles.counted.count;
+  }
+
+  #wasCounted(): boolean {
+    return this.snapshot.status === 'reconnecting' && this.snapshot.me === null;
   }
 
   /** While the session is a member, the observing handles show this list. */
@@ -344,6 +389,7 @@ export class Membership implements SharedRoom {
     // After `forbidden`, the connection is not in the room. Any other rejection leaves it as it was.
     const isOutside = error?.code === 'forbidden' && !observations.has(this.#id);
     if (!isOutside && !memberships.has(this.#id)) this.#owner.sendLeave(this.#id);
+    if (status === 'left') this.#owner.overLimit.onLeft();
     this.#update({ ...JOINING, status, error });
     if (error) this.#owner.connection.report(error);
   }

@@ -14,6 +14,8 @@ export interface Member<S = Record<string, unknown>> {
   readonly state: Readonly<S>;
   /** When it joined, in Unix milliseconds. */
   readonly since: number;
+  /** Present while the room is `reconnecting`. The member may have left. */
+  readonly stale?: boolean;
 }
 
 /** A user in a room, with one member for each of their tabs and devices. */
@@ -21,6 +23,8 @@ export interface RoomUser<S = Record<string, unknown>> {
   readonly user: string;
   /** In the order in which they joined. */
   readonly members: readonly [Member<S>, ...Member<S>[]];
+  /** Present while the room is `reconnecting`. The user may have left. */
+  readonly stale?: boolean;
 }
 
 export interface RoomOptions {
@@ -32,11 +36,13 @@ export interface RoomOptions {
  * - `joining`: the members are not known yet.
  * - `joined`: the members are up to date.
  * - `reconnecting`: the members are the last known ones. The client rejoins automatically.
- * - `rejected`: the server rejected the join. `error.code` is `forbidden`, or `limit_exceeded` if the room is full.
+ * - `rejected`: the server rejected the join. `error.code` is `forbidden`, or `limit_exceeded` if the room is full or
+ *   the client is in too many rooms.
  * - `removed`: a service removed the user, or a new token does not permit the room.
  * - `left`: `leave()` or `leaveRoom()` was called, or the user or the provider has changed.
  *
- * The last three are final. Call `room()` again for another attempt.
+ * After `limit_exceeded`, the client tries again whenever it leaves another room, until the handle is released. Otherwise
+ * the last three are final. Call `room()` again for another attempt.
  */
 export type RoomStatus = 'joining' | 'joined' | 'reconnecting' | 'rejected' | 'removed' | 'left';
 

@@ -2,6 +2,7 @@
 import { backoff, type Connection } from './connection.js';
 import type { RollcallError } from './errors.js';
 import { Membership, type MembershipOwner } from './membership.js';
+import { OverLimit } from './over-limit.js';
 import type { Room, RoomOptions } from './room.js';
 
 /** How long a page has to request the rooms of the previous page. */
@@ -11,6 +12,8 @@ export class Rooms implements MembershipOwner {
   user = '';
   readonly memberships = new Map<string, Membership>();
   readonly observations = new Map<string, Membership>();
+  /** The rooms that the client was in before a reconnect get their places first. */
+  readonly overLimit = new OverLimit(() => this.connection.state === 'connected' && !this.#isRejoining);
   /** The last token refresh after `forbidden`. */
   #refresh: Promise<void> | undefined;
   /** Identifies the current connection. */
@@ -34,7 +37,8 @@ export class Rooms implements MembershipOwner {
 
   /** The observation and the membership of a room. In this order, ending both does not start to observe. */
   of(id: string): Membership[] {
-    return [this.observations.get(id), this.memberships.get(id)].filter((each) => !!each);
+    const observation = this.observations.get(id) ?? this.overLimit.find(id, true);
+    return [observation, this.memberships.get(id) ?? this.overLimit.find(id, false)].filter((each) => !!each);
   }
 
   #all(): Membership[] {
@@ -43,7 +47,7 @@ export class Rooms implements MembershipOwner {
 
   /** Whether the client is joining or rejoining the room. */
   isPending(id: string): boolean {
-    return this.of(id).some(({ snapshot }) => snapshot.status !== 'joined');
+    return this.of(id).some(({ snapshot }) => ['joining', 'reconnecting'].includes(snapshot.status));
   }
 
   /** Returns a new handle on a room, and joins it if it is the first. */
@@ -52,6 +56,8 @@ export class Rooms implements MembershipOwner {
     const known = this.memberships.get(id);
     const listing = options?.listed === false ? 'counted' : 'listed';
     if (known) return known.acquire(state === undefined && !options && known.hasHandles() ? 'either' : listing, state);
+    // The app is trying again itself, and may never release the rejected handles.
+    this.overLimit.delete(this.overLimit.find(id, false));
     const membership = new Membership(id, state, this);
     this.memberships.set(id, membership);
     const room = membership.acquire<S>(listing);
@@ -61,6 +67,7 @@ export class Rooms implements MembershipOwner {
 
   /** Returns a new handle that only observes a room. */
   observe<S>(id: string): Room<S> {
+    this.overLimit.find(id, true)?.reopen();
     const known = this.observations.get(id);
     const observation = known ?? new Membership(id, undefined, this, true);
     this.observations.set(id, observation);
@@ -97,9 +104,11 @@ export class Rooms implements MembershipOwner {
 
   markEarlier(): void {
     for (const membership of this.#all()) membership.markEarlier();
+    this.overLimit.markEarlier();
   }
 
   onPageEnded(): void {
+    this.overLimit.clear();
     for (const membership of this.#all()) membership.endEarlier();
     for (const observation of this.observations.values()) if (!observation.hasHandles()) observation.leave();
     this.inherit(this.ids());
@@ -157,6 +166,7 @@ export class Rooms implements MembershipOwner {
       else if (canResume && this.memberships.has(id)) membership.resume();
       else this.joinWithNewToken(membership);
     }
+    this.overLimit.retryIfDue();
   }
 
   joinWithNewToken(membership: Membership): void {
@@ -183,6 +193,7 @@ export class Rooms implements MembershipOwner {
   }
 
   onUserChanged(): void {
+    this.overLimit.clear();
     for (const membership of this.#all()) membership.onUserChanged();
     this.inherited.clear();
   }
@@ -201,6 +212,7 @@ export class Rooms implements MembershipOwner {
         }
       }
       this.#isRejoining = false;
+      this.overLimit.retryIfDue();
     } catch (error) {
       if (epoch !== this.#epoch) return;
       this.#retry = setTimeout(() => void this.#rejoin(epoch, failures + 1), backoff(failures));

@@ -3,9 +3,9 @@ import type { UserDetails } from '../ui/directory.js';
 import { toFlag, toId } from '../ui/input.js';
 import { initialOf } from '../ui/names.js';
 import { observeNearViewport } from '../ui/observe.js';
-import { moreText, toStack, type StackUser } from '../ui/stack.js';
+import { moreText, stackFrame, toStack, type StackRoom, type StackUser } from '../ui/stack.js';
 import type { ShownPresence } from '../ui/statuses.js';
-import { avatarStyle, BADGE, BADGE_HOLE, BADGED, moreStyle, STACK, stackedStyle } from '../ui/styles.js';
+import { avatarStyle, BADGE, BADGE_HOLE, BADGED, moreStyle, stackedStyle } from '../ui/styles.js';
 import { viewerId } from '../ui/users.js';
 import { toList, type Optional } from './base.js';
 import { create, patch, setChildren, setText, type Children } from './dom.js';
@@ -64,33 +64,34 @@ export class AvatarStackElement extends AvatarView {
   /** Shows the members of `room` without joining it, while the element is near the viewport. */
   declare observe: Optional<boolean | string>;
 
-  readonly #group = create('span', { role: 'group' }, STACK);
+  readonly #group = create('span');
   readonly #more = create('span', { role: 'img', part: 'more' });
 
   protected render({ client, locale, labels }: Context): Children {
     const omitsViewer = toFlag(this.others);
     if (omitsViewer) this.renderOn('connection');
-    const users = toList<StackUser>(
-      this.users ?? (toFlag(this.observe) ? this.#observedUsers() : this.joinRoom()?.users),
-    );
+    const room = this.users == null ? this.#room() : undefined;
+    const users = toList<StackUser>(this.users ?? room?.users);
     const { shown, more } = toStack(users, this.max, omitsViewer ? viewerId(client) : '');
     const avatars = shown.map(([user, given], position) => this.renderAvatar(user, given, stackedStyle(position)));
     if (more) {
       patch(this.#more, { 'aria-label': labels.more(more) }, moreStyle(shown.length));
       avatars.push(setText(this.#more, moreText(more, locale)));
     }
-    return [setChildren(patch(this.#group, { 'aria-label': labels.people }), avatars)];
+    const { attributes, style } = stackFrame(room, users, !avatars.length, labels);
+    return [setChildren(patch(this.#group, attributes, style), avatars)];
   }
 
-  #observedUsers(): string[] {
+  #room(): StackRoom | undefined {
+    if (!toFlag(this.observe)) return this.joinRoom();
     const { client } = this.context;
     const id = toId(this.room);
-    const seen = this.keep('seen', () => ({ users: [] as string[] }), [id]);
-    const show = (users: string[]) => {
-      seen.users = users;
+    const seen = this.keep<{ room?: StackRoom }>('seen', () => ({}), [id]);
+    const show = (room: StackRoom) => {
+      seen.room = room;
       this.invalidate();
     };
     if (client && id) this.subscribe('observed', () => observeNearViewport(client, id, this.#group, show), [seen]);
-    return seen.users;
+    return seen.room;
   }
 }

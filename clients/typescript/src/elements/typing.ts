@@ -1,7 +1,7 @@
 import type { Id } from '../ids.js';
 import { trackTyping, type Typing } from '../typing.js';
 import { TYPING_LINE, TYPING_TEXT } from '../ui/styles.js';
-import { namedTypists, typingText, typistNames } from '../ui/typists.js';
+import { confirmedTypists, namedTypists, typingText, typistNames } from '../ui/typists.js';
 import type { Optional } from './base.js';
 import { create, setChildren, setText, type Children } from './dom.js';
 import type { Context } from './provider.js';
@@ -40,7 +40,7 @@ export class TypingElement extends ViewElement {
       this.subscribe('field', () => observeField(root, id, typing), [root, id, typing]);
       if (room.status === 'joined' && !root.getElementById(id)) this.report(`for="${id}" is not the ID of an element.`);
     }
-    const users = typing?.users ?? [];
+    const users = confirmedTypists(room, typing?.users ?? []);
     const named = namedTypists(users, this.max);
     const names = typistNames(this.watchUsers(named ?? []), named, locale);
     setText(this.#text, users.length ? typingText(names, users.length, labels) : '');

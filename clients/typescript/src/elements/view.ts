@@ -4,6 +4,7 @@ import type { Presence } from '../presence.js';
 import type { Room } from '../room.js';
 import type { UserDetails } from '../ui/directory.js';
 import { toId } from '../ui/input.js';
+import { stackKey } from '../ui/stack.js';
 import { loadedUser, needsLookup, shownUser, watchUser, type UserSource } from '../ui/users.js';
 import { BaseElement } from './base.js';
 import { setChildren, type Children } from './dom.js';
@@ -97,9 +98,9 @@ export abstract class ViewElement extends BaseElement {
     const room = rooms.get(id);
     const observe = () => {
       let shown: string | undefined;
-      return room?.on('change', ({ users, status, error }) => {
-        if (status === 'rejected') this.report(`cannot join "${id}". ${String(error)}`);
-        const next = users.map(({ user }) => user).join();
+      return room?.on('change', () => {
+        if (room.status === 'rejected') this.report(`cannot join "${id}". ${String(room.error)}`);
+        const next = stackKey(room);
         if (next !== shown) this.invalidate();
         shown = next;
       });

@@ -3,14 +3,14 @@ import type { Id } from '../ids.js';
 import type { AnyRoom } from '../react.js';
 import { styled, useConfig, type ElementProps, type OptionalUser } from './config.js';
 import type { UserDetails } from './directory.js';
-import { useClient, useObservedUsers, useUser, useViewerId } from './hooks.js';
+import { useClient, useRoomNearViewport, useUser, useViewerId } from './hooks.js';
 import { toId, warn } from './input.js';
 import { initialOf } from './names.js';
 import { scheduleRetry } from './pictures.js';
-import { moreText, toStack, type StackUser } from './stack.js';
+import { moreText, stackFrame, toStack, type StackRoom, type StackUser } from './stack.js';
 import { StatusDot } from './status-dot.js';
 import type { ShownPresence } from './statuses.js';
-import { avatarStyle, BADGE, BADGE_HOLE, BADGED, HIDDEN, moreStyle, PICTURE, STACK, stackedStyle } from './styles.js';
+import { avatarStyle, BADGE, BADGE_HOLE, BADGED, HIDDEN, moreStyle, PICTURE, stackedStyle } from './styles.js';
 import type { UserNameProps } from './user-name.js';
 
 interface BadgeProps {
@@ -108,10 +108,13 @@ export function AvatarStack({ room: given, observe, users, max, others, ...eleme
   const room = given && typeof given === 'object' ? given : { id: toId(given), users: undefined };
   if (room !== given && room.id && !observe && !users)
     warn('<AvatarStack> does not join a room by its ID. Pass a room from useRoom, or add observe.');
-  const observed = useObservedUsers(observe && !users ? toId(room.id) : '', ref);
-  const { shown, more } = toStack(users ?? (observe ? observed : room.users), max, useViewerId(!!others));
+  const observed = useRoomNearViewport(observe && !users ? toId(room.id) : '', ref);
+  const source: Partial<StackRoom> = observe && !users ? observed : { users: [], ...(room === given && given) };
+  const all = users ?? source.users;
+  const { shown, more } = toStack(all, max, useViewerId(!!others));
+  const { attributes, style } = stackFrame(source, all, !shown.length && !more, labels);
   return (
-    <span ref={ref} role="group" aria-label={labels.people} {...styled(element, STACK)}>
+    <span ref={ref} {...attributes} {...styled(element, style)}>
       {shown.map(([user, details], position) => (
         <Avatar key={user} user={user} room={room} {...details} style={stackedStyle(position)} />
       ))}

@@ -5,11 +5,12 @@ import type { Id } from '../ids.js';
 import type { Presence } from '../presence.js';
 import { Context } from '../react-context.js';
 import { acrossUsers, useUserData } from '../react-store.js';
-import { NOBODY } from '../typing.js';
+import { JOINING } from '../room.js';
 import { useConfig } from './config.js';
 import type { UserDetails } from './directory.js';
 import { toId, warn } from './input.js';
 import { observeNearViewport } from './observe.js';
+import type { StackRoom } from './stack.js';
 import { loadedUser, needsLookup, refreshUsers, shownUser, viewerId, watchUser, type UserSource } from './users.js';
 
 export function useClient(isNeeded = true): Rollcall | null {
@@ -63,22 +64,22 @@ export function useOwnPresence(client: Rollcall): Presence | undefined {
   );
 }
 
-/** The users in a room, while the element is near the viewport. `room` may be empty. */
-export function useObservedUsers(room: string, element: RefObject<Element | null>): readonly string[] {
+/** A room's users and status, while the element is near the viewport. `room` may be empty. */
+export function useRoomNearViewport(room: string, element: RefObject<Element | null>): StackRoom {
   const client = useClient(!!room);
   const { subscribe, read } = useMemo(() => {
-    let users = NOBODY;
+    let seen: StackRoom = JOINING;
     const observe = (changed: () => void) => {
-      users = NOBODY;
+      seen = JOINING;
       if (!client || !room || !element.current) return () => {};
       return observeNearViewport(client, room, element.current, (next) => {
-        users = next;
+        seen = next;
         changed();
       });
     };
-    return { subscribe: client ? acrossUsers(client, observe) : observe, read: () => users };
+    return { subscribe: client ? acrossUsers(client, observe) : observe, read: () => seen };
   }, [client, room, element]);
-  return useUserData(subscribe, read, () => NOBODY);
+  return useUserData(subscribe, read, () => JOINING);
 }
 
 /** The name and picture to show. `user` may be empty. */

@@ -1,33 +1,35 @@
 // Observes a room while an element is near the viewport, so that a long list stays within the server's limit.
 import type { Rollcall } from '../client.js';
-import type { Room } from '../room.js';
+import { JOINING, type Room } from '../room.js';
+import { stackKey, type StackRoom } from './stack.js';
 
 /** `scrollMargin` is for scrolling containers. A browser without it observes a row there once it is visible. */
 const MARGINS = { rootMargin: '200px', scrollMargin: '200px' };
 /** Rows that only pass by cause no request. */
 const DWELL_MS = 100;
 
-/** Calls `show` when the room's users change, and with none while it is not observed. Returns a function that stops it. */
+/** Calls `show` when the room's users change or become outdated, and with none while it is not observed. Returns a function that stops it. */
 export function observeNearViewport(
   client: Rollcall,
   id: string,
   element: Element,
-  show: (users: string[]) => void,
+  show: (room: StackRoom) => void,
 ): () => void {
   const { tokenListeners, rooms } = client.internals();
   const { tokens } = rooms.connection;
   let room: Room | undefined;
   let timer: ReturnType<typeof setTimeout> | undefined;
-  let shown = '';
+  let shown = stackKey(JOINING);
   let isWanted = false;
   /** A token from before the last removal. A removal is not a ban, but only a later token can show that. */
   let oldToken = '';
   let isRefreshing = false;
   const update = (changed: Room) => {
-    const users = changed.users.map(({ user }) => user);
-    if (users.join() !== shown) show(users);
-    shown = users.join();
-    if (changed.status === 'removed') void onRemoved();
+    const { users, status } = changed;
+    const key = stackKey(changed);
+    if (key !== shown) show({ users, status });
+    shown = key;
+    if (status === 'removed') void onRemoved();
   };
   const onRemoved = async () => {
     oldToken = tokens.current;

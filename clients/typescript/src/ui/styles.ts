@@ -53,6 +53,14 @@ export const BADGE = {
 export const PICTURE = { width: '100%', height: '100%', objectFit: 'cover' } as const;
 export const HIDDEN = { display: 'none' };
 export const STACK = { display: 'inline-flex', minHeight: AVATAR_SIZE, verticalAlign: 'middle' };
+/** Like a stale dot. Gray keeps the contrast of the initials, which opacity would not. */
+export const STALE_STACK = {
+  ...STACK,
+  filter: 'grayscale(1)',
+  borderRadius: 'var(--rollcall-avatar-radius, 999px)',
+  outline: '1px dashed',
+  outlineOffset: '2px',
+};
 
 export const stackedStyle = (position: number) => ({
   marginInlineStart: position && 'var(--rollcall-avatar-gap, -0.3em)',

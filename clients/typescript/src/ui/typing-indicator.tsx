@@ -4,7 +4,7 @@ import { useUserData } from '../react-store.js';
 import { styled, useConfig, type ElementProps } from './config.js';
 import { useUserSource } from './hooks.js';
 import { TYPING_LINE, TYPING_TEXT } from './styles.js';
-import { namedTypists, typingText, typistNames } from './typists.js';
+import { confirmedTypists, namedTypists, typingText, typistNames } from './typists.js';
 import { watchUser } from './users.js';
 
 const NO_ROOM: AnyRoom = { id: '', users: [], set: () => {} };
@@ -20,7 +20,7 @@ export interface TypingIndicatorProps extends ElementProps {
 export function TypingIndicator({ room, max, ...element }: TypingIndicatorProps): ReactNode {
   const { labels } = useConfig();
   const joined = (room as AnyRoom | null | undefined) ?? NO_ROOM;
-  const { users } = useTyping(joined);
+  const users = confirmedTypists(joined, useTyping(joined).users);
   const names = useNameList(namedTypists(users, max), joined.id);
   return (
     <span role="status" {...styled(element, TYPING_LINE)}>

@@ -1,7 +1,9 @@
 // The text of a typing indicator.
+import { NOBODY } from '../typing.js';
 import { toCount } from './input.js';
 import type { Labels } from './labels.js';
 import { displayName, nameList } from './names.js';
+import type { StackRoom } from './stack.js';
 import { loadedUser, type UserSource } from './users.js';
 
 /** The typists to name, or `null` if there are too many. */
@@ -20,3 +22,7 @@ export function typingText(names: string, count: number, labels: Labels): string
   if (names) return labels.typing(names, count);
   return count > 1 ? labels.severalTyping : labels.someoneTyping;
 }
+
+/** Nobody is shown typing while the room's members are outdated. */
+export const confirmedTypists = (room: Partial<StackRoom> | undefined, typists: readonly string[]) =>
+  room?.status === 'reconnecting' ? NOBODY : typists;

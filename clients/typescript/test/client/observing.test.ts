@@ -1,5 +1,5 @@
-// Tests which frames and token requests observed rooms cause.
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+// Tests which frames and token requests observed rooms cause, and when a join at the limit is repeated.
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { trackTyping, type Options, type Room } from '../../src/index.js';
 import { connected, pass, soon, tokenFor } from '../support/client.js';
 import { Mock } from '../support/mock.js';
@@ -93,6 +93,20 @@ test('a rejected join does not end the observation', async () => {
   expect([view(joined), view(observed)]).toEqual(['rejected', 'joined ben']);
 });
 
+test('a list is outdated while a join that replaces it is delayed', async () => {
+  const { rollcall } = await start();
+  const [counted, observed] = [rollcall.room('a', {}, { listed: false }), rollcall.observeRoom('a')];
+  await soon();
+  server.rejects.join = [{ code: 'unavailable', detail: 'no quorum', after_ms: 1_000 }];
+  rollcall.room('a', {});
+  await soon();
+  expect([view(counted), view(observed)]).toEqual(Array(2).fill('reconnecting me ben'));
+  expect(observed.others).toMatchObject([{ stale: true, members: [{ stale: true }] }]);
+  await pass(1_000);
+  expect([view(counted), view(observed)]).toEqual(Array(2).fill('joined me ben'));
+  expect(JSON.stringify(observed.users)).not.toContain('stale');
+});
+
 test('a node that cannot observe is never joined, and a member leaves it', async () => {
   const { rollcall, events } = await start();
   server.rejects.join = [UNKNOWN_FIELD];
@@ -178,4 +192,96 @@ test('a sign-out ends the observations', async () => {
   rollcall.connect();
   await soon();
   expect([view(room), sent()]).toEqual(['left', []]);
+});
+
+describe('a join that has failed at the limit', () => {
+  const LIMIT = { code: 'limit_exceeded', detail: 'at most 1 room per connection' };
+  const joins = (room: string) => server.session.sent('join').filter((frame) => frame.room === room).length;
+
+  /** The client is in room `a`, and `b` is rejected. */
+  async function atLimit(open: 'room' | 'observeRoom' = 'room') {
+    const client = await start();
+    const first = client.rollcall[open]('a');
+    await soon();
+    server.rejects.join = [LIMIT];
+    const second = client.rollcall[open]('b');
+    await pass(60_000);
+    expect([view(second), joins('b')]).toEqual(['rejected', 1]);
+    return { ...client, first, second };
+  }
+
+  test.each(['room', 'observeRoom'] as const)('is repeated when the client leaves another room (%s)', async (open) => {
+    const { first, second } = await atLimit(open);
+    first.leave();
+    await pass(1);
+    expect([second.status, second.error]).toEqual(['joined', null]);
+  });
+
+  test('is repeated with its newest state', async () => {
+    const { first, second } = await atLimit();
+    second.set({ x: 1 });
+    first.leave();
+    await pass(1);
+    expect(server.session.rooms).toEqual(new Map([['b', { x: 1 }]]));
+  });
+
+  test('is repeated once for rooms that are left together, and is in no token request', async () => {
+    const { rollcall, first, second, getToken } = await atLimit();
+    const third = rollcall.room('c');
+    await soon();
+    server.rejects.join = [LIMIT];
+    first.leave();
+    third.leave();
+    await pass(60_000);
+    await rollcall.refreshToken();
+    expect([view(second), joins('b'), getToken.mock.lastCall?.[0].rooms]).toEqual(['rejected', 2, []]);
+  });
+
+  test('is repeated if the other room was left before the response', async () => {
+    const { rollcall } = await start();
+    const first = rollcall.room('a');
+    await soon();
+    server.latency = 100;
+    server.rejects.join = [LIMIT];
+    const second = rollcall.room('b');
+    first.leave();
+    await pass(1_000);
+    expect(second.status).toBe('joined');
+  });
+
+  test('is repeated after a reconnect if the other room was left meanwhile', async () => {
+    const { first, second } = await atLimit();
+    server.session.end();
+    first.leave();
+    await pass(60_000);
+    expect(second.status).toBe('joined');
+  });
+
+  test('is shared by a later observing handle', async () => {
+    const { rollcall, second } = await atLimit('observeRoom');
+    const later = rollcall.observeRoom('b');
+    await soon();
+    expect([view(second), view(later), joins('b')]).toEqual(['joined ben', 'joined ben', 2]);
+  });
+
+  test.each<[string, (client: Awaited<ReturnType<typeof atLimit>>) => void]>([
+    ['its release', ({ second }) => second.leave()],
+    ['leaveRoom', ({ rollcall }) => rollcall.leaveRoom('b')],
+    ["the app's own attempt", ({ rollcall }) => rollcall.room('b').leave()],
+    ['the end of the page', ({ rollcall }) => rollcall.internals().endPage()],
+    [
+      'a sign-out',
+      ({ rollcall }) => {
+        rollcall.signOut();
+        rollcall.connect();
+      },
+    ],
+  ])('is not repeated after %s', async (_, end) => {
+    const client = await atLimit();
+    end(client);
+    await soon();
+    client.rollcall.room('c').leave();
+    await pass(60_000);
+    expect(server.session.rooms.has('b')).toBe(false);
+  });
 });

@@ -29,8 +29,10 @@ async function remove(): Promise<void> {
 
 async function showStack() {
   const { rollcall } = await connected(server, { getToken: () => getToken() });
-  const stack = { users: [] as string[] };
-  const stop = observeNearViewport(rollcall, 'ticket', document.body, (users) => (stack.users = users));
+  const stack = { users: [] as string[], status: '' };
+  const stop = observeNearViewport(rollcall, 'ticket', document.body, ({ users, status }) =>
+    Object.assign(stack, { users: users.map(({ user }) => user), status }),
+  );
   onTestFinished(() => {
     stop();
     rollcall.close();
@@ -125,6 +127,29 @@ test('a stack that an older node rejects observes after a reconnect', async () =
   expect(stack.users).toEqual([]);
   server.session.end();
   await pass(6_000);
+  expect(stack.users).toEqual(['ben']);
+});
+
+test('a stack is outdated for as long as the token route is down after a reconnect', async () => {
+  const { rollcall, stack } = await showStack();
+  getToken = () => Promise.reject(new Error('down'));
+  server.session.end();
+  server.members = [];
+  await pass(60_000);
+  expect([rollcall.connectionState, stack]).toEqual(['connected', { users: ['ben'], status: 'reconnecting' }]);
+  useFixedToken();
+  await pass(60_000);
+  expect(stack).toEqual({ users: [], status: 'joined' });
+});
+
+test('a stack that was rejected at the limit fills when the client leaves another room', async () => {
+  server.rejects.join = [{ code: 'limit_exceeded', detail: 'at most 200 observed rooms per connection' }];
+  const { rollcall, stack } = await showStack();
+  const other = rollcall.observeRoom('other');
+  await settle();
+  expect(stack.users).toEqual([]);
+  other.leave();
+  await settle();
   expect(stack.users).toEqual(['ben']);
 });
 

@@ -2,7 +2,7 @@
 import { act, StrictMode, type ReactNode } from 'react';
 import { hydrateRoot, type Root } from 'react-dom/client';
 import { renderToString } from 'react-dom/server';
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { connect, type Rollcall } from '../../src/index.js';
 import {
   RollcallProvider,
@@ -123,6 +123,27 @@ test('a room shows users, not tabs', async () => {
   expect([...labels(), typists()]).toEqual(['Ben', 'ann', '2 more', 'Several people are typing…']);
   await act(() => pass(10_000));
   expect(typists()).toBe('');
+});
+
+test('stacks are marked as outdated, and nobody is typing, until the room is confirmed again', async () => {
+  const ben = server.addMember('chat', 'ben');
+  server.addMember('ticket', 'ben');
+  const Others = () => <AvatarStack users={useRoom('chat').others} />;
+  vi.stubGlobal('IntersectionObserver', undefined);
+  onTestFinished(() => void vi.unstubAllGlobals());
+  await show([<Chat key="chat" />, <Others key="others" />, <AvatarStack key="ticket" room="ticket" observe />]);
+  await act(() => pass(100));
+  await step(() => ben.setTyping(true));
+  const stacks = () =>
+    [...page.querySelectorAll<HTMLElement>('[role=group]')].map(
+      (each) => `${String(each.getAttribute('aria-label'))} ${each.style.filter}`,
+    );
+  expect([stacks(), typists()]).toEqual([Array(3).fill('People here '), 'Ben is typing…']);
+  await step(() => server.dropConnection());
+  expect([stacks(), typists()]).toEqual([Array(3).fill('People here (may be outdated) grayscale(1)'), '']);
+  server.restoreConnection();
+  await act(() => pass(60_000));
+  expect(stacks()).toEqual(Array(3).fill('People here '));
 });
 
 test('typing follows the room, and stops when the page closes', async () => {
