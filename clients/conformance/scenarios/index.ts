@@ -2,6 +2,8 @@
 import './reconnect.js';
 import './tokens.js';
 import './bans.js';
+import './sessions.js';
+import './held-writes.js';
 import './gateway.js';
 import './gateway-rejections.js';
 import './gateway-removals.js';

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { scenariosFor, type Context } from '../src/scenario.js';
 import { until } from '../src/wait.js';
 import { open, values, VALUES } from './gateway-steps.js';
-import { connect } from './steps.js';
+import { connect, disconnect } from './steps.js';
 
 const [gateway, client] = [scenariosFor('gateway'), scenariosFor('client')];
 
@@ -12,14 +12,6 @@ const manualStatus = async (t: Context) =>
   (await t.cluster.call<{ setting: { status: string } }>('GET', `/users/${t.alice}/status`)).setting.status;
 const hideAndClose = (t: Context, close = 'stream') =>
   t.call('stream_status', { user: t.alice, status: 'invisible', close });
-
-/** Rejects all WebSockets, and waits until the client is reconnecting. */
-async function disconnect(t: Context): Promise<void> {
-  const earlier = t.proxy.attempts.length;
-  t.proxy.fault = ({ headers }) => (headers.upgrade ? 'drop' : undefined);
-  t.proxy.link.goodbye();
-  await until(() => t.proxy.attempts.length > earlier);
-}
 
 gateway('reports a status that it cannot send before the deadline of a close', async (t) => {
   await open(t);

@@ -91,6 +91,14 @@ export async function survivesKill(t: Context, start: (t: Context) => Promise<vo
   assert.deepEqual(await t.cluster.footprint(t.alice), before);
 }
 
+/** Rejects all WebSockets, and waits until the client is reconnecting. */
+export async function disconnect(t: Context): Promise<void> {
+  const earlier = t.proxy.attempts.length;
+  t.proxy.fault = ({ headers }) => (headers.upgrade ? 'drop' : undefined);
+  t.proxy.link.goodbye();
+  await until(() => t.proxy.attempts.length > earlier);
+}
+
 /** Hides the resume token from the server, as if it had expired. */
 export function expireResumeToken(t: Context): void {
   const expired = String(t.proxy.link.welcome?.resume);

@@ -20,6 +20,9 @@ const CAPABILITIES = [
   'observe',
   'scheduled',
   'room_users',
+  'held_writes',
+  'ended_sessions',
+  'displace',
 ] as const;
 export type Capability = (typeof CAPABILITIES)[number];
 
