@@ -361,6 +361,8 @@ export class Rollcall {
     return {
       user: this.#lifecycle.user,
       isIdle: this.#parts.activity.current() === 'idle',
+      protocol: this.#parts.connection.protocol,
+      pendingStatus: this.#parts.status.pending,
       /** They are called when the server has accepted a new token on the open connection. */
       tokenListeners: this.#tokenListeners,
       profiles: this.#parts.profiles,

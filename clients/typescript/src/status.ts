@@ -8,7 +8,7 @@ const FLUSH_MAX_MS = 10_000;
 const ATTEMPT_MAX_MS = 3_000;
 const RETRY_MS = 1_000;
 /** The first protocol version with `dismiss`. */
-const DISMISS_PROTOCOL = 10;
+export const DISMISS_PROTOCOL = 10;
 
 interface Pending {
   status: MyStatus;
@@ -30,6 +30,11 @@ export class ManualStatus {
   constructor(connection: Connection, onChange: (status: MyStatus) => void) {
     this.#connection = connection;
     this.#onChange = onChange;
+  }
+
+  /** The status that waits for its confirmation. */
+  get pending(): MyStatus | undefined {
+    return this.#pending?.status;
   }
 
   set(status: MyStatus, body: object): Promise<void> {

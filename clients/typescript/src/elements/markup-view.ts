@@ -1,6 +1,5 @@
 // The base of the elements whose markup and state are shared with React.
 import { Markup, type Content } from '../ui/markup.js';
-import type { Store } from '../ui/store.js';
 import { create, createSvg, patch, setChildren, setText } from './dom.js';
 import { ViewElement } from './view.js';
 
@@ -11,13 +10,6 @@ const SVG_TAGS = ['svg', 'path'];
 const EXPORTED: Partial<Record<string, string>> = { 'rollcall-avatar': 'avatar, badge', 'rollcall-status': 'dot' };
 
 export abstract class MarkupElement extends ViewElement {
-  /** Keeps a store and renders its changes. Another viewer gets a new one. */
-  protected useStore<S extends Store<unknown>>(start: () => S, dependencies?: unknown[]): S {
-    const store = this.keep('store', start, dependencies);
-    this.subscribe('changes', () => store.subscribe(this.invalidate), [store]);
-    return store;
-  }
-
   /** Updates the nodes of the last render that have the same key or position. */
   protected toNode(content: Content, path = ''): Node | undefined {
     if (!content) return undefined;

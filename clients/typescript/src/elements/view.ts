@@ -5,6 +5,7 @@ import type { Room } from '../room.js';
 import type { UserDetails } from '../ui/directory.js';
 import { toId } from '../ui/input.js';
 import { stackKey } from '../ui/stack.js';
+import type { Store } from '../ui/store.js';
 import { loadedUser, needsLookup, shownUser, watchUser, type UserSource } from '../ui/users.js';
 import { BaseElement } from './base.js';
 import { setChildren, type Children } from './dom.js';
@@ -59,6 +60,13 @@ export abstract class ViewElement extends BaseElement {
 
   protected subscribe(key: string, start: () => (() => void) | undefined, dependencies?: unknown[]): void {
     this.keep(key, start, dependencies, (stop) => stop?.());
+  }
+
+  /** Keeps a store and renders its changes. Another viewer gets a new one. */
+  protected useStore<S extends Store<unknown>>(start: () => S, dependencies?: unknown[]): S {
+    const store = this.keep('store', start, dependencies);
+    this.subscribe('changes', () => store.subscribe(this.invalidate), [store]);
+    return store;
   }
 
   protected renderOn(event: keyof Events): void {

@@ -2,7 +2,6 @@
 import { useCallback, useContext, useMemo, type RefObject } from 'react';
 import type { Rollcall } from '../client.js';
 import type { Id } from '../ids.js';
-import type { Presence } from '../presence.js';
 import { Context } from '../react-context.js';
 import { acrossUsers, useUserData } from '../react-store.js';
 import { JOINING } from '../room.js';
@@ -47,20 +46,6 @@ export function useViewerId(isNeeded: boolean): string {
     subscribe,
     () => viewerId(client),
     () => '',
-  );
-}
-
-/** Watches the client's user. */
-export function useOwnPresence(client: Rollcall): Presence | undefined {
-  const user = useViewerId(true);
-  const subscribe = useMemo(
-    () => acrossUsers(client, (changed) => client.watch(user ? [user] : [], changed)),
-    [client, user],
-  );
-  return useUserData(
-    subscribe,
-    () => client.presence(user),
-    () => undefined,
   );
 }
 

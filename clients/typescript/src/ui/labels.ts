@@ -40,6 +40,17 @@ export const LABELS = {
   pausedUntil: (time: string) => `Paused until ${time}`,
   thenOnline: 'Your status then returns to Online.',
   save: 'Save',
+  /** Why a status was not saved. One of these follows `statusFailed`. */
+  failedConflict: 'It was changed on another device.',
+  failedInvalid: 'The text is too long or not allowed.',
+  failedConnection: 'There is no connection.',
+  failedRejected: 'The server rejected it.',
+  /** The heading of the running scheduled statuses, and the end of one. */
+  scheduled: 'Scheduled',
+  until: (time: string) => `Until ${time}`,
+  end: 'End',
+  /** The text that others can read while the user is invisible. */
+  stillShown: (text: string) => `Others still see “${text}”. To change that, become visible first.`,
   team: 'Team',
   onlineCount: (count: number) => `${String(count)} online`,
   you: '(you)',
@@ -51,6 +62,19 @@ export type Labels = typeof LABELS;
 
 /** The texts that an app provides. Those that are newer than 0.3.0 are optional, so that its translations still compile. */
 export type AppLabels = typeof FIRST_LABELS & Partial<Labels>;
+
+const REASONS: Partial<Record<string, Extract<keyof Labels, `failed${string}`>>> = {
+  conflict: 'failedConflict',
+  invalid_request: 'failedInvalid',
+  closed: 'failedConnection',
+  unreachable: 'failedConnection',
+  unavailable: 'failedConnection',
+  token_unavailable: 'failedConnection',
+};
+
+/** Says that a status was not saved, and why. */
+export const failureText = (code: string | undefined, labels: Labels) =>
+  `${labels.statusFailed} ${labels[REASONS[code ?? ''] ?? 'failedRejected']}`;
 
 type Format = (...values: unknown[]) => unknown;
 

@@ -17,7 +17,7 @@ export function displayName(fallback: string, given: unknown): string {
 export const statusTextOf = (presence: { text?: unknown } | null | undefined) => displayName('', presence?.text);
 
 /** Like `<bdi>`, for a name inside a string. */
-const isolate = (name: string) => (RIGHT_TO_LEFT.test(name) ? `\u2068${name}\u2069` : name);
+export const isolate = (name: string) => (RIGHT_TO_LEFT.test(name) ? `\u2068${name}\u2069` : name);
 
 /** A list such as "Ann and Ben". */
 export const nameList = (names: readonly string[], locale: string) =>

@@ -1,12 +1,9 @@
 // What the status pickers offer, and what a choice does.
-import type { Rollcall } from '../client.js';
-import type { ConnectionState } from '../connection.js';
-import type { Dnd } from '../dnd.js';
-import type { Presence, SettableStatus } from '../presence.js';
+import type { SettableStatus } from '../presence.js';
 import { toArray, toCount, warn } from './input.js';
-import type { Labels } from './labels.js';
+import { failureText, type Labels } from './labels.js';
+import { StatusStore, type StatusState } from './status-store.js';
 import { shownStatus } from './statuses.js';
-import { viewerId } from './users.js';
 
 const SETTABLE: readonly SettableStatus[] = ['online', 'away', 'dnd', 'invisible'];
 const PAUSE_MINUTES = [30, 60, 120, 480, 1_440];
@@ -28,31 +25,17 @@ export function toPauses(pauses: unknown, choices: readonly string[]): number[] 
   return [...new Set(lengths)].filter((minutes) => minutes > 0);
 }
 
-/** The user's presences from before a choice. The next one may arrive after the write is confirmed. */
-const outdated = new WeakSet<Presence>();
-
-/** Whether the user's own presence has more than their manual status, snooze and activity explain, as in a meeting. */
-export function isOverridden(client: Rollcall | null, seen: Presence | undefined): boolean {
-  const mine = client?.myStatus();
-  if (!client || !mine || !seen || outdated.has(seen)) return false;
-  if (mine.status === 'invisible' || seen.status === 'offline') return false;
-  if (seen.text && seen.text !== mine.text) return true;
-  if (seen.status === 'dnd') return mine.status !== 'dnd' && !client.dnd()?.active;
-  return seen.status === 'away' && mine.status === 'online' && !client.internals().isIdle;
-}
-
 /**
- * The selected value, the options at the top level, and those in the group of pauses. `override` is the presence while it
- * is overridden. It gets an option of its own, because a `<select>` does not report a choice of the selected one.
+ * The selected value, the options at the top level, and those in the group of pauses. An overridden status gets an option
+ * of its own, because a `<select>` does not report a choice of the selected one.
  */
 export function pickerOptions(
   { statuses, pauses }: { statuses?: unknown; pauses?: unknown },
   { labels, locale }: { labels: Labels; locale: string },
-  current: ReturnType<typeof shownStatus>,
-  dnd: Dnd | null | undefined,
-  state: ConnectionState | undefined,
-  override: Presence | false | undefined,
+  { mine, dnd, connection: state, presence, isOverridden, write }: StatusState<string>,
 ): [string, PickerOption[], PickerOption[]] {
+  const current = shownStatus(mine?.status);
+  const override = isOverridden && presence;
   const choices = toChoices(statuses);
   const lengths = state !== 'disconnected' && dnd ? toPauses(pauses, choices) : [];
   const isPaused = dnd?.active && lengths.length > 0;
@@ -63,7 +46,8 @@ export function pickerOptions(
   const options = choices.map((each): PickerOption => [each, each === value ? selected : labels[each]]);
   if (!choices.some((each) => each === value)) options.unshift([value, selected, true]);
   if (isPaused) options.push(['resume', labels.resume]);
-  return [value, options, lengths.map((minutes) => [String(minutes), durationText(minutes, locale)])];
+  // Without the pending choice, the selection would jump back, and arrow keys could not pass an option.
+  return [write?.input ?? value, options, lengths.map((minutes) => [String(minutes), durationText(minutes, locale)])];
 }
 
 export const durationText = (minutes: number, locale: string) =>
@@ -73,12 +57,20 @@ export const durationText = (minutes: number, locale: string) =>
     unitDisplay: 'long',
   });
 
-export async function applyChoice(client: Rollcall, value: string): Promise<unknown> {
-  if (value === 'resume') return client.endDnd();
-  if (+value) return client.snooze(+value * 60);
-  const mine = client.myStatus();
-  const seen = client.presence(viewerId(client));
-  // The choice does not expire, so it must not make a temporary text permanent.
-  await client.setStatus(value as SettableStatus, mine?.expiresAt === null ? mine : { showOffline: mine?.showOffline });
-  return seen && outdated.add(seen);
+/** The input of a write is the value of the chosen option. */
+export class PickerStore extends StatusStore<string> {
+  choose(value: string): void {
+    if (value === 'resume' || +value) return this.snooze(+value || undefined, value);
+    const mine = this.latest();
+    // The choice does not expire, so it must not make a temporary text permanent.
+    void this.pick(
+      value as SettableStatus,
+      mine?.expiresAt === null ? mine : { showOffline: mine?.showOffline },
+      value,
+    );
+  }
 }
+
+/** The alert. A picker has no input to correct, and shows a lost connection itself. */
+export const pickerError = ({ failure }: StatusState<string>, labels: Labels) =>
+  failure && (failure.error === 'conflict' ? failureText(failure.error, labels) : labels.statusFailed);

@@ -5,9 +5,10 @@ import { styled, useConfig, type ElementProps } from './config.js';
 import { useClient } from './hooks.js';
 import { h } from './markup.js';
 import { menuMarkup } from './menu/markup.js';
-import { MenuStore, NO_MENU } from './menu/store.js';
+import { MenuStore } from './menu/store.js';
 import { adoptMenuStyles } from './menu/styles.js';
 import { toReact } from './react-markup.js';
+import { NO_STATUS } from './status-store.js';
 
 export interface StatusMenuProps extends ElementProps {
   /** The choices. Default: all four. */
@@ -30,7 +31,7 @@ export function StatusMenu({ statuses, pauses, details, ...element }: StatusMenu
   const state = useUserData(
     menu.subscribe,
     () => menu.state,
-    () => NO_MENU,
+    () => NO_STATUS,
   );
   const { tag, props, children } = menuMarkup(menu, state, { statuses, pauses, details }, useConfig());
   return toReact(h(tag, { ...props, ...styled(element, props.style as object), ref: adoptStyles }, ...children));

@@ -209,7 +209,7 @@ describe.runIf(executablePath)('the team components', () => {
       expect(await field.inputValue()).toBe('Draft');
       await field.fill('x'.repeat(513));
       await field.press('Enter');
-      await page.getByRole('dialog').getByRole('alert').waitFor();
+      await page.getByRole('dialog').getByRole('alert').getByText('The text is too long').waitFor();
       expect(await field.inputValue()).toHaveLength(513);
     });
 
@@ -300,7 +300,7 @@ describe.runIf(executablePath)('the team components', () => {
       const meeting = { status: 'dnd', text: 'In a meeting', ends_at: Date.now() + 600_000 };
       await server.call('PUT', `/v1/users/${alice}/scheduled-statuses/first`, meeting);
       await button(page, 'Your status: Do not disturb').click();
-      await page.getByRole('dialog').getByText('In a meeting').waitFor();
+      await page.locator('[part=header]').getByText('In a meeting').waitFor();
       expect(await page.getByRole('button', { pressed: true }).count()).toBe(0);
       await until(() => focused(page)).toBe('Online');
       await press(page, 'Enter');
@@ -314,6 +314,38 @@ describe.runIf(executablePath)('the team components', () => {
       await button(page, 'Your status: Online').waitFor();
       await until(selected).toEqual(['Online']);
       expect(logged).toEqual([]);
+    });
+
+    test('the menu lists and ends scheduled statuses, and shows what others can read', async () => {
+      const { page, logged, alice } = await open();
+      const entries = `/v1/users/${alice}/scheduled-statuses`;
+      const seen = () => server.call('GET', `/v1/users/${alice}/presence`);
+      const rows = () => page.getByRole('group', { name: 'Scheduled' }).locator('bdi').allTextContents();
+      const leave = { status: 'away', text: 'Sick leave', show_offline: true, ends_at: Date.now() + 1e9 };
+      await server.call('PUT', `${entries}/leave`, leave);
+      await server.call('PUT', `${entries}/meeting`, { status: 'dnd', text: HOSTILE, ends_at: Date.now() + 600_000 });
+      await button(page, 'Your status: Do not disturb').click();
+      await until(rows).toEqual(['Sick leave', HOSTILE]);
+      expect(await accessibilityViolations(page)).toEqual([]);
+      await page.getByRole('textbox').fill('Back at 3');
+      await press(page, 'Enter');
+      await closed(page);
+      expect(await seen()).toMatchObject({ status: 'dnd', text: 'Back at 3' });
+
+      await trigger(page).click();
+      await button(page, 'Invisible').click();
+      await button(page, 'Your status: Invisible').click();
+      await page.getByText('Others still see “Sick leave”').waitFor();
+      expect([await rows(), await page.locator('[part=end]').count()]).toEqual([['Sick leave', HOSTILE], 0]);
+      await button(page, 'Online').click();
+      await button(page, 'Your status: Do not disturb').click();
+      await button(page, 'Online').click();
+      await button(page, 'Your status: Away').click();
+      await until(rows).toEqual(['Sick leave']);
+      await button(page, 'End: Sick leave').click();
+      await until(seen).toMatchObject({ status: 'online', text: 'Back at 3' });
+      await until(rows).toEqual([]);
+      expect([await focused(page), logged]).toEqual(['Online', []]);
     });
 
     test('a list observes the rows near the viewport, and joins only without observe', async () => {

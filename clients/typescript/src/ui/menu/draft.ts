@@ -1,6 +1,7 @@
 // What the user has entered in an open status menu, and the manual status that it stands for.
 import type { StatusOptions } from '../../client.js';
 import type { MyStatus } from '../../presence.js';
+import { secondsUntil } from '../status-store.js';
 
 /** A field that the user has not changed is missing, and follows the manual status. */
 export interface Draft {
@@ -28,7 +29,7 @@ export function toStatusOptions(draft: Draft, mine: MyStatus, status: string, no
     text: text === '' ? null : text,
     meta,
     showOffline: mine.showOffline,
-    ...(expiresAt && !isDefault && { expiresIn: Math.max(1, Math.round((expiresAt - now) / 1_000)) }),
+    ...(expiresAt && !isDefault && { expiresIn: secondsUntil(expiresAt, now) }),
   };
 }
 

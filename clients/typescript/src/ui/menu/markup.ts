@@ -1,9 +1,9 @@
 // The markup of a status menu.
 import type { MyStatus } from '../../presence.js';
 import { toFlag } from '../input.js';
-import type { Labels } from '../labels.js';
+import { failureText, type Labels } from '../labels.js';
 import { h, type Content, type Markup } from '../markup.js';
-import { statusTextOf } from '../names.js';
+import { isolate, statusTextOf } from '../names.js';
 import { durationText, toChoices, toPauses } from '../picker.js';
 import { dotOf } from '../statuses.js';
 import { COLUMN, ROW, SECONDARY, TRUNCATED } from '../styles.js';
@@ -54,11 +54,11 @@ export function menuMarkup(
   inputs: { statuses: unknown; pauses: unknown; details: unknown },
   config: Config,
 ): Markup {
-  const { mine, draft, write } = state;
+  const { mine, draft, write, failure } = state;
   const { labels } = config;
   const hasDetails = toFlag(inputs.details);
   const open = mine && draft && { ...config, menu, mine, draft };
-  const error = write === 'failed' && h('span', { role: 'alert', part: 'error' }, labels.statusFailed);
+  const error = failure && h('span', { role: 'alert', part: 'error' }, failureText(failure.error, labels));
   const choices = toChoices(inputs.statuses);
   const pauses = toPauses(inputs.pauses, choices);
   const status = dotOf(state.presence, labels).attributes.title;
@@ -83,12 +83,14 @@ export function menuMarkup(
     open &&
       h(
         'dialog',
-        { ...menu.popover.props, part: 'popover', 'aria-label': labels.yourStatus, 'aria-busy': !!write && !error },
+        { ...menu.popover.props, part: 'popover', 'aria-label': labels.yourStatus, 'aria-busy': !!write },
         h(
           'div',
           {},
           !hasDetails && h('div', { part: 'header', style: ROW }, avatar(state), details(state, status)),
+          stillShown(state, labels),
           editor(open),
+          state.schedule && schedule(open, state.schedule),
           choices.length > 0 && h('div', { part: 'section' }, ...choices.map((each) => choice(open, each))),
           state.dnd && pauses.length > 0 && snooze(open, state.dnd, pauses),
           error,
@@ -119,12 +121,40 @@ function details({ user, presence }: MenuState, status: string): Markup {
     h('span', { part: 'name', style: { ...TRUNCATED, fontWeight: 600 } }, h('rollcall-name', { user })),
     h(
       'span',
-      { part: 'text', style: { ...SECONDARY, ...TRUNCATED } },
+      { part: 'text', title: text || undefined, style: { ...SECONDARY, ...TRUNCATED } },
       status,
       text && ' · ',
       text && h('bdi', {}, text),
     ),
   );
+}
+
+/** An invisible user cannot change the text that stays while they are offline, but must know of it. */
+function stillShown({ presence }: MenuState, labels: Labels): Content {
+  const text = presence?.status === 'invisible' && statusTextOf(presence);
+  return text && h('div', { part: 'notice' }, labels.stillShown(isolate(text)));
+}
+
+/** The running scheduled statuses. */
+function schedule(open: Open, { running, isStale, canEnd }: NonNullable<MenuState['schedule']>): Content {
+  const { menu, labels } = open;
+  const rows = running.map((entry) => {
+    const name = statusTextOf(entry) || labels[entry.status];
+    const until = labels.until(timeText(open, entry.endsAt));
+    return h(
+      'div',
+      { key: entry.id, part: 'entry' },
+      h('i', {}, h('rollcall-status', { presence: { status: entry.status, stale: isStale } })),
+      h(
+        'span',
+        { style: COLUMN },
+        h('bdi', {}, name),
+        h('span', { style: SECONDARY }, isStale ? labels.stale(until) : until),
+      ),
+      canEnd && button('end', () => menu.end(entry.id), { 'aria-label': `${labels.end}: ${name}` }, labels.end),
+    );
+  });
+  return rows.length > 0 && h('div', { part: 'section', role: 'group', 'aria-label': labels.scheduled }, ...rows);
 }
 
 /** The text, and when the manual status is cleared. */

@@ -40,11 +40,15 @@ const RULES = {
   '[part=save]:disabled': `background:${HOVER};color:GrayText`,
   '[part=hint]': 'grid-column:1/3',
   '[part=section]': `padding:.4em;border-top:${LINE}`,
-  '[part~=item]': 'width:100%;gap:.6em;padding:.5em .6em;text-align:start',
-  '[part~=item]>span': 'flex:1',
-  '[part~=item]>i': 'display:flex;justify-content:center;width:1.2em',
+  ':is([part~=item],[part=entry])': 'width:100%;gap:.6em;padding:.5em .6em;text-align:start',
+  ':is([part~=item],[part=entry])>span': 'flex:1',
+  ':is([part~=item],[part=entry])>i': 'display:flex;justify-content:center;width:1.2em',
+  '[part=entry]': 'display:flex;align-items:center;box-sizing:border-box;overflow-wrap:anywhere',
+  '[part=end]': 'padding:.35em .7em;border:1px solid #888a;font-size:.9em',
+  '[part=notice]':
+    'margin:1em 1em 0;padding:.6em .7em;border-radius:.4em;background:#bf7d0a29;font-size:.9em;overflow-wrap:anywhere',
   '[part~=duration]': 'padding-inline-start:2.4em',
-  ':is([part~=item],[part=clear]):is(:hover,:focus-visible)': `background:${HOVER}`,
+  ':is([part~=item],[part=clear],[part=end]):is(:hover,:focus-visible)': `background:${HOVER}`,
   'dialog [part=error]': 'display:block;padding:.7em 1em;background:#e5484d29',
 };
 

@@ -1,0 +1,225 @@
+// Tests what the controls of the status menu and the picker write, without a DOM.
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { RollcallError, type Rollcall } from '../../src/index.js';
+import { TestServer } from '../../src/testing/index.js';
+import { LABELS } from '../../src/ui/labels.js';
+import { MenuStore } from '../../src/ui/menu/store.js';
+import { pickerError, PickerStore } from '../../src/ui/picker.js';
+import type { Store } from '../../src/ui/store.js';
+import { pass, soon } from '../support/client.js';
+
+const HOUR = 3_600_000;
+let server: TestServer;
+let client: Rollcall;
+
+beforeEach(async () => {
+  vi.useFakeTimers();
+  server = new TestServer({ user: 'ann' });
+  const connecting = server.connect();
+  await soon();
+  client = await connecting;
+});
+afterEach(() => {
+  client.close();
+  vi.useRealTimers();
+  vi.restoreAllMocks();
+});
+
+async function mount<S extends Store<unknown>>(store: S): Promise<S> {
+  onTestFinished(store.subscribe(() => {}));
+  await soon();
+  return store;
+}
+
+async function openMenu(): Promise<MenuStore> {
+  const menu = await mount(new MenuStore(client));
+  menu.open();
+  await soon();
+  return menu;
+}
+
+const addMeeting = (text: string | null = 'In a meeting') =>
+  client.setScheduledStatus('meeting', { status: 'dnd', text, endsAt: Date.now() + HOUR });
+const addLeave = () =>
+  client.setScheduledStatus('leave', {
+    status: 'away',
+    text: 'On leave',
+    endsAt: Date.now() + 300 * HOUR,
+    showOffline: true,
+  });
+const dismissed = async () =>
+  (await client.fetchScheduledStatuses()).filter((each) => each.dismissed).map(({ id }) => id);
+const listed = ({ state }: MenuStore) => state.schedule?.running.map(({ id }) => id);
+
+async function reconnect(): Promise<void> {
+  server.restoreConnection();
+  await pass(10_000);
+}
+
+test('saving a text dismisses nothing', async () => {
+  await addMeeting();
+  const menu = await openMenu();
+  menu.edit({ text: 'Back at 3' });
+  menu.save();
+  await soon();
+  expect(server.presence('ann')).toMatchObject({ status: 'dnd', text: 'Back at 3' });
+  expect([await dismissed(), menu.state.draft]).toEqual([[], undefined]);
+});
+
+test.each(['menu', 'picker'])(
+  'picking a status in the %s ends a meeting with one write, but not a leave',
+  async (kind) => {
+    await Promise.all([addMeeting(), addLeave()]);
+    const writes = vi.spyOn(client, 'setStatus');
+    if (kind === 'menu') (await openMenu()).save('away');
+    else (await mount(new PickerStore(client))).choose('away');
+    await soon();
+    expect([await dismissed(), writes.mock.calls.length]).toEqual([['meeting'], 1]);
+    expect(server.presence('ann')).toMatchObject({ status: 'away', text: 'On leave' });
+  },
+);
+
+test("a meeting that has just begun is dismissed although the client's clock lags", async () => {
+  const picker = await mount(new PickerStore(client));
+  vi.spyOn(client, 'now').mockImplementation(() => Date.now() - 500);
+  await addMeeting();
+  await soon();
+  picker.choose('online');
+  await soon();
+  expect(await dismissed()).toEqual(['meeting']);
+});
+
+test('the picker keeps showing a leave that its choice does not end', async () => {
+  await addLeave();
+  const picker = await mount(new PickerStore(client));
+  for (const [value, isOverridden] of [
+    ['online', true],
+    ['away', false],
+  ] as const) {
+    picker.choose(value);
+    await soon();
+    expect(picker.state.isOverridden).toBe(isOverridden);
+  }
+});
+
+/** A meeting that does not change the presence, so that the picker knows nothing of it. */
+async function pickerWithUnknownMeeting(): Promise<PickerStore> {
+  await client.setStatus('dnd');
+  const picker = await mount(new PickerStore(client));
+  await addMeeting(null);
+  await soon();
+  return picker;
+}
+
+test('an entry that was unknown at the time of a choice is dismissed afterwards', async () => {
+  (await pickerWithUnknownMeeting()).choose('online');
+  await soon();
+  expect([await dismissed(), server.presence('ann').status]).toEqual([['meeting'], 'online']);
+});
+
+test('that dismissal does not replace a later choice', async () => {
+  const picker = await pickerWithUnknownMeeting();
+  const entries = await client.fetchScheduledStatuses();
+  vi.spyOn(client, 'fetchScheduledStatuses').mockImplementation(async () => {
+    await new Promise((resolve) => setTimeout(resolve, 100));
+    void client.setStatus('invisible');
+    return entries;
+  });
+  picker.choose('online');
+  await pass(100);
+  expect(server.myStatus().status).toBe('invisible');
+});
+
+test('the menu ends one entry, and keeps the manual status and its expiry', async () => {
+  await client.setStatus('away', { text: 'Lunch', meta: { a: 1 }, expiresIn: 600, showOffline: true });
+  const before = server.myStatus();
+  await Promise.all([addMeeting(), addLeave()]);
+  const menu = await openMenu();
+  expect(listed(menu)).toEqual(['leave', 'meeting']);
+  menu.edit({ text: 'Draft' });
+  await pass(5_000);
+  menu.end('leave');
+  await soon();
+  expect([await dismissed(), listed(menu), server.myStatus()]).toEqual([['leave'], ['meeting'], before]);
+  expect(menu.state.draft).toEqual({ text: 'Draft' });
+});
+
+test('the list follows starts and ends that the presence does not show', async () => {
+  await client.setStatus('invisible');
+  await client.setScheduledStatus('call', { status: 'dnd', startsAt: Date.now() + 1_000, endsAt: Date.now() + 2_000 });
+  const menu = await openMenu();
+  const lists = [];
+  for (let second = 0; second < 3; second++) {
+    lists.push(listed(menu));
+    await pass(1_000);
+  }
+  expect(lists).toEqual([[], ['call'], []]);
+});
+
+test('an invisible user sees the text that others can read, and can end nothing', async () => {
+  await client.setStatus('away', { text: 'Sick leave', showOffline: true });
+  await addMeeting();
+  const menu = await openMenu();
+  menu.edit({ text: '' });
+  menu.save('invisible');
+  await soon();
+  expect(server.presence('ann')).toMatchObject({ status: 'offline', text: 'Sick leave' });
+  expect(menu.state).toMatchObject({
+    presence: { status: 'invisible', text: 'Sick leave' },
+    schedule: { canEnd: false },
+  });
+  expect(await dismissed()).toEqual([]);
+});
+
+test('a text that is saved without a connection keeps an unconfirmed invisibility', async () => {
+  const [picker, menu] = [await mount(new PickerStore(client)), await openMenu()];
+  server.dropConnection();
+  await soon();
+  picker.choose('invisible');
+  menu.edit({ text: 'Lunch' });
+  menu.save();
+  await reconnect();
+  expect(server.myStatus()).toMatchObject({ status: 'invisible', text: 'Lunch' });
+});
+
+test('writes without a connection build on each other', async () => {
+  await addLeave();
+  const menu = await openMenu();
+  server.dropConnection();
+  await soon();
+  expect(menu.state.schedule?.isStale).toBe(true);
+  menu.edit({ text: 'Lunch' });
+  menu.save();
+  menu.close();
+  menu.open();
+  expect(menu.state.draft).toEqual({ text: 'Lunch' });
+  menu.end('leave');
+  menu.save('dnd');
+  await reconnect();
+  expect([server.myStatus(), await dismissed()]).toMatchObject([{ status: 'dnd', text: 'Lunch' }, ['leave']]);
+});
+
+const rejectWrites = () =>
+  vi.spyOn(client, 'setStatus').mockRejectedValue(new RollcallError('conflict', 'The status was changed elsewhere.'));
+
+test('a draft that is rejected after the menu was closed is shown again, until the user discards it', async () => {
+  const menu = await openMenu();
+  rejectWrites();
+  menu.edit({ text: 'Lunch' });
+  menu.save();
+  menu.close();
+  await soon();
+  menu.open();
+  expect(menu.state).toMatchObject({ draft: { text: 'Lunch' }, failure: { error: 'conflict' }, write: undefined });
+  menu.close();
+  menu.open();
+  expect([menu.state.draft, menu.state.failure]).toEqual([{}, undefined]);
+});
+
+test('the picker names a conflict', async () => {
+  const picker = await mount(new PickerStore(client));
+  rejectWrites();
+  picker.choose('away');
+  await soon();
+  expect(pickerError(picker.state, LABELS)).toBe('Your status was not saved. It was changed on another device.');
+});
