@@ -25,8 +25,10 @@ import okhttp3.MediaType.Companion.toMediaType
 import okhttp3.OkHttpClient
 import okhttp3.Request
 import okhttp3.RequestBody.Companion.toRequestBody
+import kotlin.math.abs
 import kotlin.time.Duration
 import kotlin.time.Duration.Companion.milliseconds
+import kotlin.time.Duration.Companion.minutes
 import kotlin.time.Duration.Companion.seconds
 
 public enum class ConnectionState {
@@ -39,7 +41,7 @@ public enum class ConnectionState {
     /** The connection is lost, and the client is trying again. */
     RECONNECTING,
 
-    /** The client waits for [Rollcall.resume]. */
+    /** The client waits for [Rollcall.resume]. After another session has displaced it, it also connects when it is used. */
     SUSPENDED,
 
     /** The app or the server has ended the session, or the user has changed or is banned. This is final. */
@@ -60,6 +62,9 @@ private val SLOW_TIMEOUT = 20.seconds
 /** Applies once all URLs keep timing out. In a reconnect storm, nodes hold handshakes for almost this long. */
 private val HELD_TIMEOUT = 60.seconds
 
+/** How long the server remembers that a session was ended through the API, less the time that a handshake can take. */
+private val ENDED_SESSION_MEMORY = 10.minutes - HELD_TIMEOUT
+
 private const val END_SESSION = 1000
 private const val KEEP_SESSION = 4900
 
@@ -68,9 +73,13 @@ private const val RESUMABLE_JOINS = 8
 
 /** A socket that the server has welcomed. Tokens after [tokenSerial] were fetched for it. */
 internal class Link(val socket: Socket, welcome: Frame.Welcome, val tokenSerial: Long, val requestedIdle: Boolean) {
+    val session = welcome.session
     val resumed = welcome.resumed
     val canResumeJoins = resumed && welcome.protocol >= RESUMABLE_JOINS
 }
+
+/** The last connection's session, and the token that it had at its end. */
+private class LostSession(val id: String?, val token: String?)
 
 /** Ends an attempt. Without a [wait], backoff applies. */
 private class Reconnect(val wait: Duration? = null, val firstBackoff: Duration = FIRST_BACKOFF) : Exception()
@@ -94,6 +103,9 @@ internal class Connection(
 
         fun onLost()
 
+        /** The server has ended the session to make room for another one of the user. */
+        fun onDisplaced()
+
         fun onError(error: RollcallException)
 
         /** The server has ended the session, or has banned the user. */
@@ -104,6 +116,14 @@ internal class Connection(
     val link = MutableStateFlow<Link?>(null)
     val suspended = MutableStateFlow(false)
 
+    /** Unix milliseconds. Unlike timers, it advances while the device sleeps. Tests replace it. */
+    var clock: () -> Long = System::currentTimeMillis
+    val serverTime get() = clock() + clockOffset
+
+    /** The protocol version of the last connection. */
+    @Volatile var protocol = 0
+        private set
+
     private val sockets = http.withoutResponseTimeouts()
     private val networkChanges = MutableStateFlow(0L)
     private val framesReceived = MutableStateFlow(0L)
@@ -111,6 +131,9 @@ internal class Connection(
     /** It starts at random, so that clients spread over the nodes. */
     private var urlIndex = urls.indices.random()
     private var resume: String? = null
+    private var lost: LostSession? = null
+    private var lastFrameAt = 0L
+    private var clockOffset = 0L
     private var failures = 0
     private var slowHandshakes = 0
     private var missedPong = false
@@ -149,11 +172,12 @@ internal class Connection(
     /** Runs [block] on every connection until it has completed once. */
     suspend fun withLink(block: suspend (Link) -> Unit) = channelFlow { onEachLink { send(block(it)) } }.first()
 
-    /** Ends a subscription of the current connection. A retry is skipped once it [isWantedAgain]. */
-    fun unsubscribe(frame: JsonObject, isWantedAgain: suspend () -> Boolean) {
-        val current = link.value ?: return
+    /** Ends a subscription of the current connection, and then calls [onDone]. A retry is skipped once it [isWantedAgain]. */
+    fun unsubscribe(frame: JsonObject, onDone: () -> Unit = {}, isWantedAgain: suspend () -> Boolean) {
+        val current = link.value ?: return onDone()
         scope.launch {
             withLink { failureOf { retryTransient { if (it === current && !isWantedAgain()) it.socket.request(frame) } } }
+            onDone()
         }
     }
 
@@ -182,7 +206,7 @@ internal class Connection(
                         awaitNetworkChange(network)
                         throw Reconnect(Duration.ZERO)
                     }
-                    attempt(pingInterval, mayRequestIdle = true)
+                    attempt()
                 }
             } catch (e: Reconnect) {
                 e
@@ -203,7 +227,7 @@ internal class Connection(
     private suspend fun awaitNetworkChange(since: Long) = networkChanges.first { it != since }
 
     private fun onFailure(error: RollcallException) {
-        if (error.code == "banned") return listener.onEnded(error)
+        if (error.code == "banned" || error.code == "revoked") return listener.onEnded(error)
         if (error.code == "unauthenticated" || error.code == "forbidden") tokens.onRejected()
         // Losing a connection is routine, and each failed attempt causes the same error.
         if (error.code == "unreachable" && state.value == ConnectionState.CONNECTED) return
@@ -211,15 +235,30 @@ internal class Connection(
         lastError = error.message
     }
 
-    private suspend fun attempt(pingInterval: Duration?, mayRequestIdle: Boolean): Nothing {
+    private suspend fun attempt(): Nothing {
         val tokenSerial = tokens.serial
-        val token = tokens.forHandshake()
-        val requestsIdle = mayRequestIdle && listener.isIdle
+        // The server no longer knows whether the session was ended, so the app decides whether the user is still signed in.
+        val isForgotten = lost != null && abs(clock() - lastFrameAt).milliseconds >= ENDED_SESSION_MEMORY
+        val token = tokens.forHandshake(fresh = isForgotten)
+        open(token, tokenSerial, optionalParameters(token))
+    }
+
+    /** Grouped by the release that added them: 0.2.0, 0.4.0 and 0.6.0. An older node rejects them. */
+    private fun optionalParameters(token: String) = listOf(
+        listOfNotNull(pingInterval?.let { "ping_ms" to "${it.inWholeMilliseconds.coerceAtMost(Int.MAX_VALUE.toLong())}" }),
+        listOfNotNull(("activity" to "idle").takeIf { listener.isIdle }),
+        listOfNotNull(
+            ("displace" to "true").takeUnless { listener.isIdle },
+            lost?.takeIf { it.token == token }?.id?.let { "previous" to it },
+        ),
+    ).filter { it.isNotEmpty() }
+
+    private suspend fun open(token: String, tokenSerial: Long, optional: List<List<Pair<String, String>>>): Nothing {
+        val parameters = optional.flatten().toMap()
         val handshake = request(token) {
             addPathSegments("v1/connect").query("watch=none&setting=true").addQueryParameter("device", device)
             resume?.let { addQueryParameter("resume", it) }
-            if (requestsIdle) addQueryParameter("activity", "idle")
-            pingInterval?.let { addQueryParameter("ping_ms", "${it.inWholeMilliseconds.coerceAtMost(Int.MAX_VALUE.toLong())}") }
+            for ((name, value) in parameters) addQueryParameter(name, value)
         }
         val socket = Socket(sockets, handshake.build())
         try {
@@ -228,17 +267,19 @@ internal class Connection(
             if (resume != null) unansweredResumes--
             tokens.onWelcome(welcome.user)
             resume = welcome.resume
-            link.value = Link(socket, welcome, tokenSerial, requestsIdle)
+            protocol = welcome.protocol
+            welcome.now?.let { clockOffset = it - clock() }
+            lastFrameAt = clock()
+            link.value = Link(socket, welcome, tokenSerial, requestedIdle = "activity" in parameters)
             listener.onFrame(welcome)
             serve(socket, welcome.pingMs.milliseconds)
         } catch (e: RollcallException) {
-            // Nodes before 0.4.0 reject `activity`, and those before 0.2.0 also `ping_ms`.
-            if (e.code != "invalid_request" || (pingInterval == null && !requestsIdle) || link.value != null) throw e
+            if (e.code != "invalid_request" || optional.isEmpty() || link.value != null) throw e
             if (resume != null) unansweredResumes--
         } finally {
             disconnect(socket)
         }
-        attempt(pingInterval.takeIf { requestsIdle }, mayRequestIdle = false)
+        open(token, tokenSerial, optional.dropLast(1))
     }
 
     private suspend fun awaitWelcome(socket: Socket): Frame.Welcome = coroutineScope {
@@ -261,6 +302,7 @@ internal class Connection(
         launch { keepAlive(socket, if (pingInterval == null) minOf(serverPing, SILENCE) else serverPing) }
         frames(socket).collect { frame ->
             framesReceived.value++
+            lastFrameAt = clock()
             if (frame.id != null) socket.dispatch(frame) else listener.onFrame(frame)
             // The connection is complete only now: the server can still reject the contact list after `welcome`.
             if (frame is Frame.Snapshot && frame.id == null && !frame.more) {
@@ -285,7 +327,9 @@ internal class Connection(
 
     private fun onGoodbye(goodbye: Frame.Goodbye): Nothing {
         if (goodbye.reason == "token_expired") tokens.onRejected()
-        if (goodbye.reason == "replaced" && unansweredResumes > 0) {
+        if (goodbye.displaced) {
+            listener.onDisplaced()
+        } else if (goodbye.reason == "replaced" && unansweredResumes > 0) {
             unansweredResumes--
         } else if (!goodbye.reconnect) {
             val message = "The server has ended the session (${goodbye.reason}). Create a new client to open another one."
@@ -330,6 +374,7 @@ internal class Connection(
         val code = if (scope.isActive) KEEP_SESSION else END_SESSION
         // The closing handshake outlives the client, and does not delay the next attempt.
         (scope + Job()).launch { socket.close(code) }
+        lost = LostSession(link.value?.session, tokens.held)
         link.value = null
         listener.onLost()
     }

@@ -31,7 +31,6 @@ internal class DndState(private val connection: Connection) {
     /** Counts the frames, each of which makes a pending response obsolete. */
     private var epoch = 0
     private var timer: Job? = null
-    private var clockOffset = 0L
     private var pollsForStarts = false
 
     suspend fun call(method: String, path: String = "", body: JsonObject? = null): Dnd {
@@ -46,7 +45,6 @@ internal class DndState(private val connection: Connection) {
     fun onWelcome(welcome: Frame.Welcome) {
         if (welcome.protocol < FIRST_PROTOCOL) return
         pollsForStarts = welcome.protocol < TRANSITIONS_PROTOCOL
-        welcome.now?.let { clockOffset = it - System.currentTimeMillis() }
         if ((current.value ?: Dnd()) == Dnd()) receive(Dnd()) else restartTimer { refreshIn(FRAME_WAIT_MS) }
     }
 
@@ -66,7 +64,7 @@ internal class DndState(private val connection: Connection) {
     }
 
     private tailrec suspend fun followTime(dnd: Dnd) {
-        val now = System.currentTimeMillis() + clockOffset
+        val now = connection.serverTime
         // A period may have started while this state was in transit.
         val sent = now - FRAME_WAIT_MS
         val polled = dnd.schedule?.takeIf { pollsForStarts }

@@ -26,6 +26,7 @@ internal sealed interface Frame {
         val user: String,
         val resumed: Boolean,
         val resume: String,
+        val session: String? = null,
         @SerialName("ping_ms") val pingMs: Long,
         /** Nodes before 0.4.0 omit these two. */
         val protocol: Int = 0,
@@ -34,7 +35,12 @@ internal sealed interface Frame {
 
     @Serializable
     @SerialName("goodbye")
-    class Goodbye(val reason: String, val reconnect: Boolean, @SerialName("after_ms") val afterMs: Long?) : Frame
+    class Goodbye(
+        val reason: String,
+        val reconnect: Boolean,
+        @SerialName("after_ms") val afterMs: Long?,
+        val displaced: Boolean = false,
+    ) : Frame
 
     @Serializable
     @SerialName("ok")

@@ -102,10 +102,19 @@ public class JavaRollcall private constructor(private val client: Rollcall, exec
         meta: Map<String, *>,
         expiresIn: Duration?,
         showOffline: Boolean,
+    ): CompletableFuture<Void?> = setStatus(status, text, meta, expiresIn, showOffline, null)
+
+    public fun setStatus(
+        status: Status,
+        text: String?,
+        meta: Map<String, *>,
+        expiresIn: Duration?,
+        showOffline: Boolean,
+        dismiss: Collection<String>?,
     ): CompletableFuture<Void?> {
         val json = JsonMaps.toJson(meta)
         val lifetime = expiresIn?.toKotlinDuration()
-        return voidFuture { client.setStatus(status, text, json, lifetime, showOffline) }
+        return voidFuture { client.setStatus(status, text, json, lifetime, showOffline, dismiss) }
     }
 
     public fun fetchDnd(): CompletableFuture<Dnd> = future { client.fetchDnd() }

@@ -33,6 +33,7 @@ internal class Membership(
     private val connection: Connection,
     private val rejoining: Mutex,
     private val statusWriter: StatusWriter,
+    private val onVacancy: () -> Unit,
     private val onArrived: (List<Member>) -> Unit,
 ) {
     val state = Synced(EMPTY, statusWriter)
@@ -50,11 +51,15 @@ internal class Membership(
     /** Whether the server has accepted the current join. Frames before that are about an earlier membership. */
     private var isJoined = false
 
+    /** The role of the last join that the server has accepted. */
+    private var acceptedRole: Role? = null
+
     private val job = connection.scope.launch(start = CoroutineStart.LAZY) {
         failureOf { connection.onEachLink { serve(it) } }?.let { end(RoomStatus.REJECTED, it) }
     }
 
     val isMember get() = plan.value.role.isMember
+    val isAtLimit get() = snapshot.value.isAtLimit
     val isRejoining get() = snapshot.value.status == RoomStatus.RECONNECTING
 
     /** Updates one handle until the membership ends. */
@@ -124,10 +129,11 @@ internal class Membership(
         try {
             plan.collectLatest { (role) ->
                 val error = failureOf { if (isRejoining) rejoin(link, role) else join(link.socket, role) }
-                when {
-                    error != null -> reject(role, error)
-                    role.isMember -> sendStates(link.socket, role == Role.LISTED)
-                }
+                if (error != null) return@collectLatest reject(role, error)
+                // Members and observers have separate limits.
+                if (acceptedRole?.isMember == !role.isMember) onVacancy()
+                acceptedRole = role
+                if (role.isMember) sendStates(link.socket, role == Role.LISTED)
             }
         } finally {
             isJoined = false

@@ -71,7 +71,7 @@ public class Rollcall(
     private val reported = MutableSharedFlow<RollcallException>(0, ERRORS_MAX, BufferOverflow.DROP_OLDEST)
     private val tokens: Tokens = Tokens(getToken, dispatcher, ::joinedRooms, ::end)
     private val http = httpClient.withReadTimeout().withoutRedirects()
-    private val connection = Connection(urls.map(::parseUrl), device, pingInterval, http, tokens, confined, Router())
+    internal val connection = Connection(urls.map(::parseUrl), device, pingInterval, http, tokens, confined, Router())
     private val statusWriter = StatusWriter(connection, ::closedError)
     private val dndState = DndState(connection)
     private val session = Session(connection, statusWriter)
@@ -80,8 +80,8 @@ public class Rollcall(
     private val roomProfiles: Shared<Profiles> =
         Shared({ Profiles(connection, it) { rooms[it]?.isRejoining == true } }, { _, cache -> cache.cancel() })
     private val rejoining = Mutex()
-    private val rooms: Shared<Membership> =
-        Shared({ id -> Membership(id, connection, rejoining, statusWriter) { roomProfiles[id]?.onArrived(it) } }, ::leave)
+    private val vacancies = Vacancies()
+    private val rooms: Shared<Membership> = Shared(::createMembership, ::leave)
     private val groups: Shared<Group> = Shared({ Group(it, connection) }, ::unfollow)
 
     private val running = confined.launch(start = CoroutineStart.LAZY) {
@@ -159,7 +159,12 @@ public class Rollcall(
         if (confined.isActive) session.meta.wanted.value = meta
     }
 
-    /** Sets the manual status on all devices, and returns once it is durable. Waits for a connection if necessary. */
+    /**
+     * Sets the manual status on all devices, and returns once it is durable. Waits for a connection if necessary.
+     *
+     * It fails with `conflict` if the user chooses a status elsewhere while it waits, unless it is [Status.INVISIBLE].
+     * Canceling it does not withdraw the status.
+     */
     public suspend fun setStatus(
         status: Status,
         text: String? = null,
@@ -174,9 +179,24 @@ public class Rollcall(
         meta: JsonObject = EMPTY,
         expiresIn: Duration? = null,
         showOffline: Boolean,
+    ): Unit = setStatus(status, text, meta, expiresIn, showOffline, dismiss = null)
+
+    /**
+     * Of the scheduled statuses that are running, it dismisses only those whose IDs are in [dismiss], at most 16. Null dismisses
+     * all, and so does a cluster below protocol version 10.
+     */
+    public suspend fun setStatus(
+        status: Status,
+        text: String? = null,
+        meta: JsonObject = EMPTY,
+        expiresIn: Duration? = null,
+        showOffline: Boolean = false,
+        dismiss: Collection<String>?,
     ) {
         val value = ManualStatus(status, text?.ifEmpty { null }, meta, showOffline = showOffline)
-        statusWriter.set(value, expiresIn?.takeIf { it.isFinite() })
+        val write = statusWriter.add(value, expiresIn?.takeIf { it.isFinite() }, dismiss?.toList())
+        post { session.onUsed() }
+        write.await()
     }
 
     /** Requests the current value of [dnd] from the server. */
@@ -292,7 +312,7 @@ public class Rollcall(
         closeCause ?: RollcallException("closed", "The client is closed. Create a new one.")
 
     /** The job is not a child of [scope], so it does not keep that scope from completing. */
-    private fun launchUntilEndOf(scope: CoroutineScope, block: suspend () -> Unit): Job {
+    private fun launchUntilEndOf(scope: CoroutineScope, block: suspend CoroutineScope.() -> Unit): Job {
         val job = confined.launch { if (scope.isActive) block() }
         val handle = scope.coroutineContext[Job]?.invokeOnCompletion { job.cancel() }
         job.invokeOnCompletion { handle?.dispose() }
@@ -309,15 +329,30 @@ public class Rollcall(
     private fun joinedRooms(): Set<String> = rooms.ids.filter { rooms[it]?.isMember == true }.toSet()
 
     private fun holdRoom(room: String, scope: CoroutineScope, state: JsonObject?, role: Role): Room {
-        val output = RoomFlows()
-        val job = launchUntilEndOf(scope) { rooms.use(room) { it.hold(output, state, role) } }
+        val output = RoomFlows(state)
+        val job = launchUntilEndOf(scope) {
+            if (role.isMember) vacancies.cancelJoins(room)
+            var initial = state
+            while (true) {
+                val before = vacancies.count.value
+                // A rejection can cancel this child.
+                launch(start = CoroutineStart.UNDISPATCHED) { rooms.use(room) { it.hold(output, initial, role) } }.join()
+                if (!output.isAtLimit) break
+                output.end()
+                vacancies.await(room, role, before)
+                initial = output.state.takeIf { role.isMember }
+            }
+        }
         job.invokeOnCompletion { output.end() }
-        return Room(room, output, job) { action -> if (role.isMember) post { rooms[room]?.action() } }
+        return Room(room, output, job) { action -> if (role.isMember) post { if (!output.isAtLimit) rooms[room]?.action() } }
     }
+
+    private fun createMembership(id: String) =
+        Membership(id, connection, rejoining, statusWriter, vacancies::add) { roomProfiles[id]?.onArrived(it) }
 
     private fun leave(id: String, membership: Membership) {
         membership.cancel()
-        connection.unsubscribe(frame("leave") { put("room", id) }) {
+        connection.unsubscribe(frame("leave") { put("room", id) }, onDone = { if (!membership.isAtLimit) vacancies.add() }) {
             statusWriter.awaitInvisible()
             id in rooms.ids
         }
@@ -345,7 +380,7 @@ public class Rollcall(
 
         override fun onFrame(frame: Frame) {
             when (frame) {
-                is Frame.Setting -> statusWriter.current.value = frame.setting
+                is Frame.Setting -> statusWriter.receive(frame.setting)
                 is Frame.Welcome -> dndState.onWelcome(frame)
                 is Frame.DndChange -> dndState.receive(frame.dnd)
                 is Frame.Members -> rooms[frame.room]?.receive(frame)
@@ -359,6 +394,8 @@ public class Rollcall(
         }
 
         override fun onLost() = presences.onLost()
+
+        override fun onDisplaced() = session.onDisplaced()
 
         override fun onError(error: RollcallException) = report(error)
 

@@ -26,7 +26,10 @@ public class Room internal constructor(
     public val typing: StateFlow<List<String>> = flows.typing.asStateFlow()
 
     /** Replaces this member's state, of up to 1,024 bytes. Call it as often as you like: only the latest is sent. */
-    public fun setState(state: JsonObject): Unit = ifHeld { this.state.wanted.value = state }
+    public fun setState(state: JsonObject) {
+        flows.state = state
+        ifHeld { this.state.wanted.value = state }
+    }
 
     /** Call it at every edit. Others see the user [typing] until 5 s after the last one. The rest of the state is unchanged. */
     public fun keystroke(): Unit = ifHeld { typingSender.keystroke(flows) }
@@ -57,7 +60,11 @@ public data class RoomSnapshot(
     val error: RollcallException? = null,
 )
 
-/** [REJECTED], [REMOVED] and [LEFT] are final. Call [Rollcall.join] to try again. */
+/**
+ * [REJECTED], [REMOVED] and [LEFT] are final. Call [Rollcall.join] to try again.
+ *
+ * The exception is a rejection with `limit_exceeded`: the handle joins again when the client leaves another room.
+ */
 public enum class RoomStatus(internal val isFinal: Boolean = false) {
     JOINING,
 

@@ -12,7 +12,7 @@ import kotlin.time.Duration.Companion.seconds
 private val SUSPEND_TIMEOUT = 1.seconds
 
 /** What the user reports about themselves: activity and rich presence. */
-internal class Session(private val connection: Connection, status: StatusWriter) {
+internal class Session(private val connection: Connection, private val status: StatusWriter) {
     val meta = Synced(EMPTY, status)
 
     private val activity = Synced(SessionActivity.ACTIVE, status)
@@ -33,6 +33,17 @@ internal class Session(private val connection: Connection, status: StatusWriter)
     fun setActivity(state: SessionActivity) {
         foregroundActivity = state
         if (suspension == null) activity.wanted.value = state
+        if (state == SessionActivity.ACTIVE) onUsed()
+    }
+
+    /** An unused client stays disconnected: it would only compete for the user's sessions. */
+    fun onDisplaced() {
+        if (isIdle && !status.isPending) connection.suspended.value = true
+    }
+
+    /** Reconnects after a displacement, unless the app has suspended the client. */
+    fun onUsed() {
+        if (suspension == null) connection.suspended.value = false
     }
 
     fun suspend() {

@@ -23,7 +23,7 @@ import kotlin.time.Duration.Companion.seconds
 public data class TokenRequest(
     /** The rooms that the client is in or wants to join. Your backend decides which of them the token permits. */
     val rooms: Set<String>,
-    /** A cached token will not do: the server has rejected the last one, or the app has called [Rollcall.refreshToken]. */
+    /** A cached token will not do: the last one was rejected or may be revoked, or the app has called [Rollcall.refreshToken]. */
     val fresh: Boolean,
 )
 
@@ -72,7 +72,8 @@ internal class Tokens(
 
     val held get() = current.value?.jwt
 
-    suspend fun forHandshake() = reuseOrFetch(HANDSHAKE_MARGIN).also { current.value = it }.jwt
+    suspend fun forHandshake(fresh: Boolean) =
+        (if (fresh) fetch(true) else reuseOrFetch(HANDSHAKE_MARGIN)).also { current.value = it }.jwt
 
     suspend fun forHttp() = reuseOrFetch(RENEWAL_MARGIN / 2).jwt
 

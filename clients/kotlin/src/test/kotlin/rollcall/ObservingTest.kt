@@ -62,6 +62,48 @@ class ObservingTest {
     }
 
     @Test
+    fun `a join at the limit is repeated with its last state once another room is left`() = scripted {
+        val other = observed()
+        val rooms = listOf("b", "c").map { client.join(it, scope) }
+        take("join").forEach { it.reject("limit_exceeded") }
+        take("leave").forEach { it.accept() }
+        rooms[0].setState(jsonOf("'x':1"))
+        rooms[1].leave()
+        assertEquals(RoomStatus.REJECTED to "limit_exceeded", rooms[0].outcome)
+        other.leave()
+        val leave = expect("leave")
+        assertEquals(emptyList(), take("join"))
+        leave.accept()
+        expect("join", "'room':'b','state':{'x':1}").respond("members", bob.replace("'a'", "'b'"))
+        assertEquals(RoomStatus.JOINED to null, rooms[0].outcome)
+    }
+
+    @Test
+    fun `a handle at the limit gives up once the app joins that room again`() = scripted {
+        welcome()
+        client.join("a", scope)
+        expect("join").reject("limit_exceeded")
+        expect("leave").accept()
+        val second = client.join("a", scope)
+        expect("join").respond("members", bob)
+        second.leave()
+        expect("leave").accept()
+        assertEquals(emptyList(), take("join"))
+    }
+
+    @Test
+    fun `a member that goes back to observing makes room for a join`() = scripted {
+        observed()
+        val member = client.join("a", scope)
+        expect("join").respond("members", bob)
+        client.join("b", scope)
+        expect("join").reject("limit_exceeded")
+        member.leave()
+        expectObserve().respond("members", bob)
+        expect("join", "'room':'b'")
+    }
+
+    @Test
     fun `an older node rejects an observer, which does not join instead`() = scripted {
         welcome()
         val observer = client.observe("a", scope)

@@ -46,6 +46,8 @@ class ScriptedServer(private val test: TestScope, pingInterval: Duration?) : OkH
     var getToken: suspend () -> String = { tokenOf("'sub':'alice','exp':9e9") }
     var protocol: Int? = null
 
+    val calls = mutableListOf<String>()
+
     /** The fields of every HTTP response. */
     var httpResponse = ""
     private val virtualTime = StandardTestDispatcher(test.testScheduler)
@@ -63,6 +65,7 @@ class ScriptedServer(private val test: TestScope, pingInterval: Duration?) : OkH
 
     override fun newCall(request: Request): Call = object : Call by super.newCall(request) {
         override fun enqueue(responseCallback: Callback) {
+            calls += "${request.method} ${request.url.pathSegments.last()}"
             val response = Response.Builder().request(request).protocol(Protocol.HTTP_1_1).code(200).message("")
             responseCallback.onResponse(this, response.body(jsonOf(httpResponse).toString().toResponseBody()).build())
         }
@@ -96,7 +99,9 @@ class ScriptedServer(private val test: TestScope, pingInterval: Duration?) : OkH
 
     /** Completes a connection, and returns its `watch` frames. */
     fun welcome(friends: List<String> = emptyList(), user: String = "alice"): List<JsonObject> {
-        push("welcome", "'user':'$user','resumed':${sockets.size > 1},'resume':'r','ping_ms':300000,'protocol':$protocol")
+        advance()
+        val session = "'session':'s${sockets.size}','resumed':${sockets.size > 1},'resume':'r'"
+        push("welcome", "'user':'$user',$session,'ping_ms':300000,'protocol':$protocol")
         take("track_contacts").forEach { it.accept() }
         return take("watch").also { push("snapshot", "'more':false,'presences':${friends.map(::presenceOf)}") }
     }

@@ -1,0 +1,50 @@
+package rollcall
+
+import kotlinx.coroutines.CompletableDeferred
+import kotlinx.serialization.json.JsonArray
+import kotlinx.serialization.json.JsonPrimitive
+import kotlinx.serialization.json.put
+import kotlin.math.ceil
+import kotlin.time.Duration
+import kotlin.time.Duration.Companion.seconds
+
+/** The first protocol version with `dismiss`. */
+private const val DISMISS_PROTOCOL = 10
+
+/** The server accepts only whole seconds. */
+internal val Duration.secondsRoundedUp: Long get() = ceil(this / 1.seconds).toLong()
+
+/** One call that sets the manual status. [choicesSeen] is [StatusConflicts.choices] at the time of the call. */
+internal class StatusWrite(
+    val value: ManualStatus,
+    val expiresIn: Duration?,
+    private val dismiss: List<String>?,
+    var choicesSeen: Long,
+) {
+    val result = CompletableDeferred<RollcallException?>()
+    val hides = value.status == Status.INVISIBLE
+
+    @Volatile var isAwaited = true
+
+    suspend fun await() {
+        try {
+            result.await()?.let { throw it }
+        } finally {
+            isAwaited = false
+        }
+    }
+
+    fun request(protocol: Int) = frame("status") {
+        put("status", value.status.name.lowercase())
+        put("text", value.text)
+        put("meta", value.meta)
+        // Older nodes reject the field, even if it is false.
+        if (value.showOffline) put("show_offline", true)
+        expiresIn?.let { put("expires_in_s", it.secondsRoundedUp) }
+        if (dismiss != null && protocol >= DISMISS_PROTOCOL) put("dismiss", JsonArray(dismiss.map(::JsonPrimitive)))
+    }
+
+    /** Only the server knows the exact expiry. */
+    fun produces(status: ManualStatus) =
+        status.copy(expiresAt = null) == value && (status.expiresAt == null) == (expiresIn == null)
+}
