@@ -17,6 +17,7 @@ import 'own/status_writer.dart';
 import 'rooms/member_list.dart';
 import 'rooms/membership.dart';
 import 'rooms/room.dart';
+import 'rooms/vacancies.dart';
 import 'tasks/cell.dart';
 import 'tasks/mutex.dart';
 import 'tasks/retry.dart';
@@ -45,7 +46,7 @@ final class Rollcall {
     if (pingInterval != null && pingInterval <= Duration.zero) {
       throw ArgumentError.value(pingInterval, 'pingInterval', 'Must be positive, or null for the default');
     }
-    // The package's tests replace the network through their zone, as they do the timers.
+    // The package's tests replace the network and the clock through their zone, as they do the timers.
     final transport = Zone.current[Transport] as Transport? ?? const PlatformTransport();
     _connection = Connection(
       _scope,
@@ -54,9 +55,11 @@ final class Rollcall {
       Tokens(getToken, _joinedRooms, _end),
       device: device,
       pingInterval: pingInterval,
+      clock: Zone.current[DateTime] as DateTime Function()? ?? DateTime.timestamp,
       isIdle: () => _session.isIdle,
       onFrame: _route,
       report: _report,
+      onDisplaced: () => _session.onDisplaced(),
       onEnded: _end,
     );
     _statusWriter = StatusWriter(_connection);
@@ -67,6 +70,7 @@ final class Rollcall {
   final _scope = Scope();
   final _errors = StreamController<RollcallException>.broadcast();
   final _rejoining = Mutex();
+  final _vacancies = Vacancies();
   late final Connection _connection;
   late final StatusWriter _statusWriter;
   late final Session _session;
@@ -138,16 +142,22 @@ final class Rollcall {
 
   /// Sets the manual status on all devices, and completes once it is durable. Waits for a connection if necessary.
   ///
-  /// With [showOffline], [text] and [meta] stay visible while the user is offline.
+  /// It fails with `conflict` if the user chooses a status elsewhere while it waits, unless it is [Status.invisible].
+  ///
+  /// With [showOffline], [text] and [meta] stay visible while the user is offline. Of the scheduled statuses that are
+  /// running, it dismisses only those whose IDs are in [dismiss], at most 16. Null dismisses all, and so does a cluster
+  /// below protocol version 10.
   Future<void> setStatus(
     Status status, {
     String? text,
     Map<String, Object?> meta = const {},
     Duration? expiresIn,
     bool showOffline = false,
+    Iterable<String>? dismiss,
   }) => _call(() {
     final value = ManualStatus(status, text: text == '' ? null : text, meta: freeze(meta), showOffline: showOffline);
-    return _statusWriter.set(value, expiresIn);
+    _session.onUsed();
+    return _statusWriter.set(value, expiresIn, dismiss?.toList());
   });
 
   /// Requests the current value of [dnd] from the server.
@@ -249,23 +259,24 @@ final class Rollcall {
   Iterable<String> _joinedRooms() => _rooms.values.where((room) => room.isMember).map((room) => room.id);
 
   Room _holdRoom(String room, Role role, Json? state) {
-    final handle = Handle(_scope.child(), role);
-    return roomHandle(handle, _rooms.use(room, handle.scope)..hold(handle, state));
+    if (role.isMember) _vacancies.cancelJoins(room);
+    return roomHandle(room, _scope.child(), role, state, _rooms, _vacancies);
   }
 
   Profiles _createRoomProfiles(String room, Scope scope) =>
       Profiles(_connection, scope, room: room, isRejoining: () => _rooms[room]?.isRejoining ?? false);
 
   Membership _createMembership(String id, Scope scope) {
+    final list = MemberList(scope, _connection.tokens, (users) => _roomProfiles[id]?.onArrived(users));
     scope.onCancel(
       () => _connection.unsubscribe(
         {'type': 'leave', 'room': id},
         ready: _statusWriter.awaitInvisible,
         isWantedAgain: () => _rooms.contains(id),
+        onDone: isAtLimit(list.snapshot.value) ? null : _vacancies.add,
       ),
     );
-    final list = MemberList(scope, _connection.tokens, (users) => _roomProfiles[id]?.onArrived(users));
-    return Membership(id, scope, _connection, _statusWriter, _rejoining, list);
+    return Membership(id, scope, _connection, _statusWriter, _rejoining, list, _vacancies.add);
   }
 
   Group _createGroup(String id, Scope scope) {
@@ -282,7 +293,7 @@ final class Rollcall {
       case 'dnd':
         _dnd.receive(frame.field<Message>('dnd').toDnd());
       case 'setting':
-        _statusWriter.current.value = frame.field<Message>('setting').toManualStatus();
+        _statusWriter.receive(frame.field<Message>('setting').toManualStatus());
       case 'members' || 'room' || 'removed':
         _rooms[frame.field('room')]?.receive(frame);
       case 'roster' || 'group' || 'unfollowed':

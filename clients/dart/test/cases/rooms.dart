@@ -80,6 +80,53 @@ void observingTests() {
     expect(t.errors, ['limit_exceeded']);
   });
 
+  scripted('a join at the limit is repeated with its last state once another room is left', (t) async {
+    const members = {'type': 'members', 'members': <Object>[], 'total': 1};
+    await t.welcome();
+    final other = t.client.join('other');
+    await t.reply('join', members);
+    final (room, abandoned) = (t.client.join('lobby'), t.client.join('abandoned'));
+    final snapshots = record(room.snapshot);
+    for (var count = 0; count < 2; count++) {
+      await t.reply('join', errorOf('limit_exceeded'));
+      await t.reply('leave');
+    }
+    room.setState({'x': 1});
+    abandoned.leave();
+    other.leave();
+    await t.elapse();
+    expect((t.sent('join').length, snapshots.last.status), (3, RoomStatus.rejected));
+    await t.reply('leave');
+    expect((await t.reply('join', members))['state'], {'x': 1});
+    expect((t.sent('join').length, snapshots.last.status), (4, RoomStatus.joined));
+  });
+
+  scripted('a handle at the limit gives up once the app joins that room again', (t) async {
+    await t.welcome();
+    t.client.join('lobby');
+    await t.reply('join', errorOf('limit_exceeded'));
+    await t.reply('leave');
+    final second = t.client.join('lobby');
+    await t.reply('join', {'type': 'members', 'members': <Object>[], 'total': 1});
+    second.leave();
+    await t.reply('leave');
+    expect(t.sent('join').length, 2);
+  });
+
+  scripted('a member that goes back to observing makes room for a join', (t) async {
+    const members = {'type': 'members', 'members': <Object>[], 'total': 1};
+    await t.welcome();
+    t.client.observe('lobby');
+    await _answerObserve(t);
+    final member = t.client.join('lobby');
+    await t.reply('join', members);
+    t.client.join('other');
+    await t.reply('join', errorOf('limit_exceeded'));
+    member.leave();
+    await _answerObserve(t);
+    expect((await t.reply('join', members))['room'], 'other');
+  });
+
   scripted('an older node rejects an observer, which does not join instead', (t) async {
     await t.welcome();
     final observer = t.client.observe('lobby');

@@ -15,12 +15,16 @@ final serverTime = DateTime.utc(2020);
 /// Adds a test in virtual time, in which the test plays the server. No timer may outlive the client.
 void scripted(String name, Future<void> Function(Script) body) => test(name, () {
   final t = Script();
-  return runZoned(zoneValues: {Transport: t}, zoneSpecification: t.time.specification, () async {
-    await body(t);
-    await t.client.close();
-    await t.elapse();
-    expect(t.time.activeTimers, 0);
-  });
+  return runZoned(
+    zoneValues: {Transport: t, DateTime: () => DateTime.timestamp().add(t.slept)},
+    zoneSpecification: t.time.specification,
+    () async {
+      await body(t);
+      await t.client.close();
+      await t.elapse();
+      expect(t.time.activeTimers, 0);
+    },
+  );
 });
 
 String tokenOf(String user) {
@@ -48,6 +52,10 @@ final class Script implements Transport {
   final errors = <String>[];
   final calls = <({Uri url, Json body})>[];
   FutureOr<String> Function() token = () => tokenOf('alice');
+
+  /// Time that has passed on the device's clock, but not for timers.
+  Duration slept = Duration.zero;
+  int protocol = 8;
 
   /// Responds to an HTTP request. A body with a `code` is an error.
   FutureOr<Json> Function(Json body) http = (_) => {};
@@ -95,7 +103,8 @@ final class Script implements Transport {
     'resumed': socket.url.queryParameters.containsKey('resume'),
     'resume': 'r',
     'ping_ms': 300000,
-    'protocol': 8,
+    'session': 's${sockets.length}',
+    'protocol': protocol,
     'now': serverTime.millisecondsSinceEpoch,
   };
 

@@ -22,7 +22,7 @@ enum ConnectionStatus {
   /// The connection is lost, and the client is trying again.
   reconnecting,
 
-  /// The client waits for `resume`.
+  /// The client waits for `resume`. After another session has displaced it, it also connects when it is used.
   suspended,
 
   /// The app or the server has ended the session, or the user has changed or is banned. This is final.
@@ -46,6 +46,9 @@ const _heldTimeout = Duration(seconds: 60);
 /// The range of the parameter. The server clamps it further.
 const _pingMaxMs = 0x7fffffff;
 
+/// How long the server remembers that a session was ended through the API, less the time that a handshake can take.
+final _endedSessionMemory = const Duration(minutes: 10) - _heldTimeout;
+
 const _endSession = 1000;
 const _keepSession = 4900;
 
@@ -66,9 +69,11 @@ final class Connection {
     this.tokens, {
     required this.device,
     required this.pingInterval,
+    required this.clock,
     required this.isIdle,
     required this.onFrame,
     required this.report,
+    required this.onDisplaced,
     required this.onEnded,
   }) : http = Http(_transport, nodes, tokens);
 
@@ -80,12 +85,18 @@ final class Connection {
   final String device;
   final Duration? pingInterval;
 
+  /// Unlike timers, it advances while the device sleeps.
+  final DateTime Function() clock;
+
   /// Whether a new session has to start as idle.
   final bool Function() isIdle;
 
   /// Receives every frame that is not a response to a request.
   final void Function(Message) onFrame;
   final OnError report;
+
+  /// The server has ended the session to make room for another one of the user.
+  final void Function() onDisplaced;
 
   /// The server has ended the session, or has banned the user.
   final OnError onEnded;
@@ -99,9 +110,14 @@ final class Connection {
   bool _isStarted = false;
   String? _resumeToken;
   String? _lastError;
+  Duration _clockOffset = Duration.zero;
+  int _protocol = 0;
   int _failures = 0;
   int _slowHandshakes = 0;
   bool _missedPong = false;
+
+  /// The last connection's session, and its token and last frame at its end.
+  ({String? session, String? token, DateTime lastFrameAt})? _lost;
 
   /// The latest handshakes in a row that got no response within the usual timeout.
   int _silentHandshakes = 0;
@@ -110,6 +126,11 @@ final class Connection {
   int _unansweredResumes = 0;
 
   Link? get link => _link.value;
+
+  /// The protocol version of the last connection.
+  int get protocol => _protocol;
+
+  DateTime get serverTime => clock().add(_clockOffset);
 
   /// The closing handshake of the last socket.
   Future<void>? get socketClosed => _socketClosed;
@@ -161,15 +182,20 @@ final class Connection {
   }
 
   /// Ends a subscription of the current connection. Each attempt waits for [ready], and is skipped if it [isWantedAgain].
-  void unsubscribe(Json frame, {required bool Function() isWantedAgain, Future<void> Function(Scope)? ready}) {
+  void unsubscribe(
+    Json frame, {
+    required bool Function() isWantedAgain,
+    Future<void> Function(Scope)? ready,
+    void Function()? onDone,
+  }) {
     final current = link;
-    if (current == null) return;
+    if (current == null) return onDone?.call();
     Future<void> attempt() async {
       await ready?.call(current.scope);
       if (!isWantedAgain()) await current.request(frame);
     }
 
-    scope.spawn(() => failureOf(current.scope.retryTransient(attempt)));
+    scope.spawn(() => failureOf(current.scope.retryTransient(attempt)).whenComplete(() => onDone?.call()));
   }
 
   Future<void> _keepConnected(Scope running) async {
@@ -177,7 +203,7 @@ final class Connection {
     while (true) {
       final network = _networkChanges.value;
       bool isNewNetwork() => _networkChanges.value != network;
-      final next = await running.wait(_attempt(running, ping: pingInterval, mayRequestIdle: true));
+      final next = await running.wait(_attempt(running));
       if (!isNewNetwork()) nodes.failOver();
       final delay = next.wait ?? backoff(_failures ~/ nodes.length, next.firstBackoff);
       _failures++;
@@ -187,16 +213,16 @@ final class Connection {
     }
   }
 
-  /// Opens a connection, and returns when it has ended.
-  Future<_Reconnect> _attempt(Scope running, {required Duration? ping, required bool mayRequestIdle}) async {
+  /// Opens a connection, and returns when it has ended. [fallback] replaces the optional parameters.
+  Future<_Reconnect> _attempt(Scope running, [List<Map<String, String>>? fallback]) async {
     final attempt = running.child();
     _networkChanges.observe(attempt, attempt.cancel);
-    var requestsIdle = false;
+    var optional = const <Map<String, String>>[];
     try {
       final tokenSerial = tokens.serial;
-      final token = await attempt.wait(tokens.forHandshake(attempt));
-      requestsIdle = mayRequestIdle && isIdle();
-      final socket = _open(attempt, token, tokenSerial, ping, requestsIdle: requestsIdle);
+      final token = await attempt.wait(tokens.forHandshake(attempt, fresh: fallback == null && _isSessionForgotten));
+      optional = fallback ?? _optionalParameters(token);
+      final socket = _open(attempt, token, tokenSerial, {for (final group in optional) ...group});
       await _awaitWelcome(attempt, socket);
       await attempt.until([socket.failure], () => socket.failure.value != null);
       throw socket.failure.value!;
@@ -205,33 +231,35 @@ final class Connection {
     } on _Reconnect catch (next) {
       return next;
     } on RollcallException catch (error) {
-      if (error.code != 'invalid_request' || (ping == null && !requestsIdle) || link != null) {
+      if (error.code != 'invalid_request' || optional.isEmpty || link != null) {
         _onFailure(error);
         return _Reconnect(wait: error.retryAfter);
       }
     } finally {
       attempt.cancel();
     }
-    // Nodes before 0.4.0 reject `activity`, and those before 0.2.0 also `ping_ms`.
     if (_resumeToken != null) _unansweredResumes--;
-    return _attempt(running, ping: requestsIdle ? ping : null, mayRequestIdle: false);
+    return _attempt(running, optional.sublist(0, optional.length - 1));
   }
 
-  Socket _open(Scope attempt, String token, int tokenSerial, Duration? ping, {required bool requestsIdle}) {
-    final query = {
-      'watch': 'none',
-      'setting': 'true',
-      'device': device,
-      'resume': ?_resumeToken,
-      if (requestsIdle) 'activity': 'idle',
-      if (ping != null) 'ping_ms': '${ping.inMilliseconds.clamp(1, _pingMaxMs)}',
-    };
+  /// The server no longer knows whether the session was ended, so the app decides whether the user is still signed in.
+  bool get _isSessionForgotten => _lost != null && clock().difference(_lost!.lastFrameAt).abs() >= _endedSessionMemory;
+
+  /// Grouped by the release that added them: 0.2.0, 0.4.0 and 0.6.0. An older node rejects them.
+  List<Map<String, String>> _optionalParameters(String token) => [
+    {if (pingInterval case final ping?) 'ping_ms': '${ping.inMilliseconds.clamp(1, _pingMaxMs)}'},
+    {if (isIdle()) 'activity': 'idle'},
+    {if (!isIdle()) 'displace': 'true', if (_lost?.token == token) 'previous': ?_lost?.session},
+  ]..removeWhere((group) => group.isEmpty);
+
+  Socket _open(Scope attempt, String token, int tokenSerial, Map<String, String> optional) {
+    final query = {'watch': 'none', 'setting': 'true', 'device': device, 'resume': ?_resumeToken, ...optional};
     final socket = Socket(_transport, nodes.resolve(['connect'], query), token, (socket, frame) {
       if (frame.type != 'welcome' || link != null) return _receive(frame);
       final handshake = (
         resumed: frame.flag('resumed'),
         protocol: frame.field<int?>('protocol') ?? 0,
-        requestedIdle: requestsIdle,
+        requestedIdle: optional.containsKey('activity'),
         tokenSerial: tokenSerial,
       );
       _onWelcome(frame, Link(attempt, socket, handshake));
@@ -267,6 +295,12 @@ final class Connection {
     if (_resumeToken != null) _unansweredResumes--;
     tokens.onWelcome(welcome.field('user'));
     _resumeToken = welcome.field('resume');
+    _protocol = link.handshake.protocol;
+    _clockOffset = welcome.time('now')?.difference(clock()) ?? Duration.zero;
+    final session = welcome.field<String?>('session');
+    var lastFrameAt = clock();
+    link.socket.framesReceived.observe(link.scope, () => lastFrameAt = clock());
+    link.scope.onCancel(() => _lost = (session: session, token: tokens.held, lastFrameAt: lastFrameAt));
     _link.value = link;
     link.scope
       ..spawn(() => tokens.keepRenewing(link, report))
@@ -291,7 +325,9 @@ final class Connection {
   Never _onGoodbye(Message goodbye) {
     final reason = goodbye.field<String>('reason');
     if (reason == 'token_expired') tokens.onRejected();
-    if (reason == 'replaced' && _unansweredResumes > 0) {
+    if (goodbye.flag('displaced')) {
+      onDisplaced();
+    } else if (reason == 'replaced' && _unansweredResumes > 0) {
       _unansweredResumes--;
     } else if (!goodbye.field<bool>('reconnect')) {
       onEnded(
@@ -305,7 +341,7 @@ final class Connection {
   }
 
   void _onFailure(RollcallException error) {
-    if (error.code == 'banned') return onEnded(error);
+    if (error.code == 'banned' || error.code == 'revoked') return onEnded(error);
     if (error.code == 'unauthenticated' || error.code == 'forbidden') tokens.onRejected();
     // Losing a connection is routine, and each failed attempt causes the same error.
     if (error.code == 'unreachable' && status.value == ConnectionStatus.connected) return;

@@ -19,7 +19,7 @@ final class TokenRequest {
   /// The rooms that the client is in or wants to join. Your backend decides which of them the token permits.
   final Set<String> rooms;
 
-  /// A cached token will not do: the server has rejected the last one, or the app has called `refreshToken`.
+  /// A cached token will not do: the last one was rejected or may be revoked, or the app has called `refreshToken`.
   final bool fresh;
 }
 
@@ -91,8 +91,10 @@ final class Tokens {
 
   String? get held => _current.value?.jwt;
 
-  Future<String> forHandshake(Scope scope) async =>
-      (_current.value = await scope.wait<_Token>(_reuseOrFetch(scope, _handshakeMargin))).jwt;
+  Future<String> forHandshake(Scope scope, {required bool fresh}) async {
+    final token = fresh ? _fetch(scope, fresh: true) : _reuseOrFetch(scope, _handshakeMargin);
+    return (_current.value = await scope.wait<_Token>(token)).jwt;
+  }
 
   Future<String> forHttp(Scope scope) async => (await _reuseOrFetch(scope, _renewalMargin ~/ 2)).jwt;
 

@@ -14,6 +14,8 @@ enum RoomStatus {
   left;
 
   /// Whether the membership has ended. Join again to start another.
+  ///
+  /// A handle that is rejected with `limit_exceeded` does that by itself when the client leaves another room.
   bool get isFinal => this == rejected || this == removed || this == left;
 }
 

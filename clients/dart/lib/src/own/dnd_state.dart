@@ -35,7 +35,6 @@ final class DndState {
 
   /// Only a frame makes the response to a write obsolete: without a connection, nothing else reports that write.
   int _frames = 0;
-  Duration _clockOffset = Duration.zero;
   bool _pollsForStarts = false;
   Scope? _timer;
 
@@ -59,7 +58,6 @@ final class DndState {
     final protocol = welcome.field<int?>('protocol') ?? 0;
     if (protocol < _firstProtocol) return;
     _pollsForStarts = protocol < _transitionsProtocol;
-    _clockOffset = welcome.time('now')?.difference(DateTime.now()) ?? Duration.zero;
     if ((current.value ??= const Dnd()) != const Dnd()) _refreshIn(_frameWait);
   }
 
@@ -75,7 +73,7 @@ final class DndState {
   }
 
   void _followTime(Dnd dnd) {
-    final now = DateTime.now().add(_clockOffset);
+    final now = _connection.serverTime;
     switch (dnd) {
       case Dnd(active: true, :final until?) when until.difference(now) > _waitMax:
         _restartTimer().after(_waitMax, () => _followTime(dnd));

@@ -11,14 +11,15 @@ const _suspendTimeout = Duration(seconds: 1);
 
 /// What the user reports about themselves: activity and rich presence.
 final class Session {
-  Session(this._connection, StatusWriter status)
-    : meta = Synced(const {}, status, _connection.report),
-      _activity = Synced(SessionActivity.active, status, _connection.report) {
+  Session(this._connection, this._status)
+    : meta = Synced(const {}, _status, _connection.report),
+      _activity = Synced(SessionActivity.active, _status, _connection.report) {
     _connection.onEachLink(_connection.scope, _serve);
   }
 
   final Synced<Json> meta;
   final Connection _connection;
+  final StatusWriter _status;
   final Synced<SessionActivity> _activity;
   SessionActivity _foregroundActivity = SessionActivity.active;
   Scope? _suspension;
@@ -28,6 +29,17 @@ final class Session {
   void setActivity(SessionActivity activity) {
     _foregroundActivity = activity;
     if (_suspension == null) _activity.wanted.value = activity;
+    if (activity == SessionActivity.active) onUsed();
+  }
+
+  /// An unused client stays disconnected: it would only compete for the user's sessions.
+  void onDisplaced() {
+    if (isIdle && !_status.isPending) _connection.suspend();
+  }
+
+  /// Reconnects after a displacement, unless the app has suspended the client.
+  void onUsed() {
+    if (_suspension == null) _connection.resume();
   }
 
   void suspend() {

@@ -1,7 +1,6 @@
-import 'dart:async';
-
 import '../connection/connection.dart';
 import '../connection/link.dart';
+import '../connection/socket.dart';
 import '../model/exception.dart';
 import '../model/json.dart';
 import '../model/message.dart';
@@ -9,6 +8,8 @@ import '../model/values.dart';
 import '../tasks/cell.dart';
 import '../tasks/retry.dart';
 import '../tasks/scope.dart';
+import 'status_conflicts.dart';
+import 'status_write.dart';
 
 /// How long a status is still sent after the client has closed: long enough for a failover.
 const _flushTimeout = Duration(seconds: 10);
@@ -24,46 +25,17 @@ const _notFlushed = RollcallException(
   'closed',
   'The client was closed before the server confirmed the status. Set it again.',
 );
-const _displaced = RollcallException(
+const _dropped = RollcallException(
   'limit_exceeded',
   '$_pendingMax newer statuses wait for a connection, so this one is dropped.',
 );
-
-final class _Write {
-  _Write(this.value, this.expiresIn);
-
-  final ManualStatus value;
-  final Duration? expiresIn;
-  final result = Completer<RollcallException?>();
-
-  bool get hides => value.status == Status.invisible;
-
-  Json get frame => {'type': 'status', ...body};
-
-  Json get body => {
-    'status': value.status.name,
-    'text': value.text,
-    'meta': value.meta,
-    if (expiresIn case final duration?) 'expires_in_s': secondsRoundedUp(duration),
-    // Nodes before 0.4.0 reject the field.
-    if (value.showOffline) 'show_offline': true,
-  };
-
-  ManualStatus get confirmed => ManualStatus(
-    value.status,
-    text: value.text,
-    meta: value.meta,
-    expiresAt: expiresIn == null ? null : DateTime.timestamp().add(expiresIn!),
-    showOffline: value.showOffline,
-  );
-}
 
 /// Sets the manual status. Of several waiting calls, only the newest is sent, and all share its success.
 final class StatusWriter {
   StatusWriter(this._connection) {
     _connection.onEachLink(_connection.scope, (link) async {
       while (true) {
-        await link.scope.until([_pending], () => _pending.value.isNotEmpty);
+        await link.scope.until([_pending, _source], () => isPending && _canCheck(_pending.value.last, link));
         await _send(link, _pending.value);
       }
     });
@@ -71,15 +43,27 @@ final class StatusWriter {
 
   final current = Cell<ManualStatus?>(null);
   final Connection _connection;
+  late final _conflicts = StatusConflicts(() => _connection.serverTime);
+
+  /// The socket that has delivered [current].
+  final _source = Cell<Socket?>(null);
 
   /// Oldest first.
-  final _pending = Cell<List<_Write>>(const []);
+  final _pending = Cell<List<StatusWrite>>(const []);
 
-  Future<void> set(ManualStatus value, Duration? expiresIn) async {
-    final write = _Write(value, expiresIn);
+  bool get isPending => _pending.value.isNotEmpty;
+
+  void receive(ManualStatus status) {
+    _conflicts.receive(status);
+    current.value = status;
+    _source.value = _connection.link?.socket;
+  }
+
+  Future<void> set(ManualStatus value, Duration? expiresIn, List<String>? dismiss) async {
+    final write = StatusWrite(value, expiresIn, dismiss, _conflicts.choices);
     final writes = _pending.value = [..._pending.value, write];
     // An `invisible` stays, because the newer statuses may be rejected.
-    if (writes.length > _pendingMax) _complete([writes[writes.first.hides ? 1 : 0]], _displaced);
+    if (writes.length > _pendingMax) _complete([writes[writes.first.hides ? 1 : 0]], _dropped);
     if (await write.result.future case final error?) throw error;
   }
 
@@ -92,25 +76,35 @@ final class StatusWriter {
     final writes = _pending.value;
     if (cause != null || writes.isEmpty) return _complete(writes, cause);
     // An older status may be in flight on the socket, and must not take effect last.
-    _connection.link?.request(writes.last.frame).ignore();
+    if (_connection.link case final link? when _canCheck(writes.last, link)) _request(link, writes.last).ignore();
     _complete(writes, await failureOf(Scope().limit(_flushTimeout, _notFlushed, _flushNewestValid)));
   }
 
-  Future<void> _send(Link link, List<_Write> writes) async {
+  bool _canCheck(StatusWrite write, Link link) => _source.value == link.socket || !_conflicts.appliesTo(write);
+
+  Future<void> _request(Link link, StatusWrite write) async {
+    _conflicts.beforeSend(write);
+    await link.request({'type': 'status', ...write.body(_connection.protocol)});
+  }
+
+  Future<void> _send(Link link, List<StatusWrite> writes) async {
     final (newest, before) = (writes.last, current.value);
-    final error = await failureOf(link.request(newest.frame));
+    final error = await failureOf(_request(link, newest));
     if (error == null) {
       // The `setting` frame may come later.
-      if (current.value == before) current.value = newest.confirmed;
+      final assumed = current.value == before ? newest.appliedAt(_connection.serverTime) : null;
+      _conflicts.onConfirmed(newest, assumed);
+      current.value = assumed ?? current.value;
       _complete(writes, null);
     } else if (error.retryAfter == null) {
+      _conflicts.onRejected(newest);
       _complete([newest], error);
     } else {
       await link.scope.until([_pending], () => _pending.value.lastOrNull != newest, timeout: error.retryAfter);
     }
   }
 
-  void _complete(Iterable<_Write> writes, RollcallException? error) {
+  void _complete(Iterable<StatusWrite> writes, RollcallException? error) {
     for (final write in writes) {
       if (!write.result.isCompleted) write.result.complete(error);
     }
@@ -121,35 +115,45 @@ final class StatusWriter {
   Future<void> _flushNewestValid(Scope scope) async {
     while (_pending.value.isNotEmpty) {
       final writes = _pending.value;
-      final error = await failureOf(_flush(scope, writes.last.body));
+      final error = await failureOf(_flush(scope, writes.last));
       if (error == null) return;
       _complete(writes.skip(writes.lastIndexWhere((write) => write.hides && write != writes.last) + 1), error);
     }
   }
 
-  Future<void> _flush(Scope scope, Json body) async {
+  Future<void> _flush(Scope scope, StatusWrite write) async {
     // The app's callback may already return the next user's token.
     final token = _connection.tokens.held ?? (throw _notFlushed);
-    final user = _connection.tokens.user ?? 'me';
-    Future<RollcallException?> put(List<String> path, Json body) => failureOf(
-      _connection.http.call(
-        scope,
-        'PUT',
-        ['users', user, ...path],
-        body: body,
-        token: token,
-        timeout: _flushAttemptTimeout,
-      ),
-    );
-
     while (true) {
-      // The heartbeat of an unknown session changes nothing, and fails with `revoked` if the user was deleted.
-      var error = await put(['sessions', 'deletion-check'], const {});
-      if (error == null || error.code == 'unknown_session') error = await put(['status'], body);
+      final error = await failureOf(_flushOnce(scope, token, write));
       if (error == null) return;
       if (!const {'unreachable', 'unavailable', 'rate_limited'}.contains(error.code)) throw error;
       _connection.nodes.failOver();
       await scope.sleep(_flushRetryDelay);
     }
+  }
+
+  Future<void> _flushOnce(Scope scope, String token, StatusWrite write) async {
+    Future<Message> call(String method, List<String> path, [Json? body]) => _connection.http.call(
+      scope,
+      method,
+      ['users', _connection.tokens.user ?? 'me', ...path],
+      body: body,
+      token: token,
+      timeout: _flushAttemptTimeout,
+    );
+
+    // The heartbeat of an unknown session changes nothing, and fails with `revoked` if the user was deleted.
+    final error = await failureOf(call('PUT', ['sessions', 'deletion-check'], const {}));
+    if (error != null && error.code != 'unknown_session') throw error;
+    if (_conflicts.appliesTo(write)) {
+      final response = await call('GET', ['status']);
+      if (response.field<Message>('presence').flag('stale')) {
+        throw const RollcallException('unavailable', 'The server cannot confirm the current status.');
+      }
+      _conflicts.receive(response.field<Message>('setting').toManualStatus());
+    }
+    _conflicts.beforeSend(write);
+    await call('PUT', ['status'], write.body(_connection.protocol));
   }
 }

@@ -25,6 +25,9 @@ enum Role {
   bool get isMember => this != observer;
 }
 
+/// Whether the join is repeated when the client leaves another room.
+bool isAtLimit(RoomSnapshot room) => room.status == RoomStatus.rejected && room.error?.code == 'limit_exceeded';
+
 /// One caller's hold on a room.
 final class Handle {
   Handle(this.scope, this.role);
@@ -38,7 +41,7 @@ final class Handle {
 
 /// The client's membership in one room: it joins, rejoins and sends the member's state.
 final class Membership {
-  Membership(this.id, this._scope, this._connection, this._statusWriter, this._rejoining, this.list)
+  Membership(this.id, this._scope, this._connection, this._statusWriter, this._rejoining, this.list, this._onVacancy)
     : state = Synced(const {}, _statusWriter, _connection.report),
       typing = TypingSender(_scope);
 
@@ -53,6 +56,7 @@ final class Membership {
 
   /// All rooms share it, and so the request for a new token.
   final Mutex _rejoining;
+  final void Function() _onVacancy;
 
   final _handles = <Handle>{};
   final _role = Cell(Role.observer);
@@ -62,6 +66,9 @@ final class Membership {
 
   /// Whether the server has accepted the current join. Frames before that are about an earlier membership.
   bool _isJoined = false;
+
+  /// The role of the last join that the server has accepted.
+  Role? _acceptedRole;
 
   bool get isMember => _role.value.isMember;
 
@@ -111,6 +118,9 @@ final class Membership {
       turn.scope.spawn(() async {
         final error = await failureOf(isRejoining ? _rejoin(turn, role) : _join(turn, role));
         if (error != null) return _reject(role, error);
+        // Members and observers have separate limits.
+        if (_acceptedRole?.isMember == !role.isMember) _onVacancy();
+        _acceptedRole = role;
         if (role.isMember) await _sendStates(turn, role == Role.listed ? typing.overlay : Cell(const {}));
       });
       await link.scope.until([_role, _rejections], () => _role.value != role || _rejections.value != rejections);

@@ -1,0 +1,117 @@
+import 'dart:async';
+
+import 'package:rollcall/rollcall.dart';
+
+import '../support/harness.dart';
+import '../support/scripted.dart';
+
+extension on Script {
+  Future<void> setting(String status, [Duration? expiresIn]) => push({
+    'type': 'setting',
+    'setting': {
+      'status': status,
+      if (expiresIn != null) 'expires_at': serverTime.add(expiresIn).millisecondsSinceEpoch,
+    },
+  });
+
+  Future<String> set(Status status) => outcomeOf(client.setStatus(status));
+
+  /// Connects, receives a manual status and loses the connection.
+  Future<void> disconnectAfter(String status, [Duration? expiresIn]) async {
+    await welcome();
+    await setting(status, expiresIn);
+    client.networkChanged();
+    await elapse();
+  }
+}
+
+void heldStatusTests() {
+  const hour = Duration(hours: 1);
+  for (final (name, before, expiresIn, after, isSent) in [
+    ('is sent if nothing has changed', 'away', null, 'away', true),
+    ('is sent after an expiry', 'away', -hour, 'online', true),
+    ('does not override a choice from elsewhere', 'online', null, 'invisible', false),
+    ('does not override a status that was cleared before its expiry', 'away', hour, 'online', false),
+  ]) {
+    scripted('a held status $name', (t) async {
+      await t.disconnectAfter(before, expiresIn);
+      final outcome = t.set(Status.dnd);
+      await t.welcome();
+      await t.setting(after);
+      expect(t.sent('status').isNotEmpty, isSent);
+      if (isSent) await t.reply('status');
+      expect(await outcome, isSent ? 'ok' : 'conflict');
+      unawaited(t.set(Status.away));
+      expect((await t.reply('status'))['status'], 'away');
+    });
+  }
+
+  scripted('its own unconfirmed write is no conflict', (t) async {
+    await t.welcome();
+    await t.setting('online');
+    unawaited(t.client.setStatus(Status.away, expiresIn: hour));
+    await t.elapse();
+    unawaited(t.set(Status.dnd));
+    await t.reconnect();
+    await t.setting('away', hour);
+    expect((await t.reply('status'))['status'], 'dnd');
+  });
+
+  scripted('a return to the status before its own confirmed write is a conflict', (t) async {
+    await t.welcome();
+    await t.setting('invisible');
+    unawaited(t.set(Status.away));
+    await t.reply('status');
+    final outcome = t.set(Status.dnd);
+    await t.reconnect();
+    await t.setting('invisible');
+    expect(t.sent('status').length, 0);
+    expect(await outcome, 'conflict');
+  });
+
+  scripted('invisible is sent even if the status after it conflicts', (t) async {
+    await t.disconnectAfter('online');
+    final outcomes = [t.set(Status.invisible), t.set(Status.dnd)];
+    await t.welcome();
+    await t.setting('away');
+    expect((await t.reply('status'))['status'], 'invisible');
+    expect(await Future.wait(outcomes), ['ok', 'conflict']);
+  });
+
+  scripted('a retry does not override a choice from elsewhere', (t) async {
+    await t.welcome();
+    await t.setting('online');
+    final outcome = t.set(Status.dnd);
+    await t.reply('status', errorOf('unavailable', afterMs: 1000));
+    await t.setting('invisible');
+    await t.elapse(1);
+    expect(t.sent('status').length, 1);
+    expect(await outcome, 'conflict');
+  });
+
+  for (final (stored, expected) in [('away', 'ok'), ('invisible', 'conflict')]) {
+    scripted('a closed client reads the status before it writes: $expected', (t) async {
+      await t.disconnectAfter('away');
+      final outcome = t.set(Status.dnd);
+      await t.welcome();
+      t.http = (_) => {
+        'setting': {'status': stored},
+        'presence': presenceOf('alice'),
+      };
+      unawaited(t.client.close());
+      expect((await outcome, t.sent('status').length), (expected, 0));
+      expect(t.calls.any((call) => call.body['status'] == 'dnd'), expected == 'ok');
+    });
+  }
+
+  for (final protocol in [9, 10]) {
+    scripted('dismiss is sent from protocol 10, with $protocol', (t) async {
+      await (t..protocol = protocol).welcome();
+      unawaited(t.client.setStatus(Status.dnd, dismiss: ['meeting']));
+      expect((await t.reply('status'))['dismiss'], protocol == 10 ? ['meeting'] : null);
+      await t.setting('dnd');
+      unawaited(t.set(Status.away));
+      expect((await t.reply('status')).containsKey('dismiss'), false);
+    });
+  }
+}
