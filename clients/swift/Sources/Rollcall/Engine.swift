@@ -92,7 +92,7 @@ extension Engine: ConnectionListener {
 
     func onFrame(_ frame: Frame) {
         switch frame.body {
-        case .setting(let setting): status.current.value = setting
+        case .setting(let setting): status.receive(setting)
         case .dnd(let state): dnd.receive(state)
         case .room(let id, let event): rooms.memberships[id]?.receive(event, hasMore: frame.hasMore)
         case .group(let id, let event): groups[id]?.receive(event, hasMore: frame.hasMore)
@@ -102,6 +102,10 @@ extension Engine: ConnectionListener {
 
     func onLost() {
         presences.onLost()
+    }
+
+    func onDisplaced() {
+        session.onDisplaced()
     }
 
     func onError(_ error: RollcallError) {

@@ -25,12 +25,25 @@ extension RollcallClient {
     ///
     /// It waits for a connection if necessary. Canceling the task does not withdraw the status. With `showOffline`, `text` and
     /// `meta` stay visible while the user is offline.
+    ///
+    /// It fails with `conflict` if the user chooses a status elsewhere while it waits, unless it is ``Status/invisible``.
     public func setStatus(
         _ status: Status, text: String? = nil, meta: JSONObject = [:], expiresIn: Duration? = nil, showOffline: Bool = false
     ) async throws {
+        try await setStatus(status, text: text, meta: meta, expiresIn: expiresIn, showOffline: showOffline, dismiss: nil)
+    }
+
+    /// Sets the manual status, and dismisses only the running scheduled statuses whose IDs are in `dismiss`, at most 16.
+    ///
+    /// Nil dismisses all, and so does a cluster below protocol version 10.
+    public func setStatus(
+        _ status: Status, text: String? = nil, meta: JSONObject = [:], expiresIn: Duration? = nil, showOffline: Bool = false,
+        dismiss: [String]?
+    ) async throws {
         guard !engine.isClosed else { throw engine.closedError }
         let value = ManualStatus(status: status, text: text == "" ? nil : text, meta: meta, showOffline: showOffline)
-        try await engine.status.set(value, expiresIn: expiresIn)
+        engine.session.onUsed()
+        try await engine.status.set(value, expiresIn: expiresIn, dismiss: dismiss)
     }
 
     /// Requests the current value of ``dnd`` from the server.

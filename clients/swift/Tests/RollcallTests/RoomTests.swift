@@ -43,6 +43,52 @@ struct RoomTests {
         #expect([member, observer].map(\.snapshot.value.status) == [.rejected, .joined])
     }
 
+    @Test func aJoinAtTheLimitIsRepeatedWithItsLastStateOnceAnotherRoomIsLeft() async throws {
+        let script = try Script()
+        let socket = try await script.connect()
+        let other = script.client.join("other")
+        try await socket.reply(to: "join", with: members())
+        var rejected: [Room] = []
+        for id in ["lobby", "abandoned"] {
+            rejected.append(script.client.join(id))
+            try await socket.reject("join", code: "limit_exceeded")
+            try await socket.reply(to: "leave")
+        }
+        rejected[0].setState(["x": 1])
+        rejected[1].leave()
+        other.leave()
+        await script.clock.advance()
+        #expect(socket.sent("join").count == 3 && rejected[0].snapshot.value.status == .rejected)
+        try await socket.reply(to: "leave")
+        try await socket.reply(to: "join", with: members())
+        #expect(socket.sent("join").dropFirst(3).map { $0["state"] } == [["x": 1]])
+        #expect(rejected[0].snapshot.value.status == .joined)
+    }
+
+    @Test func aHandleAtTheLimitGivesUpOnceTheAppJoinsThatRoomAgain() async throws {
+        let script = try Script()
+        let socket = try await script.connect()
+        let first = script.client.join("lobby")
+        try await socket.reject("join", code: "limit_exceeded")
+        let second = script.client.join("lobby")
+        try await socket.reply(to: "join", with: members())
+        second.leave()
+        try await socket.reply(to: "leave")
+        #expect(socket.sent("join").count == 2 && first.snapshot.value.status == .rejected)
+    }
+
+    @Test func aMemberThatGoesBackToObservingMakesRoomForAJoin() async throws {
+        let script = try Script()
+        let socket = try await script.connect()
+        let (observer, member) = (script.client.observe("lobby"), script.client.join("lobby"))
+        try await socket.reply(to: "join", with: members())
+        let other = script.client.join("other")
+        try await socket.reject("join", code: "limit_exceeded")
+        member.leave()
+        for _ in 0..<2 { try await socket.reply(to: "join", with: members()) }
+        #expect([observer, other].map(\.snapshot.value.status) == [.joined, .joined])
+    }
+
     @Test func forbiddenRoomsShareOneNewToken() async throws {
         let script = try Script()
         let socket = try await script.connect()

@@ -142,15 +142,14 @@ struct ServerTests {
         try await eventually { listener.update().hasPeerClosed && channel == nil }
     }
 
-    @Test(arguments: [(4002, "replaced"), (4003, "revoked")])
-    func aCloseCodeEndsTheClientIfTheGoodbyeIsLost(code: Int, cause: String) async throws {
+    @Test func aCloseCodeEndsTheClientIfTheGoodbyeIsLost() async throws {
         let listener = try SilentListener()
         let client = try RollcallClient(urls: ["http://127.0.0.1:\(listener.port)"]) { _ in "a.b.c" }
         defer { client.close() }
         client.connect()
         try await eventually { listener.update().received.hasSuffix("\r\n\r\n") }
-        try listener.upgradeAndClose(code: code)
-        try await eventually { client.closeCause?.code.rawValue == cause }
+        try listener.upgradeAndClose(code: 4003)
+        try await eventually { client.closeCause?.code == .revoked }
     }
 
     @Test(arguments: [4001, 4401, 4403])

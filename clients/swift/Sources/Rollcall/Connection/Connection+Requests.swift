@@ -25,15 +25,18 @@ extension Connection {
             })
     }
 
-    /// Ends a subscription of the current connection. Each attempt is skipped once it `isWantedAgain`.
-    func unsubscribe(_ type: String, _ fields: JSONObject, isWantedAgain: @escaping Work<Bool>) {
-        guard let socket = link.value?.socket else { return }
+    /// Ends a subscription of the current connection, and then calls `onDone`. Each attempt is skipped once it `isWantedAgain`.
+    func unsubscribe(
+        _ type: String, _ fields: JSONObject, isWantedAgain: @escaping Work<Bool>, onDone: @escaping @MainActor () -> Void = {}
+    ) {
+        guard let socket = link.value?.socket else { return onDone() }
         scope.launch { [clock] in
             try await race(on: [socket.ended], until: { socket.failure != nil }) {
                 try await failure {
                     try await clock.retryTransient { if try await !isWantedAgain() { try await socket.request(type, fields) } }
                 }
             }
+            onDone()
         }
     }
 

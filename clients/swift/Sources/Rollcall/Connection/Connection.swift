@@ -11,6 +11,8 @@ protocol ConnectionListener: AnyObject {
     /// Receives every later frame that is not a response to a request.
     func onFrame(_ frame: Frame)
     func onLost()
+    /// The server has ended the session to make room for another one of the user.
+    func onDisplaced()
     func onError(_ error: RollcallError)
     /// The client cannot continue, for example because the server has ended the session.
     func onEnded(_ error: RollcallError)
@@ -44,6 +46,8 @@ final class Connection {
     let transport: any Transport
     var nodes: Nodes
     weak var listener: (any ConnectionListener)?
+    /// The protocol version of the last connection.
+    private(set) var protocolVersion = 0
 
     private let device: String
     private let pingInterval: Duration?
@@ -51,6 +55,8 @@ final class Connection {
     private let networkChanges = Cell(0)
     private var socket: Socket?
     private var resume: String?
+    private var lost: LostSession?
+    private var clockOffset: TimeInterval = 0
     private var failures = 0
     private var slowHandshakes = 0
     private var lastError: String?
@@ -70,6 +76,8 @@ final class Connection {
         pingInterval = options.pingInterval
         keepAlive = KeepAlive(clock: clock, state: state)
     }
+
+    var serverTime: Date { clock.date + clockOffset }
 
     func run() async throws {
         try await forEachLatest(of: isSuspended) { [self] isSuspended in
@@ -101,7 +109,7 @@ final class Connection {
             var next = Reconnect(delay: .zero)
             do {
                 try await race(on: [networkChanges], until: hasNewNetwork) { [self] in
-                    try await attempt(pingInterval: pingInterval, mayRequestIdle: true)
+                    try await attempt()
                 }
             } catch let reconnect as Reconnect {
                 next = reconnect
@@ -120,7 +128,7 @@ final class Connection {
     }
 
     private func onFailure(_ error: RollcallError) {
-        if error.code == .banned {
+        if error.code == .banned || error.code == .revoked {
             listener?.onEnded(error)
             return
         }
@@ -131,32 +139,36 @@ final class Connection {
         lastError = error.message
     }
 
-    /// Opens a socket and serves it. It ends only by throwing.
-    private func attempt(pingInterval: Duration?, mayRequestIdle: Bool) async throws {
+    private func attempt() async throws {
         let tokenSerial = tokens.serial
-        let token = try await tokens.forHandshake()
-        let requestsIdle = mayRequestIdle && listener?.isIdle == true
-        let pingMs = pingInterval.map { String(Int32(min(($0 / .milliseconds(1)).rounded(.up), Double(Int32.max)))) }
+        let token = try await tokens.forHandshake(isFresh: lost?.isForgotten(at: clock.now) == true)
+        let isIdle = listener?.isIdle == true
+        let optional = OptionalParameters(
+            pingInterval: pingInterval, isIdle: isIdle, displaces: !isIdle, previous: lost?.token == token ? lost?.id : nil)
+        try await open(token: token, tokenSerial: tokenSerial, optional)
+    }
+
+    /// Opens a socket and serves it. It ends only by throwing.
+    private func open(token: String, tokenSerial: Int, _ optional: OptionalParameters) async throws {
         let query: KeyValuePairs<String, String?> = [
-            "watch": "none", "setting": "true", "device": device, "resume": resume, "activity": requestsIdle ? "idle" : nil,
-            "ping_ms": pingMs,
+            "watch": "none", "setting": "true", "device": device, "resume": resume, "activity": optional.isIdle ? "idle" : nil,
+            "ping_ms": optional.pingMs, "displace": optional.displaces ? "true" : nil, "previous": optional.previous,
         ]
         let url = try nodes.url(["connect"], query: query, isWebSocket: true)
         let socket = Socket(url, token: token, transport: transport, clock: clock) { [self] socket, frame in
             guard case .welcome(let welcome) = frame.body else { return try receive(frame) }
-            try onWelcome(Link(socket: socket, welcome: welcome, tokenSerial: tokenSerial, requestedIdle: requestsIdle))
+            try onWelcome(Link(socket: socket, welcome: welcome, tokenSerial: tokenSerial, requestedIdle: optional.isIdle))
         }
         self.socket = socket
         if resume != nil { unansweredResumes += 1 }
         do {
             try await serve(waitForWelcome(socket, url: url))
         } catch {
-            // Nodes before 0.4.0 reject `activity`, and those before 0.2.0 also `ping_ms`.
             let isRejected = (error as? RollcallError)?.code == .invalidRequest && link.value == nil
             disconnect()
-            guard isRejected, pingInterval != nil || requestsIdle else { throw error }
+            guard isRejected, let fallback = optional.fallback else { throw error }
             if resume != nil { unansweredResumes -= 1 }
-            try await attempt(pingInterval: requestsIdle ? pingInterval : nil, mayRequestIdle: false)
+            try await open(token: token, tokenSerial: tokenSerial, fallback)
         }
     }
 
@@ -202,6 +214,8 @@ final class Connection {
         if resume != nil { unansweredResumes -= 1 }
         try tokens.onWelcome(user: new.welcome.user)
         resume = new.welcome.resume
+        protocolVersion = new.welcome.protocolVersion
+        clockOffset = new.welcome.now?.timeIntervalSince(clock.date) ?? clockOffset
         link.value = new
         listener?.onWelcome(new)
     }
@@ -222,8 +236,11 @@ final class Connection {
 
     private func onGoodbye(_ goodbye: Frame.Goodbye) -> Reconnect {
         if goodbye.reason == "token_expired" { tokens.onRejected() }
-        if goodbye.reason == "replaced" && unansweredResumes > 0 {
+        if goodbye.reason == "replaced" && goodbye.isDisplaced != true && unansweredResumes > 0 {
             unansweredResumes -= 1
+        } else if goodbye.isDisplaced != false {
+            // Without a `goodbye`, this is the likely cause: nobody else has the resume token.
+            listener?.onDisplaced()
         } else if !goodbye.mayReconnect {
             let message = "The server has ended the session (\(goodbye.reason)). Create a new client to open another one."
             listener?.onEnded(RollcallError(.init(rawValue: goodbye.reason), message))
@@ -234,7 +251,8 @@ final class Connection {
     private func disconnect() {
         socket?.close(scope.isCanceled ? .endSession : link.value == nil ? .abort : .keepSession)
         socket = nil
-        guard link.value != nil else { return }
+        guard let last = link.value else { return }
+        lost = LostSession(id: last.welcome.session, token: tokens.held, lastFrameAt: last.socket.lastFrameAt)
         link.value = nil
         listener?.onLost()
     }

@@ -20,6 +20,7 @@ struct Frame: Sendable {
 
     struct Welcome {
         let user: String
+        let session: String?
         let isResumed: Bool
         let resume: String
         let pingInterval: Duration
@@ -32,6 +33,8 @@ struct Frame: Sendable {
         let reason: String
         let mayReconnect: Bool
         let delay: Duration?
+        /// Nil if only the close code has arrived, which does not tell.
+        var isDisplaced: Bool? = false
     }
 
     struct Snapshot {
@@ -72,7 +75,7 @@ extension Frame {
         let body: Body
         switch closeCode {
         case 4001: body = .goodbye(Goodbye(reason: "token_expired", mayReconnect: true, delay: nil))
-        case 4002: body = .goodbye(Goodbye(reason: "replaced", mayReconnect: false, delay: nil))
+        case 4002: body = .goodbye(Goodbye(reason: "replaced", mayReconnect: false, delay: nil, isDisplaced: nil))
         case 4003: body = .goodbye(Goodbye(reason: "revoked", mayReconnect: false, delay: nil))
         case 4400: body = rejection(.invalidRequest)
         case 4401: body = rejection(.unauthenticated)
@@ -121,7 +124,7 @@ private struct Fields {
     func body(of type: String) throws -> Frame.Body {
         switch type {
         case "welcome": try .welcome(welcome())
-        case "goodbye": try .goodbye(.init(reason: get("reason"), mayReconnect: get("reconnect"), delay: delay()))
+        case "goodbye": try .goodbye(goodbye())
         case "error":
             try .error(RollcallError(find("banned") == true ? .banned : get("code"), get("detail"), retryAfter: delay()))
         case "snapshot": try .snapshot(.init(presences: get("presences"), unconfirmed: find("unconfirmed") ?? []))
@@ -142,8 +145,13 @@ private struct Fields {
 
     private func welcome() throws -> Frame.Welcome {
         try Frame.Welcome(
-            user: get("user"), isResumed: get("resumed"), resume: get("resume"),
+            user: get("user"), session: find("session"), isResumed: get("resumed"), resume: get("resume"),
             pingInterval: .milliseconds(get("ping_ms") as Int64), protocolVersion: find("protocol") ?? 0, now: find("now"))
+    }
+
+    private func goodbye() throws -> Frame.Goodbye {
+        try Frame.Goodbye(
+            reason: get("reason"), mayReconnect: get("reconnect"), delay: delay(), isDisplaced: find("displaced") == true)
     }
 
     private func delay() throws -> Duration? { (try find("after_ms") as Int64?).map { .milliseconds($0) } }

@@ -36,8 +36,8 @@ final class Tokens {
 
     private var rooms: Set<String> { listener?.joinedRooms ?? [] }
 
-    func forHandshake() async throws -> String {
-        let token = try await reuseOrFetch(margin: Self.handshakeMargin)
+    func forHandshake(isFresh: Bool) async throws -> String {
+        let token = try await isFresh ? fetch(isFresh: true) : reuseOrFetch(margin: Self.handshakeMargin)
         current.value = token
         return token.jwt
     }

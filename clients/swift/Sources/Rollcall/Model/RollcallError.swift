@@ -10,7 +10,7 @@ public struct RollcallError: LocalizedError, Hashable, CustomStringConvertible {
         public static let unauthenticated = Self(rawValue: "unauthenticated")
         /// The token does not permit the operation.
         public static let forbidden = Self(rawValue: "forbidden")
-        /// The server's state does not allow the operation.
+        /// The server's state does not allow the operation, or the user has chosen another status elsewhere.
         public static let conflict = Self(rawValue: "conflict")
         /// A capacity of the server is full.
         public static let limitExceeded = Self(rawValue: "limit_exceeded")

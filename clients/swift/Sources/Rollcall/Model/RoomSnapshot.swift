@@ -16,9 +16,14 @@ public struct RoomSnapshot: Hashable, Sendable {
     public internal(set) var me: String?
     /// Why the membership has ended, or why the join is being retried.
     public internal(set) var error: RollcallError?
+
+    /// Whether the join is repeated when the client leaves another room.
+    var isAtLimit: Bool { status == .rejected && error?.code == .limitExceeded }
 }
 
 /// The state of a ``Room``. ``rejected``, ``removed`` and ``left`` are final: join again to retry.
+///
+/// The exception is a rejection with `limitExceeded`: the handle joins again when the client leaves another room.
 public struct RoomStatus: OpenEnum {
     /// The first response is pending.
     public static let joining = Self(rawValue: "joining")

@@ -21,7 +21,6 @@ final class DndState {
     /// Counts the frames, each of which makes a pending response obsolete.
     private var epoch = 0
     private var timer: Task<Void, Never>?
-    private var clockOffset: TimeInterval = 0
     private var pollsForStarts = false
 
     init(connection: Connection) {
@@ -40,7 +39,6 @@ final class DndState {
     func onWelcome(_ welcome: Frame.Welcome) {
         guard welcome.protocolVersion >= Self.firstProtocol else { return }
         pollsForStarts = welcome.protocolVersion < Self.transitionsProtocol
-        clockOffset = welcome.now?.timeIntervalSince(connection.clock.date) ?? clockOffset
         if current.value ?? Dnd() == Dnd() { return receive(Dnd()) }
         restartTimer { try await self.refresh(after: Self.frameWait) }
     }
@@ -70,7 +68,7 @@ final class DndState {
     }
 
     private func timeUntilChange(_ dnd: Dnd) -> Duration? {
-        let now = connection.clock.date + clockOffset
+        let now = connection.serverTime
         if dnd.isActive { return dnd.until.map { Duration(clamping: $0.timeIntervalSince(now)) } }
         guard pollsForStarts else { return nil }
         // A period may have started while this state was in transit.

@@ -9,12 +9,14 @@ final class Session {
     let meta: Synced<JSONObject>
 
     private let connection: Connection
+    private let status: StatusWriter
     private let activity: Synced<SessionActivity>
     private var foregroundActivity = SessionActivity.active
     private var suspension: Task<Void, Never>?
 
     init(connection: Connection, status: StatusWriter) {
         self.connection = connection
+        self.status = status
         meta = Synced([:], connection: connection, status: status)
         activity = Synced(.active, connection: connection, status: status)
     }
@@ -38,6 +40,17 @@ final class Session {
     func setActivity(_ state: SessionActivity) {
         foregroundActivity = state
         if suspension == nil { activity.wanted.value = state }
+        if state == .active { onUsed() }
+    }
+
+    /// An unused client stays disconnected: it would only compete for the user's sessions.
+    func onDisplaced() {
+        if isIdle && !status.isPending { connection.isSuspended.value = true }
+    }
+
+    /// Reconnects after a displacement, unless the app has suspended the client.
+    func onUsed() {
+        if suspension == nil { connection.isSuspended.value = false }
     }
 
     func suspend() {

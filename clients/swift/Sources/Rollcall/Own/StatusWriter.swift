@@ -6,7 +6,10 @@ final class StatusWriter {
     let current = Cell<ManualStatus?>(nil)
 
     private let connection: Connection
+    private let conflicts = StatusConflicts()
     private let changed = Signal()
+    /// The connection that has delivered ``current``.
+    private let source = Cell<Link?>(nil)
     /// Oldest first.
     private var pending: [StatusWrite] = [] {
         didSet { changed.notify() }
@@ -16,9 +19,17 @@ final class StatusWriter {
         self.connection = connection
     }
 
+    var isPending: Bool { !pending.isEmpty }
+
+    func receive(_ status: ManualStatus) {
+        conflicts.receive(status, at: connection.serverTime)
+        current.value = status
+        source.value = connection.link.value
+    }
+
     /// Canceling it does not withdraw the status: a view's task often ends just before the client closes.
-    func set(_ value: ManualStatus, expiresIn: Duration?) async throws {
-        let write = StatusWrite(value, expiresIn: expiresIn)
+    func set(_ value: ManualStatus, expiresIn: Duration?, dismiss: [String]?) async throws {
+        let write = StatusWrite(value, expiresIn: expiresIn, dismiss: dismiss, choicesSeen: conflicts.choices)
         // The first `invisible` stays even if it is abandoned, because the newer status may be rejected.
         let hiding = pending.first { $0.hides }
         pending = pending.filter { $0.isAwaited || $0 === hiding } + [write]
@@ -35,7 +46,7 @@ final class StatusWriter {
     func run() async throws {
         try await connection.onEachLink { [self] link in
             while true {
-                try await wait(on: [changed]) { !pending.isEmpty }
+                try await wait(on: [changed, source]) { pending.last.map { canCheck($0, on: link) } ?? false }
                 try await send(pending, on: link.socket)
             }
         }
@@ -47,21 +58,33 @@ final class StatusWriter {
         guard cause == nil, let newest = writes.last else { return complete(writes, cause) }
         pending = []
         // An older status may be in flight on the socket, and must not take effect last.
-        try? connection.link.value?.socket.send("status", newest.fields)
-        Task { [connection] in try? await StatusFlush(connection: connection).run(writes) }
+        if let link = connection.link.value, canCheck(newest, on: link) { try? link.socket.send("status", checkedFields(newest)) }
+        Task { [connection, conflicts] in try? await StatusFlush(connection: connection, conflicts: conflicts).run(writes) }
+    }
+
+    private func canCheck(_ write: StatusWrite, on link: Link) -> Bool { source.value == link || !conflicts.applies(to: write) }
+
+    private func checkedFields(_ write: StatusWrite) throws -> JSONObject {
+        try conflicts.beforeSend(write)
+        return write.fields(protocolVersion: connection.protocolVersion)
     }
 
     private func send(_ writes: [StatusWrite], on socket: Socket) async throws {
         guard let newest = writes.last else { return }
         let before = current.value
-        guard let error = try await failure(of: { try await socket.request("status", newest.fields) }) else {
+        guard let error = try await failure(of: { try await socket.request("status", checkedFields(newest)) }) else {
             // The `setting` frame may come later.
             var value = newest.value
-            value.expiresAt = newest.expiresIn.map { connection.clock.date + $0.timeInterval }
+            value.expiresAt = newest.expiresIn.map { connection.serverTime + $0.timeInterval }
+            conflicts.onConfirmed(newest, assumed: current.value == before ? value : nil)
             if current.value == before { current.value = value }
             return complete(writes, nil)
         }
-        guard let delay = error.retryAfter else { return complete([newest], error) }
+        guard let delay = error.retryAfter else {
+            conflicts.onRejected(newest)
+            if !newest.isAwaited { connection.report(error) }
+            return complete([newest], error)
+        }
         try await connection.clock.wait(on: [changed], timeout: delay) { pending.last !== newest }
     }
 

@@ -18,6 +18,8 @@ final class Membership {
     private var handles: [RoomHandle] = []
     private var list = MemberList()
     private var job: Task<Void, Never>?
+    /// The role of the last join that the server has accepted.
+    private var acceptedRole: Role?
 
     /// Whether the server has accepted the current join. Frames before that are about an earlier membership.
     private var isJoined = false
@@ -59,13 +61,13 @@ final class Membership {
     func remove(_ handle: RoomHandle, last: RoomSnapshot = RoomSnapshot(status: .left)) {
         handles.removeAll { $0 === handle }
         typingSender.release(handle)
-        handle.end(last)
+        if last.isAtLimit { rooms.retryAtVacancy(handle, rejection: last) } else { handle.end(last) }
         if let role = handles.map(\.role).max() {
             plan.value.role = role
             return
         }
         job?.cancel()
-        rooms.release(id)
+        rooms.release(id, wasAtLimit: last.isAtLimit)
     }
 
     func end(_ last: RoomSnapshot) {
@@ -110,6 +112,9 @@ final class Membership {
             if isRejoining { try await rejoin(link, role: role) } else { try await join(link.socket, role: role) }
         }
         if let error { return reject(role, error) }
+        // Members and observers have separate limits.
+        if acceptedRole?.isMember == !role.isMember { rooms.onVacancy() }
+        acceptedRole = role
         guard role.isMember else { return }
         let overlay = role == .listed ? typingSender.overlay : Cell([:])
         try await StateSender(room: id, socket: link.socket, state: state, overlay: overlay, rooms: rooms).run()

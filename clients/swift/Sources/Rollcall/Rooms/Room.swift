@@ -5,7 +5,7 @@
 public final class Room: Identifiable {
     /// The room ID.
     public nonisolated let id: String
-    /// The members. The sequence ends after a final status.
+    /// The members. The sequence ends after a final status, which a rejection with `limitExceeded` is not.
     public let snapshot: LiveValue<RoomSnapshot>
     /// The IDs of the other users who are typing. One that sends no update for 10 s is dropped.
     public let typing: LiveValue<[String]>
@@ -13,7 +13,7 @@ public final class Room: Identifiable {
     private let handle: RoomHandle
 
     init(id: String, handle: RoomHandle) {
-        let lease = Lease { handle.membership?.remove(handle) }
+        let lease = Lease { handle.leave() }
         self.id = id
         self.handle = handle
         snapshot = LiveValue(handle.snapshot, leases: [lease])
@@ -22,6 +22,7 @@ public final class Room: Identifiable {
 
     /// Replaces this member's state, of up to 1,024 bytes. Call it as often as you like: only the latest is sent.
     public func setState(_ state: JSONObject) {
+        if handle.role.isMember { handle.state = state }
         asMember?.state.wanted.value = state
     }
 
@@ -37,7 +38,7 @@ public final class Room: Identifiable {
 
     /// Ends this handle. Further calls do nothing.
     public func leave() {
-        handle.membership?.remove(handle)
+        handle.leave()
     }
 
     private var asMember: Membership? { handle.role.isMember ? handle.membership : nil }

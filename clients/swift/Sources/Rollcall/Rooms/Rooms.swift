@@ -9,6 +9,10 @@ final class Rooms {
 
     private(set) var memberships: [String: Membership] = [:]
 
+    /// Counts the times that the client has left a room. Each may end a `limit_exceeded`.
+    private let vacancies = Cell(0)
+    private var handlesAtLimit: [RoomHandle] = []
+
     init(connection: Connection, status: StatusWriter) {
         self.connection = connection
         self.status = status
@@ -18,23 +22,47 @@ final class Rooms {
     var joined: Set<String> { Set(memberships.filter { $0.value.isMember }.keys) }
 
     func open(_ id: String, role: Role, state: JSONObject? = nil) -> Room {
-        let handle = RoomHandle(role: role)
-        if connection.scope.isCanceled {
-            handle.end()
-        } else {
-            let membership = memberships[id] ?? Membership(id: id, rooms: self)
-            memberships[id] = membership
-            membership.add(handle, state: state)
-        }
+        let handle = RoomHandle(room: id, role: role, state: state)
+        // An app that joins again by itself may never release the rejected handles, which would keep the user in the room.
+        for earlier in handlesAtLimit where earlier.room == id && earlier.role.isMember && role.isMember { earlier.leave() }
+        if connection.scope.isCanceled { handle.end() } else { attach(handle) }
         return Room(id: id, handle: handle)
     }
 
+    private func attach(_ handle: RoomHandle) {
+        let membership = memberships[handle.room] ?? Membership(id: handle.room, rooms: self)
+        memberships[handle.room] = membership
+        handle.vacanciesSeen = vacancies.value
+        membership.add(handle, state: handle.state)
+    }
+
+    /// Shows the `rejection`, and joins again once the client has left another room.
+    func retryAtVacancy(_ handle: RoomHandle, rejection: RoomSnapshot) {
+        handle.membership = nil
+        handle.snapshot.value = rejection
+        handle.typing.value = []
+        handlesAtLimit.append(handle)
+        connection.scope.launch { [self] in
+            try await wait(on: [vacancies, handle.snapshot]) {
+                vacancies.value != handle.vacanciesSeen || handle.snapshot.isFinished
+            }
+            handlesAtLimit.removeAll { $0 === handle }
+            if !handle.snapshot.isFinished { attach(handle) }
+        }
+    }
+
+    func onVacancy() {
+        vacancies.value += 1
+    }
+
     /// Leaves a room whose last handle has ended.
-    func release(_ id: String) {
+    func release(_ id: String, wasAtLimit: Bool) {
         memberships[id] = nil
         connection.unsubscribe("leave", ["room": .string(id)]) { [self] in
             try await status.waitForInvisible()
             return memberships[id] != nil
+        } onDone: { [self] in
+            if !wasAtLimit { onVacancy() }
         }
     }
 
@@ -53,6 +81,8 @@ final class Rooms {
 
     func close() {
         for membership in memberships.values { membership.end(RoomSnapshot(status: .left)) }
+        for handle in handlesAtLimit { handle.leave() }
+        handlesAtLimit = []
         for cache in profiles.values.values { cache.close() }
     }
 }

@@ -36,6 +36,10 @@ final class ScriptedSocket: Channel {
 
     func sent(_ type: JSONValue) -> [JSONObject] { sent.filter { $0["type"] == type } }
 
+    func parameter(_ name: String) -> String? {
+        URLComponents(url: url, resolvingAgainstBaseURL: false)?.queryItems?.first { $0.name == name }?.value
+    }
+
     func push(_ frame: JSONObject) async throws {
         try deliver(frame)
         await clock.advance()
@@ -57,13 +61,18 @@ final class ScriptedSocket: Channel {
     }
 
     func welcome(_ fields: JSONObject = [:], friends: [JSONValue] = []) async throws {
-        let pingMs = URLComponents(url: url, resolvingAgainstBaseURL: false)?.queryItems?.first { $0.name == "ping_ms" }?.value
         let defaults: JSONObject = [
             "type": "welcome", "user": "alice", "resumed": .bool(url.query?.contains("resume=") == true), "resume": "r",
-            "ping_ms": .int(Int64(pingMs ?? "") ?? 20_000), "protocol": 9,
+            "ping_ms": .int(Int64(parameter("ping_ms") ?? "") ?? 20_000), "protocol": 9,
         ]
         try await push(defaults.merging(fields) { $1 })
         try await push(["type": "snapshot", "more": false, "presences": .array(friends)])
+    }
+
+    /// Closes without a `goodbye`.
+    func close(code: Int) async throws {
+        onEvent(.success(try #require(Frame(closeCode: code))))
+        await clock.advance()
     }
 
     func cut() async {
