@@ -100,6 +100,7 @@ export class Activity {
     const state = this.current();
     clearTimeout(this.#check);
     this.#check = undefined;
+    this.#connection.onUsed();
     if (this.#connection.state !== 'connected' || this.#connection.gate.isShut) return state;
     if (state === 'active' && !this.#held)
       this.#check = setTimeout(() => this.sync(), Math.min(this.clock.msLeft(), CHECK_MS));

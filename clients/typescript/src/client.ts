@@ -10,6 +10,7 @@ import { toId, type Id } from './ids.js';
 import { Lifecycle, type Parts } from './lifecycle.js';
 import { call, type Listener } from './listeners.js';
 import { SessionMeta } from './meta.js';
+import { isHidden, isPage } from './page.js';
 import { toMyStatus, type MyStatus, type Presence, type SettableStatus } from './presence.js';
 import { Profiles, roomOf, type Profile, type ProfileOptions } from './profiles.js';
 import type { ServerFrame, Welcome } from './protocol.js';
@@ -84,6 +85,9 @@ export class Rollcall {
       defaultDevice: options.AppState ? 'mobile' : 'unknown',
       rooms: () => rooms.ids(),
       activity: () => activity.current(),
+      isInUse: () => !(isPage() && isHidden()) && (activity.current() === 'active' || !!status.pending),
+      prepareHiding: () => status.prepareHiding(),
+      hidingRequest: () => status.hidingRequest(),
       signedOut: () => lifecycle.onSignedOut(),
       welcome: (frame, hasNewToken) => this.#welcome(frame, hasNewToken),
       frame: (frame) => this.#receive(frame),
@@ -109,7 +113,7 @@ export class Rollcall {
     const groups = new Groups(rooms);
     const profiles = new Profiles(connection, rooms, () => this.#touch());
     const meta = new SessionMeta(connection, () => activity.sync());
-    const status = new ManualStatus(connection, (value) => events.emit('status', value));
+    const status: ManualStatus = new ManualStatus(connection, (value) => events.emit('status', value));
     const dnd = new DndState(connection, (value) => events.emit('dnd', value));
     this.#parts = { events, connection, watches, activity, rooms, groups, profiles, meta, status, dnd };
     const lifecycle: Lifecycle = (this.#lifecycle = new Lifecycle(this.#parts));
@@ -240,19 +244,28 @@ export class Rollcall {
     return this.#isGated() ? null : this.#parts.status.value;
   }
 
-  /** Sets the manual status on all devices. Resolves once it is durable. Waits for a connection if necessary. */
+  /**
+   * Sets the manual status on all devices. Resolves once it is durable. Waits for a connection if necessary, and then rejects
+   * with `conflict` if the status has been changed elsewhere. `invisible` is always sent.
+   */
   setStatus(status: SettableStatus, options: StatusOptions = {}): Promise<void> {
     return this.#parts.connection.gate.pass(() => this.#setStatus(status, options), status === 'invisible');
   }
 
   #setStatus(status: SettableStatus, { text, meta, expiresIn, showOffline, dismiss }: StatusOptions): Promise<void> {
     if (this.connectionState === 'disconnected') return Promise.reject(closed());
-    const expires_at = expiresIn ? this.now() + expiresIn * 1_000 : null;
-    // Older nodes reject the field, even if it is false.
-    const body = { status, text, meta, ...(showOffline && { show_offline: true }) };
-    const setting = toMyStatus({ ...body, text: text === '' ? null : (text ?? null), meta: meta ?? {}, expires_at });
-    // The server accepts only whole seconds.
-    return this.#parts.status.set(setting, { ...body, expires_in_s: expiresIn && Math.ceil(expiresIn), dismiss });
+    const done = this.#parts.status.set({
+      status,
+      text,
+      meta,
+      // Older nodes reject the field, even if it is false.
+      ...(showOffline && { show_offline: true }),
+      // The server accepts only whole seconds.
+      expires_in_s: expiresIn && Math.ceil(expiresIn),
+      dismiss,
+    });
+    this.#parts.connection.onUsed();
+    return done;
   }
 
   /** The user's snooze and quiet hours. It is `null` before the first connection, and with a cluster older than 0.4.0. */
@@ -389,7 +402,7 @@ export class Rollcall {
   #welcome({ resumed, user, protocol = 0 }: Welcome, hasNewToken: boolean): void {
     this.#lifecycle.onWelcome(user);
     this.#parts.activity.onConnected(resumed);
-    this.#parts.status.send();
+    this.#parts.status.onConnected();
     this.#parts.meta.onConnected(resumed);
     this.#parts.profiles.onConnected(user);
     this.#parts.rooms.onConnected(user, hasNewToken, resumed && protocol >= ROOM_RESUME_PROTOCOL);

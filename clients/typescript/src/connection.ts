@@ -1,6 +1,6 @@
 import type { ActivityState } from './activity.js';
 import { endpointUrl, hostOf } from './address.js';
-import { closed, RollcallError, userChanged } from './errors.js';
+import { closed, RollcallError, toError, userChanged } from './errors.js';
 import { Gate } from './gate.js';
 import { Identity, type Account } from './identity.js';
 import type { ResponseFrame, Goodbye, ErrorFrame, ServerFrame, Welcome } from './protocol.js';
@@ -24,8 +24,10 @@ const HELD_EXTRA_MS = 40_000;
 const WAIT_AFTER_TIMEOUT_MS = 1_000;
 /** How long a reconnect waits for a new token while the current one is still valid. */
 const OPTIONAL_TOKEN_MAX_MS = 2_000;
-/** The parameters that an older server may reject, newest first. */
-const OPTIONAL_PARAMETERS = ['activity', 'ping_ms', 'setting'];
+/** The parameters that an older server may reject, by release, newest first. */
+const OPTIONAL_PARAMETERS = [['previous', 'displace'], ['activity'], ['ping_ms'], ['setting']];
+/** The server remembers an ended session for ten minutes. A handshake may use up a part of that. */
+const TOKEN_TRUSTED_MS = 600_000 - SLOW_MAX_MS;
 /** Backoff with jitter, as the protocol requires: the upper limit starts here and doubles with each failure. */
 const WAIT_MS = 5_000;
 const WAIT_MAX_MS = 60_000;
@@ -44,7 +46,7 @@ const runtime: Partial<typeof globalThis> = globalThis;
 /**
  * - `connecting`: the first connection is not open yet.
  * - `connected`: the presences are up to date.
- * - `reconnecting`: the connection is lost, and the client is trying again, or is suspended.
+ * - `reconnecting`: the connection is lost, and the client is trying again, or is suspended or displaced.
  * - `disconnected`: the client does not try again. It was closed, its user signed out, changed or is banned, or its session was revoked or taken over.
  */
 export type ConnectionState = 'connecting' | 'connected' | 'reconnecting' | 'disconnected';
@@ -99,6 +101,11 @@ export interface HttpRequest {
   body?: object | undefined;
 }
 
+export interface Request {
+  frame: object;
+  done: (response: ResponseFrame) => void;
+}
+
 /** The callbacks of a connection. */
 export interface ConnectionOwner {
   /** The device type outside a browser, unless the options have one. */
@@ -106,6 +113,11 @@ export interface ConnectionOwner {
   /** The rooms to request a token for. */
   rooms(): string[];
   activity(): ActivityState;
+  /** Whether a displaced client needs a session again. */
+  isInUse(): boolean;
+  /** Whether the user has to become invisible before a session opens. The token is known by then. */
+  prepareHiding(): boolean;
+  hidingRequest(): Request | undefined;
   /** The user has signed out in another tab, or according to `getToken`. */
   signedOut(): void;
   /** `hasNewToken`: the token was fetched for this connection. */
@@ -159,6 +171,14 @@ export class Connection {
   /** The errors reported since the last complete connection. */
   readonly #reported = new Set<string>();
   #hasNewToken = false;
+  /** The last session, and the token with which its connection was lost. */
+  #previous: { session: string; token?: string } | undefined;
+  /** When the server was last heard, or the app last issued a token. It is wall time, which includes a standby. */
+  #confirmedAt = 0;
+  /** Set from when another session takes this one's place until the next `welcome`. */
+  #wasDisplaced = false;
+  /** Whether the client was displaced, or rejected at the session limit while idle, and connects as soon as it is used. */
+  #waitsForUse = false;
   /** Identifies the current attempt. Results of earlier attempts are ignored. */
   #attempt: object | undefined;
   #socket: WebSocketLike | undefined;
@@ -212,6 +232,17 @@ export class Connection {
     return this.#identity.account();
   }
 
+  subject(): string | undefined {
+    return this.#identity.subject();
+  }
+
+  /** Called when the result of the owner's `isInUse` may have changed. */
+  onUsed(): void {
+    if (!this.#waitsForUse || !this.#owner.isInUse()) return;
+    this.#waitsForUse = false;
+    this.#connectIn(0);
+  }
+
   /** Handles a sign-out in another tab. */
   onSignOut(account: Account): void {
     const isOwn = this.#identity.matches(account);
@@ -236,10 +267,11 @@ export class Connection {
 
   /** Closes the connection and does not reconnect. The default code also ends the session. */
   close(code = CLOSE_NORMAL, reason = closed()): void {
-    this.#open = this.#suspended = this.#canSkipWait = false;
+    this.#open = this.#suspended = this.#canSkipWait = this.#wasDisplaced = false;
     // Without a socket the server is not notified, so the session can still be resumed.
     if (this.#socket) this.resume = null;
     this.#disconnect(code);
+    this.#previous = undefined;
     this.tokens.onClosed(reason);
     this.#identity.onClosed();
     this.#setState('disconnected');
@@ -345,9 +377,13 @@ export class Connection {
 
   async #connect(): Promise<void> {
     this.#canSkipWait = false;
+    this.#waitsForUse = this.#wasDisplaced && !this.#owner.isInUse();
+    if (this.#waitsForUse) return;
     const attempt = (this.#attempt = {});
     if (this.hiding) await this.hiding;
     if (attempt !== this.#attempt) return;
+    // The backend may have ended the session and the login, and only the app still knows.
+    if (this.tokens.current && Date.now() - this.#confirmedAt > TOKEN_TRUSTED_MS) this.tokens.discard();
     this.#hasNewToken = !this.tokens.isReusable();
     if (this.#hasNewToken) {
       const fail = (error: RollcallError) => {
@@ -364,6 +400,7 @@ export class Connection {
         return;
       }
       this.tokens.current = token;
+      this.#confirmedAt = Date.now();
     }
     this.#openSocket();
   }
@@ -371,7 +408,9 @@ export class Connection {
   #openSocket(): void {
     const attempt = (this.#attempt = {});
     try {
-      const address = this.#address();
+      const isHiding = this.#owner.prepareHiding();
+      this.#query = isHiding ? { session: 'false', watch: 'none' } : this.#sessionQuery();
+      const address = endpointUrl('ws', this.#baseUrl(), '/v1/connect', this.#query);
       const WebSocket = this.#options.WebSocket ?? runtime.WebSocket;
       if (!WebSocket) {
         throw new RollcallError(
@@ -381,7 +420,7 @@ export class Connection {
       }
       const socket = new WebSocket(address, ['rollcall.v1', `bearer.${this.tokens.current}`]);
       this.#socket = socket;
-      if (this.resume) this.#unansweredResumes++;
+      if (this.#query.resume) this.#unansweredResumes++;
       const silent = this.#silentHandshakes;
       this.#silentHandshakes = 0;
       this.#expectFrame(this.#slowHandshakes < this.#urls.length ? HANDSHAKE_MAX_MS : SLOW_MAX_MS, () => {
@@ -395,7 +434,12 @@ export class Connection {
         this.#expectFrame(HELD_EXTRA_MS, () => this.#reconnect(unreachable(address), 0));
       });
       socket.onmessage = ({ data }: { data: string }) => {
-        if (socket === this.#socket) this.#receive(JSON.parse(data) as ServerFrame);
+        if (socket !== this.#socket) return;
+        const frame = JSON.parse(data) as ServerFrame;
+        if (frame.type === 'goodbye') this.#onGoodbye(frame);
+        else if (frame.type === 'error' && frame.id === null) this.#onConnectionError(frame);
+        else if (isHiding) this.#receiveWhileHiding(frame);
+        else this.#receive(frame);
       };
       // On Node.js 22, a refused connection fires `error` and no `close`.
       socket.onclose = socket.onerror = () => {
@@ -415,21 +459,44 @@ export class Connection {
     return this.#urls[(this.#url + skip) % this.#urls.length] ?? '';
   }
 
-  #address(): string {
+  #sessionQuery(): Record<string, string> {
     const pingMs = Math.min(Math.ceil(this.#options.pingMs ?? 0), TIMER_MAX_MS);
-    this.#query = {
+    const query = {
       device: this.#options.device ?? (runtime.document ? 'web' : this.#owner.defaultDevice),
       ...(this.resume && { resume: this.resume }),
       ...(!this.legacy && { watch: 'none', setting: 'true' }),
-      ...(pingMs && !this.#omitted.has('ping_ms') && { ping_ms: String(pingMs) }),
-      ...(this.#owner.activity() === 'idle' && !this.#omitted.has('activity') && { activity: 'idle' }),
+      ...(pingMs && { ping_ms: String(pingMs) }),
+      ...(this.#owner.activity() === 'idle' ? { activity: 'idle' } : { displace: 'true' }),
+      ...(this.#previous?.token === this.tokens.current && { previous: this.#previous.session }),
     };
-    return endpointUrl('ws', this.#baseUrl(), '/v1/connect', this.#query);
+    return Object.fromEntries(Object.entries(query).filter(([name]) => !this.#omitted.has(name)));
+  }
+
+  /** A connection without a session sends the pending `invisible`, so that nobody sees the session that follows. */
+  #receiveWhileHiding(frame: ServerFrame): void {
+    if (frame.type === 'welcome') {
+      this.#identity.checkWelcome(frame.user);
+      if (!this.#socket) return;
+      this.protocol = frame.protocol ?? 0;
+      const request = this.#owner.hidingRequest();
+      if (!request) return this.#endHiding();
+      this.request(request.frame, request.done);
+      return this.#expectFrame(SLOW_MAX_MS, () => this.#reconnect(undefined, null, WAIT_AFTER_TIMEOUT_MS));
+    }
+    if (!('id' in frame) || frame.id === null) return;
+    if (frame.type === 'error' && frame.after_ms !== null) return this.#reconnect(toError(frame), frame.after_ms);
+    const done = this.#requests.get(frame.id);
+    // A listener may close the client, so this comes first.
+    this.#endHiding();
+    done?.(frame);
+  }
+
+  #endHiding(): void {
+    this.#disconnect(CLOSE_NORMAL);
+    this.#connectIn(0);
   }
 
   #receive(frame: ServerFrame): void {
-    if (frame.type === 'goodbye') return this.#onGoodbye(frame);
-    if (frame.type === 'error' && frame.id === null) return this.#onConnectionError(frame);
     if (frame.type === 'welcome') {
       this.#identity.checkWelcome(frame.user);
       // The check or a listener has closed the client.
@@ -439,11 +506,14 @@ export class Connection {
       this.#clockOffset = frame.now ? frame.now - this.#welcomedAt : 0;
     }
     this.#pinged = this.#canSkipWait = false;
+    this.#confirmedAt = Date.now();
     this.#schedulePing();
     if (frame.type === 'welcome') {
       this.#unansweredResumes = frame.resumed ? this.#unansweredResumes - 1 : 0;
       this.resume = frame.resume;
       this.protocol = frame.protocol ?? 0;
+      this.#previous = frame.session ? { session: frame.session } : undefined;
+      this.#wasDisplaced = false;
       this.#omitted.clear();
       this.tokens.onConnected();
       this.state = 'connected';
@@ -504,7 +574,12 @@ export class Connection {
   }
 
   /** Handles the end of a connection that the server announces. */
-  #onGoodbye({ reason, reconnect, after_ms }: Goodbye): void {
+  #onGoodbye({ reason, reconnect, after_ms, displaced }: Goodbye): void {
+    if (displaced) {
+      this.resume = null;
+      this.#wasDisplaced = true;
+      return this.#reconnect(undefined, 0);
+    }
     if (reason === 'token_expired') this.tokens.discard();
     const isOwnResume = reason === 'replaced' && this.#unansweredResumes > 0;
     if (isOwnResume) this.#unansweredResumes--;
@@ -523,11 +598,11 @@ export class Connection {
       this.close(CLOSE_LOST);
       return this.report(new RollcallError('banned', detail));
     }
-    const newest = OPTIONAL_PARAMETERS.find((name) => name in this.#query);
+    const newest = OPTIONAL_PARAMETERS.find((names) => names.some((name) => name in this.#query));
     if (code === 'invalid_request' && newest && this.state !== 'connected') {
       // An older server rejects parameters that it does not know, before it resumes anything.
-      if (newest === 'setting') this.legacy = true;
-      else this.#omitted.add(newest);
+      if (newest.includes('setting')) this.legacy = true;
+      else for (const name of newest) this.#omitted.add(name);
       if (this.#query.resume) this.#unansweredResumes--;
       this.#disconnect(CLOSE_LOST);
       // Without a timer, which a hidden tab would delay.
@@ -535,6 +610,9 @@ export class Connection {
     }
     if (code === 'unauthenticated' || code === 'forbidden') this.tokens.discard();
     this.#reconnect(new RollcallError(code, detail), after_ms);
+    // An active client may displace another. A listener may have closed this one.
+    this.#waitsForUse =
+      code === 'limit_exceeded' && this.#open && !this.#suspended && !!this.#query.activity && !this.#owner.isInUse();
   }
 
   /** Closes what is left of the connection, and tries the next URL after a wait. */
@@ -552,6 +630,8 @@ export class Connection {
   #disconnect(code: number): void {
     const socket = this.#socket;
     this.#socket = this.#attempt = undefined;
+    this.#waitsForUse = false;
+    if (this.#previous) this.#previous.token ??= this.tokens.current;
     this.#requests.clear();
     this.#held &&= [];
     this.#isComplete = false;

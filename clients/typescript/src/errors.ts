@@ -7,6 +7,7 @@
  * - `user_changed`: `getToken` returned another user's token, so the client has closed.
  * - `signed_out`: nobody is signed in. `getToken` throws it to stop the client.
  * - `closed`: the client is closed, or was closed during the call.
+ * - `conflict`: a status had to wait for a connection, and the user has chosen another one elsewhere.
  * - All other codes come from the server, with its message.
  */
 export type ErrorCode =
@@ -18,6 +19,7 @@ export type ErrorCode =
   | 'user_changed'
   | 'signed_out'
   | 'closed'
+  | 'conflict'
   | 'unauthenticated'
   | 'forbidden'
   | 'invalid_request'

@@ -30,6 +30,12 @@ export class Identity {
     return { user: this.#user, iss: this.#claims.iss, sub: this.#claims.sub };
   }
 
+  /** Identifies the user of the tokens since the client was last closed. */
+  subject(): string | undefined {
+    const { iss, sub } = this.#claims;
+    return this.#hasToken && sub !== undefined ? JSON.stringify([iss, sub]) : undefined;
+  }
+
   /** Whether that is this client's user, or `undefined` if only a new token or the server can tell. */
   matches({ user, iss, sub }: Account): boolean | undefined {
     if (this.#hasWelcome && user) return user === this.#user;

@@ -6,7 +6,6 @@ import type { Groups } from './groups.js';
 import { PageSession, type SessionParts } from './page-session.js';
 import { observePage } from './page.js';
 import type { Profiles } from './profiles.js';
-import type { ManualStatus } from './status.js';
 import { Suspension } from './suspension.js';
 import { announce, observeSignOuts } from './tabs.js';
 import type { Watches } from './watches.js';
@@ -16,7 +15,6 @@ export interface Parts extends SessionParts {
   readonly watches: Watches;
   readonly groups: Groups;
   readonly profiles: Profiles;
-  readonly status: ManualStatus;
   readonly dnd: DndState;
 }
 
@@ -179,7 +177,8 @@ export class Lifecycle {
     const { connection, events, watches, status, dnd, profiles, rooms } = this.#parts;
     watches.onUserChanged();
     this.user = '';
-    status.value = dnd.value = null;
+    status.onUserChanged();
+    dnd.value = null;
     dnd.stop();
     connection.gate.onUserChanged();
     this.#endEarlier();

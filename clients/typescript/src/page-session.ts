@@ -5,12 +5,14 @@ import type { SessionMeta } from './meta.js';
 import type { PageEvents } from './page.js';
 import { releasePosition, storeSession, takeSession, type StoredSession } from './resume.js';
 import type { Rooms } from './rooms.js';
+import type { ManualStatus } from './status.js';
 
 export interface SessionParts {
   readonly connection: Connection;
   readonly activity: Activity;
   readonly meta: SessionMeta;
   readonly rooms: Rooms;
+  readonly status: ManualStatus;
 }
 
 export interface PageSessionOwner {
@@ -89,8 +91,11 @@ export class PageSession implements PageEvents {
   }
 
   show(): void {
-    // The user may have signed out on another page.
-    if (this.wasCached) this.#parts.connection.tokens.discard();
+    if (this.wasCached) {
+      // The user may have signed out on another page.
+      this.#parts.connection.tokens.discard();
+      this.#parts.status.onPageRestored();
+    }
     this.stored();
     this.#parts.activity.clock.onPageShow();
     this.#owner.shown();

@@ -49,6 +49,7 @@ export interface WireScheduledStatus {
 export interface Welcome {
   type: 'welcome';
   user: string;
+  session: string | null;
   resumed: boolean;
   ping_ms: number;
   resume: string | null;
@@ -122,6 +123,8 @@ export interface ErrorFrame {
 export interface Goodbye {
   type: 'goodbye';
   reason: string;
+  /** With `replaced`: a new session has taken the place of this idle one. */
+  displaced?: boolean;
   reconnect: boolean;
   after_ms: number | null;
 }

@@ -5,9 +5,12 @@ import { DoNotDisturb } from './dnd.js';
 import type { Participant } from './rooms.js';
 import { ScheduledStatuses } from './scheduled.js';
 import type { Store } from './store.js';
-import { checkChoice, checkCount, checkObject, checkText, invalid, YEAR_S } from './validation.js';
+import { checkChoice, checkCount, checkObject, checkText, invalid, Rejection, YEAR_S } from './validation.js';
 
 const DISMISS_MAX = 16;
+const SESSIONS_MAX = 32;
+/** How long a client cannot reconnect from an ended session. */
+const ENDED_MS = 600_000;
 
 export interface StatusRequest {
   status: string;
@@ -20,11 +23,12 @@ export interface StatusRequest {
 
 export interface SessionOwner {
   isInRoom(room: string): boolean;
-  /** Another connection has resumed the session. */
-  onReplaced(): void;
+  /** The session has ended, or another connection has resumed it. */
+  onLost(reason: 'replaced' | 'displaced' | 'revoked'): void;
 }
 
 export interface Session extends Participant {
+  readonly id: string;
   readonly resume: string;
   isIdle: boolean;
   meta: object;
@@ -48,6 +52,8 @@ export class Account {
   /** The last setting that was not `invisible`. Others see its text while the user appears offline. */
   #published = this.setting;
   #lastSeen = 0;
+  /** When the backend has ended each session. */
+  readonly #endedAt = new Map<string | null, number>();
   /** The scheduled statuses whose texts yield to the manual one. */
   #overridden: WireScheduledStatus[] = [];
 
@@ -61,9 +67,10 @@ export class Account {
     });
   }
 
-  open(owner: SessionOwner, device: string, isIdle: boolean): Session {
-    const resume = `resume-${String(++lastSession)}`;
-    const session = { user: this.#store.user, device, resume, isIdle, meta: {}, owner };
+  open(owner: SessionOwner, device: string, isIdle: boolean, displaces: boolean): Session {
+    if (this.sessions.size >= SESSIONS_MAX) this.#makeRoom(displaces);
+    const id = `session-${String(++lastSession)}`;
+    const session = { id, user: this.#store.user, device, resume: `resume-${id}`, isIdle, meta: {}, owner };
     this.sessions.add(session);
     this.#publish();
     return session;
@@ -75,8 +82,21 @@ export class Account {
     if (!session) return;
     const earlier = session.owner;
     session.owner = owner;
-    earlier?.onReplaced();
+    earlier?.onLost('replaced');
     return session;
+  }
+
+  revokeAll(): void {
+    this.#lastSeen = Date.now();
+    for (const session of this.sessions) {
+      this.#endedAt.set(session.id, Date.now());
+      this.#end(session, 'revoked');
+    }
+    this.#publish();
+  }
+
+  wasRevoked(id: string | null): boolean {
+    return Date.now() - (this.#endedAt.get(id) ?? -Infinity) < ENDED_MS;
   }
 
   /** Starts the grace period. After it, a session that is not resumed ends, and rooms that are not rejoined are left. */
@@ -130,6 +150,21 @@ export class Account {
     for (const each of subscribers) each.onSetting();
     rooms.setInvisibleUser(status === 'invisible' ? user : undefined);
     this.#publish();
+  }
+
+  #makeRoom(displaces: boolean): void {
+    const sessions = [...this.sessions];
+    const victim = sessions.find(({ owner }) => !owner) ?? sessions.find(({ isIdle }) => displaces && isIdle);
+    if (!victim) throw new Rejection('limit_exceeded', `a user has at most ${String(SESSIONS_MAX)} sessions`);
+    this.#end(victim, 'displaced');
+  }
+
+  #end(session: Session, reason: 'displaced' | 'revoked'): void {
+    const { rooms } = this.#store;
+    this.sessions.delete(session);
+    session.owner?.onLost(reason);
+    session.cancelGrace?.();
+    for (const room of rooms.joinedBy(session)) rooms.leave(room, session);
   }
 
   #isOverridden({ id, starts_at }: WireScheduledStatus): boolean {

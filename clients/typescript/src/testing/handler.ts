@@ -41,7 +41,8 @@ export class Handler implements Subscriber, SessionOwner {
   readonly #store: Store;
   readonly #query: URLSearchParams;
   readonly #push: (frame: ServerFrame) => void;
-  readonly #session: Session;
+  /** Unset on a connection with `session=false`, which can only set the status. */
+  readonly #ownSession: Session | undefined;
   #watchesFriends = false;
   readonly #watched = new Set<string>();
   /** What the client has of each followed group, and each joined or observed room. */
@@ -53,17 +54,29 @@ export class Handler implements Subscriber, SessionOwner {
     this.#query = query;
     this.#push = push;
     store.deadlines.runDue();
-    this.#session =
+    if (query.get('session') === 'false') return;
+    this.#ownSession =
       store.account.resume(this, query.get('resume')) ??
-      store.account.open(this, query.get('device') ?? 'unknown', query.get('activity') === 'idle');
+      store.account.open(
+        this,
+        query.get('device') ?? 'unknown',
+        query.get('activity') === 'idle',
+        query.get('displace') === 'true',
+      );
+  }
+
+  get #session(): Session {
+    if (!this.#ownSession) throw invalid('type', 'this frame needs a session');
+    return this.#ownSession;
   }
 
   welcome(): void {
-    const { user, resume } = this.#session;
-    const resumed = resume === this.#query.get('resume');
+    const { user } = this.#store;
+    const { id: session = null, resume = null } = this.#ownSession ?? {};
+    const resumed = !!resume && resume === this.#query.get('resume');
     const ping_ms = Math.min(Math.max(Number(this.#query.get('ping_ms')), PING_MIN_MS), PING_MAX_MS);
     this.#store.subscribers.add(this);
-    this.#push({ type: 'welcome', user, resumed, ping_ms, resume, now: Date.now(), protocol: PROTOCOL });
+    this.#push({ type: 'welcome', user, session, resumed, ping_ms, resume, now: Date.now(), protocol: PROTOCOL });
     this.onSetting();
     const { active, schedule } = this.#store.account.dnd.state;
     if (active || schedule) this.onDnd();
@@ -84,11 +97,12 @@ export class Handler implements Subscriber, SessionOwner {
 
   onClosed(endsSession: boolean): void {
     this.#store.subscribers.delete(this);
-    this.#store.account.release(this.#session, this, endsSession);
+    if (this.#ownSession) this.#store.account.release(this.#ownSession, this, endsSession);
   }
 
-  onReplaced(): void {
-    this.#push({ type: 'goodbye', reason: 'replaced', reconnect: false, after_ms: null });
+  onLost(reason: 'replaced' | 'displaced' | 'revoked'): void {
+    const cause = reason === 'displaced' ? { reason: 'replaced', displaced: true } : { reason };
+    this.#push({ type: 'goodbye', ...cause, reconnect: false, after_ms: null });
   }
 
   isInRoom(room: string): boolean {

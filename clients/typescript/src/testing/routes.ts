@@ -5,7 +5,14 @@ import type { ScheduledRequest } from './scheduled.js';
 import type { Store } from './store.js';
 import { checkChoice, checkCount, checkObject, checkText, Rejection } from './validation.js';
 
-const HTTP_STATUS = { invalid_request: 400, forbidden: 403, not_found: 404, unknown_session: 404, conflict: 409 };
+const HTTP_STATUS = {
+  invalid_request: 400,
+  forbidden: 403,
+  not_found: 404,
+  unknown_session: 404,
+  conflict: 409,
+  limit_exceeded: 422,
+};
 
 type Result = [status: number, body?: object];
 
@@ -41,6 +48,8 @@ function dispatch(store: Store, method: string, url: URL, body: object): Result 
       store.profiles.set(store.user, { name: checkText('name', name, 128), meta: checkObject('meta', meta, 4_096) });
       return [204];
     }
+    case 'GET /v1/users/me/status':
+      return [200, { setting: store.account.setting }];
     case 'PUT /v1/users/me/status':
       store.account.setStatus(body as StatusRequest);
       return [204];

@@ -3,7 +3,7 @@ import { connect, type Options, type Rollcall } from '../client.js';
 import type { FetchLike } from '../connection.js';
 import { toDnd, type Dnd } from '../dnd.js';
 import { toId, type Id } from '../ids.js';
-import { toMyStatus, toPresence, type MyStatus, type Presence } from '../presence.js';
+import { toMyStatus, toPresence, type MyStatus, type Presence, type SettableStatus } from '../presence.js';
 import type { Profile } from '../profiles.js';
 import type { NetInfoLike } from '../react-native.js';
 import type { Member } from '../room.js';
@@ -166,6 +166,16 @@ export class TestServer {
   restoreConnection(): void {
     this.#setReachable(true);
     this.#accept();
+  }
+
+  /** Ends the user's sessions, as a backend does. Their clients close with `revoked`, at the latest when they reconnect. */
+  endSessions(): void {
+    this.#current().account.revokeAll();
+  }
+
+  /** Sets the manual status, as another device does. It also works while the connection is dropped. */
+  setMyStatus(status: SettableStatus, { text }: { text?: string } = {}): void {
+    this.#current().account.setStatus({ status, text });
   }
 
   /** The manual status that the app has set. */

@@ -1,7 +1,9 @@
 // An in-memory WebSocket to a test server.
 import type { WebSocketLike } from '../connection.js';
+import type { ServerFrame } from '../protocol.js';
 import { Handler } from './handler.js';
 import type { Store } from './store.js';
+import { Rejection } from './validation.js';
 
 const CLOSE_NORMAL = 1000;
 
@@ -24,10 +26,19 @@ export class Socket implements WebSocketLike {
   /** Completes the handshake. */
   accept(store: Store): void {
     if (this.#handler || this.#isClosed) return;
-    this.#handler = new Handler(store, this.#query, (frame) => {
+    const push = (frame: ServerFrame) => {
       this.onmessage?.({ data: JSON.stringify(frame) });
       if (frame.type === 'goodbye') this.drop();
-    });
+    };
+    if (store.account.wasRevoked(this.#query.get('previous')))
+      return push({ type: 'goodbye', reason: 'revoked', reconnect: false, after_ms: null });
+    try {
+      this.#handler = new Handler(store, this.#query, push);
+    } catch (error) {
+      if (!(error instanceof Rejection)) throw error;
+      push({ type: 'error', id: null, code: error.code, detail: error.message, after_ms: null });
+      return this.drop();
+    }
     this.#handler.welcome();
   }
 

@@ -5,7 +5,7 @@ export const YEAR_S = 31_536_000;
 /** An error response. */
 export class Rejection extends Error {
   constructor(
-    readonly code: 'invalid_request' | 'forbidden' | 'conflict' | 'not_found' | 'unknown_session',
+    readonly code: 'invalid_request' | 'forbidden' | 'conflict' | 'not_found' | 'unknown_session' | 'limit_exceeded',
     detail: string,
   ) {
     super(detail);

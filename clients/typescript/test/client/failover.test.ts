@@ -193,5 +193,5 @@ test('the client connects with the incomplete URL class of React Native', async 
   vi.stubGlobal('URL', IncompleteUrl);
   await connected(server, { url: 'HTTPS://one.test/http/', device: 'a&b', WebSocket: Socket });
   vi.unstubAllGlobals();
-  expect(addresses).toEqual(['wss://one.test/http/v1/connect?device=a%26b&watch=none&setting=true']);
+  expect(addresses).toEqual(['wss://one.test/http/v1/connect?device=a%26b&watch=none&setting=true&displace=true']);
 });

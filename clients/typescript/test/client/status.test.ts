@@ -134,7 +134,8 @@ test('an invalid status does not replace an unconfirmed invisible', async () => 
 
 test('an invalid status does not replace an invisible at close', async () => {
   const bodies: string[] = [];
-  vi.stubGlobal('fetch', (_: string, { body }: { body: string }) => {
+  vi.stubGlobal('fetch', (_: string, { body }: { body: string | null }) => {
+    if (!body) return Promise.resolve({ ok: true, json: () => ({ setting: server.setting }) });
     bodies.push(body);
     return Promise.resolve({
       ok: !body.includes('dnd'),

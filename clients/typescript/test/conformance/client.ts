@@ -1,7 +1,7 @@
 // Maps the conformance suite's operations to the client.
 import { readFile } from 'node:fs/promises';
 import WebSocket from 'ws';
-import { connect, type Dnd, type Group, type Room } from '../../src/index.js';
+import { connect, type Dnd, type Group, type RollcallError, type Room } from '../../src/index.js';
 import type { Operations, Request } from './request.js';
 
 const byUser = <T extends { user: string }>(list: readonly T[], select: (item: T) => unknown) =>
@@ -47,7 +47,9 @@ export function clientOperations({ urls, token_file, ping_ms }: Request): Operat
     set_activity: ({ activity }) => client.setActivity(activity),
     set_meta: ({ meta }) => client.setSessionMeta(meta),
     set_status: ({ status, text, show_offline }) =>
-      void client.setStatus(status, { text, showOffline: show_offline }).catch(() => {}),
+      void client.setStatus(status, { text, showOffline: show_offline }).catch((cause: unknown) => {
+        if ((cause as RollcallError).code === 'conflict') error = 'conflict';
+      }),
     get_dnd: () => client.fetchDnd().then(toWire),
     snooze: ({ expires_in_s }) => client.snooze(expires_in_s).then(toWire),
     set_dnd_schedule: ({ schedule }) =>

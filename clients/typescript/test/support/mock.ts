@@ -134,6 +134,8 @@ export class Session implements WebSocketLike {
       this.push({ type: 'error', id: null, code: 'invalid_request', detail: 'activity: unknown', after_ms: null });
       return this.end();
     }
+    if (url.searchParams.get('session') === 'false')
+      return this.push({ type: 'welcome', user: server.user, session: null, resume: null, protocol: server.protocol });
     const resumed = url.searchParams.get('resume') === server.resume;
     server.resume = `resume-${String(server.sessions.length)}`;
     this.push({

@@ -108,3 +108,38 @@ test('the server keeps copies of the values that a test passes', () => {
   value.x = 2;
   expect([server.members('chat')[0]?.state, server.presence('ben').meta]).toEqual([{ x: 1 }, { x: 1 }]);
 });
+
+test('a status from another device wins over a held one', async () => {
+  server.dropConnection();
+  const held = rollcall.setStatus('away').catch((error: unknown) => error);
+  server.setMyStatus('invisible');
+  server.restoreConnection();
+  await soon();
+  expect([await held, server.myStatus()]).toMatchObject([{ code: 'conflict' }, { status: 'invisible' }]);
+});
+
+test('a held invisible is saved', async () => {
+  server.dropConnection();
+  const held = rollcall.setStatus('invisible');
+  server.restoreConnection();
+  await pass(1);
+  await held;
+  expect([rollcall.connectionState, server.myStatus().status]).toEqual(['connected', 'invisible']);
+});
+
+test.each([false, true])('an ended session stays ended (during an outage: %s)', async (isDown) => {
+  const events = record(rollcall);
+  if (isDown) server.dropConnection();
+  server.endSessions();
+  server.restoreConnection();
+  await soon();
+  expect([events.error, server.presence('me')]).toMatchObject([[{ code: 'revoked' }], { status: 'offline' }]);
+});
+
+test('the 33rd client displaces an idle one', async () => {
+  rollcall.setActivity('idle');
+  await soon();
+  const [others] = await Promise.all([Promise.all(Array.from({ length: 32 }, () => server.connect())), soon()]);
+  expect(rollcall.connectionState).toBe('reconnecting');
+  for (const other of others) other.close();
+});

@@ -89,8 +89,8 @@ test.each(['ann', 'ben'])("a new page's script waits for the user, and then acts
   await settle();
   await Promise.all(writes);
   const { session, sessions } = server;
-  expect(sessions).toHaveLength(user === 'ann' ? 1 : 2);
-  expect(session.frames[user === 'ann' ? sentBefore : 0]).toMatchObject({ status: 'invisible' });
+  expect(sessions).toHaveLength(user === 'ann' ? 1 : 3);
+  expect(user === 'ann' ? session.frames[sentBefore] : sessions[1]?.frames[0]).toMatchObject({ status: 'invisible' });
   expect(new Set(writers)).toEqual(new Set([`Bearer ${tokenOf(user)}`]));
   expect(Object.fromEntries(session.rooms)).toEqual({ shared: { by: user }, own: {} });
   expect(session.sent('activity')).toMatchObject([{ meta: { by: user } }]);
@@ -106,7 +106,7 @@ test('of the writes of a page that was never verified, only invisible passes to 
   const results = Promise.allSettled([client.setStatus('invisible'), client.setProfile({ name: 'Ann' })]);
   signIn('ben');
   await visit();
-  expect(server.session.sent('status')).toMatchObject([{ status: 'invisible' }]);
+  expect(server.sessions.at(-2)?.sent('status')).toMatchObject([{ status: 'invisible' }]);
   expect(await results).toMatchObject([{ status: 'fulfilled' }, { reason: { code: 'closed' } }]);
 });
 

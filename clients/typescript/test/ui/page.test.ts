@@ -74,11 +74,11 @@ test('an idle user opens a new session as idle, also after a server that rejecte
   const { events } = await page({ idleAfter: MINUTE, pingMs: MINUTE });
   await pass(MINUTE);
   await loseSession();
-  expect([requested(), activities(), events.error]).toEqual([[null, 'idle', null], ['idle'], []]);
+  expect([requested(), activities(), events.error]).toEqual([[null, 'idle', 'idle', null], ['idle'], []]);
   expect(server.session.url.searchParams.has('ping_ms')).toBe(true);
   server.protocol = 7;
   await loseSession();
-  expect([requested().slice(3), activities()]).toEqual([['idle'], []]);
+  expect([requested().slice(4), activities()]).toEqual([['idle'], []]);
   window.dispatchEvent(new Event('keydown'));
   expect(activities()).toEqual(['active']);
 });
