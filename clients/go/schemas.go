@@ -399,9 +399,9 @@ type ScheduledStatus struct {
 	EndsAt int64 `json:"ends_at"`
 	// Whether `text` is also shown while the user is offline.
 	ShowOffline bool `json:"show_offline"`
-	// Whether the manual status was set or cleared while it ran. It has no effect then.
+	// Whether a write of the manual status has dismissed it. It has no effect then.
 	Dismissed bool `json:"dismissed"`
-	// Shown while the entry runs, in place of a manual or session text.
+	// Shown while the entry runs, unless a manual text was written with `dismiss` since it started.
 	Text *string `json:"text"`
 }
 

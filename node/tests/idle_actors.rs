@@ -32,6 +32,7 @@ async fn an_actor_stops_once_a_new_connection_has_its_contacts() {
         device,
         resume_hash: [1; 32],
         resume: None,
+        conditions: Default::default(),
         activity: rollcall_presence::Activity::Active,
     });
     let open = Open { user: user.clone(), at: at.clone(), wanted, follow: false, track: false, intent: None };

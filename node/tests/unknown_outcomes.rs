@@ -104,7 +104,7 @@ impl Stage {
 
     async fn connect(&self, resume: Option<String>) -> Result<(Welcome, Box<dyn Connection>), ServiceError> {
         let viewer = Viewer { user: self.alice.clone(), service: false };
-        let session = Some(NewSession { activity: Activity::Active, device: Device::new("web").unwrap(), resume });
+        let session = Some(NewSession::new(Device::new("web").unwrap(), Activity::Active, resume));
         self.service
             .connect(ConnectRequest {
                 token: None,

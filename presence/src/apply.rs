@@ -252,6 +252,7 @@ fn build_outcome(
         presence: changed.then_some(presence),
         rows: transaction.rows,
         record_changed,
+        has_displaced_idle: matches!(command.intent, Intent::OpenDisplacingIdle(..)) && !transaction.ended.is_empty(),
         ended: transaction.ended,
         end_cause: command.intent.end_cause(),
         ..no_change(ledger, command)
@@ -314,6 +315,7 @@ impl<R: Relations> Transaction<'_, R> {
                 self.advance_dnd(window);
                 Ok(reply)
             }
+            Intent::OpenDisplacingIdle(opening, window) => self.open_displacing_idle(opening, window),
             Intent::Stream(stream, command) => self.execute_for_stream(*stream, (**command).clone()),
             Intent::UpdateSession(session, update) => self.change_session(session, (**update).clone()),
             Intent::AttachSession { session, resume_hash, held_by } => self.attach(session, *resume_hash, held_by),
@@ -332,11 +334,12 @@ impl<R: Relations> Transaction<'_, R> {
             Intent::PutStatus { status, text, meta, expires_in_s }
             | Intent::PutLastingStatus { status, text, meta, expires_in_s } => {
                 let (status, text, meta) = (*status, text.clone(), meta.clone());
-                let expires_at = expires_in_s.map(|s| self.now.saturating_add(s.saturating_mul(1_000)));
+                let expires_at = self.expiry(*expires_in_s);
                 let show_offline = matches!(intent, Intent::PutLastingStatus { .. });
-                Ok(self.choose_manual_status(StatusSetting { status, text, meta, expires_at, show_offline }))
+                Ok(self.choose_manual_status(StatusSetting { status, text, meta, expires_at, show_offline }, None))
             }
-            Intent::ClearStatus => Ok(self.choose_manual_status(StatusSetting::automatic())),
+            Intent::PutDismissingStatus(status) => Ok(self.put_dismissing_status(status)),
+            Intent::ClearStatus => Ok(self.clear_manual_status()),
             Intent::ExpireStatus { expires_at } => Ok(self.expire_status(*expires_at)),
             Intent::ChangeDnd(change, window) => Ok(self.change_dnd(change, window)),
             Intent::AdvanceDnd(window) => Ok(self.advance_dnd(window)),

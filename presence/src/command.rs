@@ -8,7 +8,7 @@ use crate::{
     PROTOCOL_WITH_GATEWAYS, PROTOCOL_WITH_GROUPS, PROTOCOL_WITH_HISTORY_AGE, PROTOCOL_WITH_MAJORITY_LEASES,
     PROTOCOL_WITH_PACKED_ROWS, PROTOCOL_WITH_PROFILE_CLAIMS, PROTOCOL_WITH_RESTORE, PROTOCOL_WITH_ROOM_EVENTS,
     PROTOCOL_WITH_SESSION_META, PROTOCOL_WITH_SESSION_STATUS, PROTOCOL_WITH_VERSION_FLOOR, UnixMs,
-    displacement::{Displaceable, Opening},
+    displacement::{Displaceable, Opening, PROTOCOL_WITH_IDLE_DISPLACEMENT},
     dnd::{DndChange, PROTOCOL_WITH_DND, QuietWindow},
     gateway::{LeaseCommand, StreamCommand, StreamRef},
     groups::{ActiveGroups, PROTOCOL_WITH_GROUP_TIMES},
@@ -24,7 +24,7 @@ use crate::{
     restored::RestorePart,
     restrictions::{PROTOCOL_WITH_RESTRICTIONS, RestrictionChange},
     room_removals::PROTOCOL_WITH_ROOM_REMOVALS,
-    scheduled::{PROTOCOL_WITH_SCHEDULED_STATUSES, ScheduledContent},
+    scheduled::{PROTOCOL_WITH_DISMISS, PROTOCOL_WITH_SCHEDULED_STATUSES, ScheduledContent},
     status::ManualStatus,
     webhook::{PROTOCOL_WITH_WEBHOOK_STATE, PROTOCOL_WITH_WEBHOOK_USERS, WebhookUpdate},
 };
@@ -173,6 +173,23 @@ pub struct ListChanges {
     pub add: Vec<UserId>,
     /// Users to remove. An id that is also in `add` stays on the list.
     pub remove: Vec<UserId>,
+}
+
+/// A manual status that dismisses only some of the running scheduled statuses. Its text wins over those of the others.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct DismissingStatus {
+    /// The new status.
+    pub status: ManualStatus,
+    /// Free text, at most 512 bytes.
+    pub text: Option<Box<str>>,
+    /// A free JSON object, at most 2,048 bytes.
+    pub meta: Meta,
+    /// Seconds until the manual status expires.
+    pub expires_in_s: Option<u64>,
+    /// Whether the text and the metadata stay while the user is offline.
+    pub show_offline: bool,
+    /// The entries to dismiss, if they are running.
+    pub dismiss: Vec<ScheduledStatusId>,
 }
 
 /// Why a session ends.
@@ -415,6 +432,10 @@ pub enum Intent {
         /// What happened to the connection.
         reported: Cause,
     },
+    /// Like `PutStatus`, but dismisses only the scheduled statuses that it names.
+    PutDismissingStatus(Box<DismissingStatus>),
+    /// Like `OpenWithDnd`, but at the limit it displaces the oldest idle WebSocket session without a session status.
+    OpenDisplacingIdle(Box<Opening>, QuietWindow),
 }
 
 impl Intent {
@@ -461,6 +482,12 @@ impl Intent {
     pub fn min_protocol_version(&self) -> u16 {
         match self {
             Self::EndLostSession { .. } => PROTOCOL_WITH_CAUSES,
+            Self::OpenDisplacingIdle(..) => PROTOCOL_WITH_IDLE_DISPLACEMENT,
+            Self::PutDismissingStatus(_) => PROTOCOL_WITH_DISMISS,
+            Self::Stream(_, command) if matches!(**command, StreamCommand::PutDismissingStatus(_)) => {
+                PROTOCOL_WITH_DISMISS
+            }
+            Self::Restore(part) if part.has_overridden_texts() => PROTOCOL_WITH_DISMISS,
             Self::Restore(part) if part.history.iter().any(|entry| entry.end.is_some()) => PROTOCOL_WITH_CAUSES,
             Self::RaiseRevision => PROTOCOL_WITH_VERSION_FLOOR,
             Self::RemoveFromRoom(_) | Self::ClearRoomRemoval(..) => PROTOCOL_WITH_ROOM_REMOVALS,
@@ -504,7 +531,10 @@ impl Intent {
     pub fn end_cause(&self) -> EndCause {
         match self {
             Self::EndSession { cause, .. } | Self::EndLostSession { cause, .. } => *cause,
-            Self::EndByConnection { .. } | Self::OpenDisplacing(..) | Self::OpenWithDnd(..) => EndCause::Expired,
+            Self::EndByConnection { .. }
+            | Self::OpenDisplacing(..)
+            | Self::OpenWithDnd(..)
+            | Self::OpenDisplacingIdle(..) => EndCause::Expired,
             _ => EndCause::Closed,
         }
     }

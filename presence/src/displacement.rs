@@ -1,6 +1,7 @@
 //! At the session limit, a new session displaces one that is in its grace period.
 //!
 //! Only the home knows which those are, so it names them in the command. Both changes are one command, so the user never goes offline.
+//! If there is none, a client may ask to displace an idle session instead.
 
 use crate::{
     UnixMs,
@@ -11,7 +12,10 @@ use crate::{
 use alloc::boxed::Box;
 use bincode::{Decode, Encode};
 
-/// A session in its grace period.
+/// The first protocol version in which a connection may displace an idle session, and name its previous one.
+pub const PROTOCOL_WITH_IDLE_DISPLACEMENT: u16 = 10;
+
+/// A session that a new one may displace.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Displaceable {
     /// Its id.

@@ -6,6 +6,7 @@
 use crate::{
     UnixMs,
     codec::ExtendedFlag,
+    command::DismissingStatus,
     id::{Device, GatewayId, SessionId},
     limits::LEASE_RESUMES_MAX,
     meta::Meta,
@@ -192,4 +193,6 @@ pub enum StreamCommand {
     Expire(u32),
     /// Like [`Intent::PutLastingStatus`](crate::Intent::PutLastingStatus), with the same fields.
     PutLastingStatus(ManualStatus, Option<Box<str>>, Meta, Option<u64>),
+    /// Like [`Intent::PutDismissingStatus`](crate::Intent::PutDismissingStatus).
+    PutDismissingStatus(Box<DismissingStatus>),
 }

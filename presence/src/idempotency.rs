@@ -94,6 +94,12 @@ impl KeyTable {
         self.tombstones.iter().any(|(id, _)| id == session)
     }
 
+    /// Whether `session` has a tombstone that has not expired at `now`.
+    #[must_use]
+    pub fn is_recently_revoked(&self, session: &SessionId, now: UnixMs) -> bool {
+        self.tombstones.iter().any(|(id, at)| id == session && is_current(*at, now))
+    }
+
     /// Clamps future timestamps to `now`. Returns whether there were any.
     pub(crate) fn clamp_future_times(&mut self, now: UnixMs) -> bool {
         let is_ahead = self.is_ahead(now);

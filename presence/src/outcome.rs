@@ -218,6 +218,8 @@ pub struct Outcome {
     pub ended: Vec<SessionId>,
     /// Why they ended.
     pub end_cause: EndCause,
+    /// Whether a new session has displaced an idle one, which may still have its connection.
+    pub has_displaced_idle: bool,
 }
 
 impl Outcome {
@@ -236,6 +238,7 @@ impl Outcome {
             deleted: false,
             ended: Vec::new(),
             end_cause: EndCause::Closed,
+            has_displaced_idle: false,
         }
     }
 }

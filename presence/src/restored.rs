@@ -227,6 +227,12 @@ impl RestorePart {
             || self.history.iter().any(|entry| entry.reason == Reason::ScheduledStatus)
     }
 
+    /// Whether this part has anything that needs [`PROTOCOL_WITH_DISMISS`](crate::scheduled::PROTOCOL_WITH_DISMISS).
+    #[must_use]
+    pub fn has_overridden_texts(&self) -> bool {
+        self.last.as_ref().is_some_and(|kept| kept.extension.scheduled.has_overridden_texts())
+    }
+
     /// The highest version in this part.
     #[must_use]
     pub fn version(&self) -> u64 {

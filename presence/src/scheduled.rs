@@ -14,6 +14,12 @@ use serde::{Deserialize, Serialize};
 /// The first protocol version with scheduled statuses.
 pub const PROTOCOL_WITH_SCHEDULED_STATUSES: u16 = 9;
 
+/// The first protocol version in which a manual status names the entries that it dismisses.
+pub const PROTOCOL_WITH_DISMISS: u16 = 10;
+
+/// The first protocol version in which clearing a banned user's manual status deletes their entries.
+pub const PROTOCOL_WITH_BANNED_TEXT_REMOVAL: u16 = 10;
+
 /// The status of an entry. A stronger one compares as greater.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -50,6 +56,14 @@ pub enum Phase {
     Running = 1,
     /// The manual status was written while it ran. It is kept, so that a calendar's next sync does not bring it back.
     Dismissed = 2,
+    /// Like `Running`, but the text of the manual status wins over its own. Since [`PROTOCOL_WITH_DISMISS`].
+    TextOverridden = 3,
+}
+
+impl Phase {
+    fn is_running(self) -> bool {
+        matches!(self, Self::Running | Self::TextOverridden)
+    }
 }
 
 /// An entry.
@@ -70,7 +84,7 @@ impl ScheduledStatus {
 
     /// Whether it applies at `now`, even if its start or end is not committed yet.
     fn applies_at(&self, now: UnixMs) -> bool {
-        let has_started = self.phase == Phase::Running || (self.phase == Phase::Waiting && self.starts_at <= now);
+        let has_started = self.phase.is_running() || (self.phase == Phase::Waiting && self.starts_at <= now);
         has_started && now < self.content.ends_at
     }
 }
@@ -116,7 +130,7 @@ impl ScheduledStatuses {
 
     /// The running entries, from the one that started last.
     fn running(&self) -> impl Iterator<Item = &ScheduledContent> {
-        self.entries().iter().rev().filter(|entry| entry.phase == Phase::Running).map(|entry| &entry.content)
+        self.entries().iter().rev().filter(|entry| entry.phase.is_running()).map(|entry| &entry.content)
     }
 
     /// The strongest status of the running entries.
@@ -125,10 +139,11 @@ impl ScheduledStatuses {
         self.running().map(|entry| entry.status).max().unwrap_or(ScheduledStatusKind::Online)
     }
 
-    /// The text for a user with a session.
+    /// The text for a user with a session, unless that of the manual status wins.
     #[must_use]
     pub fn text(&self) -> Option<&str> {
-        self.running().find_map(|entry| entry.text.as_deref())
+        let candidates = self.entries().iter().filter(|entry| entry.phase == Phase::Running);
+        candidates.rev().find_map(|entry| entry.content.text.as_deref())
     }
 
     /// The text for a user who is shown as offline.
@@ -177,10 +192,14 @@ impl ScheduledStatuses {
         self.0.take_if(|entries| entries.is_empty());
     }
 
+    fn entries_mut(&mut self) -> impl Iterator<Item = &mut ScheduledStatus> {
+        self.0.iter_mut().flat_map(|entries| entries.iter_mut())
+    }
+
     /// Starts the entries whose time has come, and erases those that have ended.
     pub fn advance(&mut self, now: UnixMs) {
         self.retain(|entry| {
-            if entry.applies_at(now) {
+            if entry.phase == Phase::Waiting && entry.applies_at(now) {
                 entry.phase = Phase::Running;
             }
             now < entry.content.ends_at
@@ -189,16 +208,37 @@ impl ScheduledStatuses {
 
     /// Lets entries that have started after `now` wait again.
     pub(crate) fn rewind(&mut self, now: UnixMs) {
-        for entry in self.0.iter_mut().flat_map(|entries| entries.iter_mut()).filter(|entry| entry.starts_at > now) {
+        for entry in self.entries_mut().filter(|entry| entry.starts_at > now) {
             entry.phase = Phase::Waiting;
         }
     }
 
-    /// Dismisses the entries that have started by `now`.
-    pub(crate) fn dismiss(&mut self, now: UnixMs) {
-        let entries = self.0.iter_mut().flat_map(|entries| entries.iter_mut());
-        for entry in entries.filter(|entry| entry.phase == Phase::Running || entry.starts_at <= now) {
-            entry.phase = Phase::Dismissed;
+    /// Dismisses the entries that have started by `now`: those with these ids, or else all.
+    pub(crate) fn dismiss(&mut self, ids: Option<&[ScheduledStatusId]>, now: UnixMs) {
+        for entry in self.entries_mut().filter(|entry| entry.phase.is_running() || entry.starts_at <= now) {
+            if ids.is_none_or(|ids| ids.contains(&entry.content.id)) {
+                entry.phase = Phase::Dismissed;
+            }
+        }
+    }
+
+    /// Lets the text of the manual status win over those of the entries that are running at `now`.
+    pub(crate) fn override_texts(&mut self, now: UnixMs) {
+        for entry in self.entries_mut().filter(|entry| entry.phase.is_running() || entry.applies_at(now)) {
+            entry.phase = Phase::TextOverridden;
+        }
+    }
+
+    /// Whether the text of the manual status wins over that of any entry.
+    #[must_use]
+    pub fn has_overridden_texts(&self) -> bool {
+        self.entries().iter().any(|entry| entry.phase == Phase::TextOverridden)
+    }
+
+    /// Lets the texts of all running entries win again.
+    pub fn end_text_overrides(&mut self) {
+        for entry in self.entries_mut().filter(|entry| entry.phase == Phase::TextOverridden) {
+            entry.phase = Phase::Running;
         }
     }
 

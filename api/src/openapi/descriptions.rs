@@ -127,7 +127,10 @@ pub(crate) fn put_status() -> RouteDescription {
 
 pub(crate) fn clear_status() -> RouteDescription {
     call(Own, "settings", "clearStatus", "Clear a user's manual status")
-        .text("Resets the manual status to `online` (automatic) and clears its text and meta.")
+        .text(
+            "Resets the manual status to `online` (automatic) and clears its text and meta. While the user is \
+             banned, it also deletes their scheduled statuses.",
+        )
         .without_body()
         .idempotent()
         .responses(200, "The new manual status and the resulting presence.", Json("Status"))
@@ -279,6 +282,17 @@ pub(crate) fn connect() -> RouteDescription {
             "true sends the user's manual status after the welcome and after every change. The default is false.",
         )
         .query("resume", string("The resume token of the session to continue. An unknown token opens a new session."))
+        .query(
+            "previous",
+            pattern(
+                "^[A-Za-z0-9_-]{1,64}$",
+                1,
+                64,
+                "The session of the lost connection. If it was ended through the API in the last ten minutes, none \
+                 opens, and the socket closes with `revoked`.",
+            ),
+        )
+        .flag("displace", "true closes the user's oldest idle WebSocket at the session limit. The default is false.")
         .query(
             "ping_ms",
             count("Requests fewer pings: the interval in milliseconds. `welcome` has the effective value."),

@@ -109,14 +109,18 @@ fn connection_frames() -> Vec<(&'static str, Shape)> {
         ("PongFrame", response("The response to a ping.", [("type", constant("pong")), ("id", response_id())])),
         (
             "Goodbye",
-            response(
-                "The last frame before the server closes the connection.",
-                [
-                    ("type", constant("goodbye")),
-                    ("reason", named("GoodbyeReason")),
-                    ("reconnect", boolean("Whether the client should reconnect.")),
-                    ("after_ms", integer(0, INTEGER_MAX, "Milliseconds to wait before reconnecting.")),
-                ],
+            super::schema::with_optional(
+                response(
+                    "The last frame before the server closes the connection.",
+                    [
+                        ("type", constant("goodbye")),
+                        ("reason", named("GoodbyeReason")),
+                        ("reconnect", boolean("Whether the client should reconnect.")),
+                        ("after_ms", integer(0, INTEGER_MAX, "Milliseconds to wait before reconnecting.")),
+                    ],
+                ),
+                "displaced",
+                boolean("Present with `replaced` if a new session took the place of this idle one."),
             ),
         ),
     ]
@@ -194,7 +198,7 @@ fn watch_frames() -> Vec<(&'static str, Shape)> {
 }
 
 fn user_frames() -> Vec<(&'static str, Shape)> {
-    let [status, text, meta, expires_in_s, show_offline] = status_fields();
+    let [status, text, meta, expires_in_s, show_offline, dismiss] = status_fields();
     vec![
         ("ActivityFrame", activity()),
         (
@@ -202,7 +206,16 @@ fn user_frames() -> Vec<(&'static str, Shape)> {
             request(
                 "Sets the user's manual status, like `PUT /v1/users/{user}/status`.",
                 &["type", "status"],
-                [("type", constant("status")), ("id", request_id()), status, text, meta, expires_in_s, show_offline],
+                [
+                    ("type", constant("status")),
+                    ("id", request_id()),
+                    status,
+                    text,
+                    meta,
+                    expires_in_s,
+                    show_offline,
+                    dismiss,
+                ],
             ),
         ),
         (

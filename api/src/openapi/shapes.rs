@@ -81,7 +81,7 @@ fn sessions() -> Vec<(&'static str, Shape)> {
 }
 
 /// The request fields that set the user's manual status.
-pub(crate) fn status_fields() -> [(&'static str, Shape); 5] {
+pub(crate) fn status_fields() -> [(&'static str, Shape); 6] {
     [
         ("status", named("ManualStatus")),
         ("text", text_or_null(limits::TEXT_MAX_BYTES)),
@@ -95,6 +95,17 @@ pub(crate) fn status_fields() -> [(&'static str, Shape); 5] {
             ),
         ),
         ("show_offline", boolean_or_null("Keeps `text` and `meta` while the user is offline. The default is false.")),
+        (
+            "dismiss",
+            one_of(
+                "The IDs of the running scheduled statuses to dismiss. `text` wins over the texts of the others. If \
+                 omitted, all are dismissed. Requires protocol version 10.",
+                [
+                    list_of_at_most(limits::SCHEDULED_STATUSES_MAX as usize, named("ScheduledStatusId")),
+                    super::schema::null(),
+                ],
+            ),
+        ),
     ]
 }
 

@@ -30,7 +30,7 @@ pub(crate) struct ScheduledStatusJson<'a> {
     id: &'a str,
     #[schema(value_type = refs::ScheduledStatusKind)]
     status: ScheduledStatusKind,
-    /// Shown while the entry runs, in place of a manual or session text.
+    /// Shown while the entry runs, unless a manual text was written with `dismiss` since it started.
     #[schema(examples("In a meeting"))]
     text: Option<&'a str>,
     /// Its start, in Unix milliseconds.
@@ -41,7 +41,7 @@ pub(crate) struct ScheduledStatusJson<'a> {
     ends_at: UnixMs,
     /// Whether `text` is also shown while the user is offline.
     show_offline: bool,
-    /// Whether the manual status was set or cleared while it ran. It has no effect then.
+    /// Whether a write of the manual status has dismissed it. It has no effect then.
     dismissed: bool,
 }
 

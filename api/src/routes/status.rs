@@ -5,7 +5,10 @@ use crate::{
         api::Api,
         request::{Call, HandlerResult, Permission, json, unexpected},
     },
-    http::{json_object::ObjectMembers, problem::Problem},
+    http::{
+        json_object::{ObjectMembers, check_id_count},
+        problem::Problem,
+    },
     model::{
         refs,
         wire::{PresenceJson, raw},
@@ -14,7 +17,10 @@ use crate::{
 };
 use axum::extract::{Request, State};
 use http::StatusCode;
-use rollcall_presence::{CommandReply, Intent, ManualStatus, PublicPresence, StatusSetting, UnixMs, limits};
+use rollcall_presence::{
+    CommandReply, Intent, ManualStatus, PublicPresence, ScheduledStatusId, StatusSetting, UnixMs,
+    command::DismissingStatus, limits,
+};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
@@ -65,10 +71,26 @@ pub(crate) fn read_status(members: &mut ObjectMembers<'_>) -> Result<Intent, Pro
     let text = members.single_line("text", limits::TEXT_MAX_BYTES)?;
     let meta = members.meta("meta", limits::STATUS_META_MAX_BYTES)?;
     let expires_in_s = members.integer("expires_in_s", 1, limits::EXPIRES_IN_MAX_S)?;
-    Ok(match members.keyword("show_offline", "must be true or false")? {
-        Some(true) => Intent::PutLastingStatus { status, text, meta, expires_in_s },
-        Some(false) | None => Intent::PutStatus { status, text, meta, expires_in_s },
+    let show_offline = members.keyword("show_offline", "must be true or false")?.unwrap_or(false);
+    // Turning invisible dismisses nothing, and must not fail during an upgrade.
+    Ok(match read_dismiss(members)?.filter(|_| status != ManualStatus::Invisible) {
+        Some(dismiss) => {
+            let status = DismissingStatus { status, text, meta, expires_in_s, show_offline, dismiss };
+            Intent::PutDismissingStatus(Box::new(status))
+        }
+        None if show_offline => Intent::PutLastingStatus { status, text, meta, expires_in_s },
+        None => Intent::PutStatus { status, text, meta, expires_in_s },
     })
+}
+
+/// Duplicates count once.
+fn read_dismiss(members: &mut ObjectMembers<'_>) -> Result<Option<Vec<ScheduledStatusId>>, Problem> {
+    let rule = "must be an array of scheduled status ids as strings";
+    let Some(mut ids) = members.ids("dismiss", rule, ScheduledStatusId::new)? else { return Ok(None) };
+    ids.sort_unstable();
+    ids.dedup();
+    check_id_count("dismiss", ids.len(), limits::SCHEDULED_STATUSES_MAX as usize)?;
+    Ok(Some(ids))
 }
 
 fn respond(setting: &StatusSetting, presence: &PublicPresence, stale: bool) -> HandlerResult {

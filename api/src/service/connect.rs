@@ -12,7 +12,7 @@ pub trait ConnectService: Send + Sync {
     /// Registers a connection. Its session is durable when this returns.
     ///
     /// # Errors
-    /// `LimitExceeded`, `Unavailable`.
+    /// `LimitExceeded`, `Unavailable`, and `UnknownSession` if the [previous session](super::NewSession::previous) was revoked.
     fn connect(&self, request: ConnectRequest) -> ServiceFuture<'_, (Welcome, Box<dyn Connection>)>;
 
     /// The same for a client that has been `queued` in front of the service. Dropping the future leaves nothing half open.

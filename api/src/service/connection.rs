@@ -47,6 +47,18 @@ pub struct NewSession {
     pub resume: Option<String>,
     /// The activity of a new session. A resumed one keeps its own.
     pub activity: Activity,
+    /// The session that the client has lost. If that was revoked recently, none opens.
+    pub previous: Option<SessionId>,
+    /// Whether a new session may displace an idle one at the limit.
+    pub displaces_idle: bool,
+}
+
+impl NewSession {
+    /// Opens or resumes a session without further conditions.
+    #[must_use]
+    pub fn new(device: Device, activity: Activity, resume: Option<String>) -> Self {
+        Self { device, resume, activity, previous: None, displaces_idle: false }
+    }
 }
 
 /// A request to open a stream of a gateway.
@@ -77,27 +89,29 @@ pub struct Welcome {
     pub resume: Option<String>,
 }
 
-/// Why the server closes a connection. The values are the WebSocket close codes.
+/// Why the server closes a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GoodbyeReason {
     /// The node is being drained.
-    Drain = 4000,
+    Drain,
     /// The token has expired.
-    TokenExpired = 4001,
+    TokenExpired,
     /// A newer connection took over the session.
-    Replaced = 4002,
+    Replaced,
+    /// A new session took the place of this idle one. On the wire, it is `replaced` with a flag.
+    Displaced,
     /// The session was ended, or the user deleted.
-    Revoked = 4003,
+    Revoked,
     /// The client reads too slowly.
-    Slow = 4004,
+    Slow,
     /// The node shuts down.
-    Shutdown = 4005,
+    Shutdown,
     /// The node lost contact with the cluster.
-    Isolated = 4006,
+    Isolated,
 }
 
 impl GoodbyeReason {
-    /// All reasons.
+    /// One for each name on the wire.
     pub const ALL: [Self; 7] =
         [Self::Drain, Self::TokenExpired, Self::Replaced, Self::Revoked, Self::Slow, Self::Shutdown, Self::Isolated];
 
@@ -107,11 +121,25 @@ impl GoodbyeReason {
         match self {
             Self::Drain => "drain",
             Self::TokenExpired => "token_expired",
-            Self::Replaced => "replaced",
+            Self::Replaced | Self::Displaced => "replaced",
             Self::Revoked => "revoked",
             Self::Slow => "slow",
             Self::Shutdown => "shutdown",
             Self::Isolated => "isolated",
+        }
+    }
+
+    /// The WebSocket close code.
+    #[must_use]
+    pub fn close_code(self) -> u16 {
+        match self {
+            Self::Drain => 4000,
+            Self::TokenExpired => 4001,
+            Self::Replaced | Self::Displaced => 4002,
+            Self::Revoked => 4003,
+            Self::Slow => 4004,
+            Self::Shutdown => 4005,
+            Self::Isolated => 4006,
         }
     }
 }

@@ -47,6 +47,7 @@ impl CloseCause {
             Self::Slow(_) | Self::Goodbye(GoodbyeReason::Slow, _) => Some(Cause::Slow),
             Self::Goodbye(GoodbyeReason::TokenExpired, _) => Some(Cause::TokenExpired),
             Self::Goodbye(GoodbyeReason::Revoked, _) => Some(Cause::Revoked),
+            Self::Goodbye(GoodbyeReason::Displaced, _) => Some(Cause::Displaced),
             Self::Goodbye(GoodbyeReason::Drain | GoodbyeReason::Shutdown | GoodbyeReason::Isolated, _) => {
                 Some(Cause::NodeLost)
             }

@@ -38,7 +38,7 @@ use crate::{
         problem::{Code, Problem},
         query::Query,
     },
-    service::{Caller, ConnectRequest, NewSession, ServiceError},
+    service::{Caller, ConnectRequest, GoodbyeReason, NewSession, ServiceError},
     telemetry::waits::record_caller,
 };
 use axum::extract::{Request, State};
@@ -49,7 +49,7 @@ use handshake::offers_our_subprotocol;
 use http::header;
 use hyper::upgrade::OnUpgrade;
 pub(crate) use outbound::{SnapshotParts, fit_count, goodbye_json};
-use rollcall_presence::{Activity, Device};
+use rollcall_presence::{Activity, Device, SessionId};
 use socket::ServedSocket;
 use std::{sync::Arc, time::Duration};
 pub(crate) use timers::{ConnectionTimers, Due};
@@ -191,16 +191,16 @@ async fn check_handshake(
     Ok(identity)
 }
 
-/// Opens a user's connection.
+/// Opens a user's connection. `None` if the client's previous session was revoked.
 async fn admit(
     api: Api,
     caller: Caller,
     identity: Arc<Identity>,
     query: Option<String>,
     queued: Duration,
-) -> Result<Admitted, Problem> {
-    let query =
-        Query::parse(query.as_deref(), &["device", "watch", "session", "setting", "resume", "ping_ms", "activity"])?;
+) -> Result<Option<Admitted>, Problem> {
+    let known = ["device", "watch", "session", "setting", "resume", "previous", "displace", "ping_ms", "activity"];
+    let query = Query::parse(query.as_deref(), &known)?;
     let (request, presence) = (connect_request(&identity, &query)?, &api.options().presence);
     let ping_ms = query
         .integer("ping_ms", 0, u64::MAX)?
@@ -212,9 +212,12 @@ async fn admit(
     let connecting = api.admission().connecting();
     let opened = api.service().connect_after(request.clone(), queued).await;
     connecting.finish();
-    let opened = Unclaimed::new(opened?);
+    let opened = match opened {
+        Err(ServiceError::UnknownSession) if query.get("previous").is_some() => None,
+        opened => Some(Unclaimed::new(opened?)),
+    };
     caller.mark_checked();
-    Ok(Admitted { identity, request, ping_ms, opened })
+    Ok(opened.map(|opened| Admitted { identity, request, ping_ms, opened }))
 }
 
 /// Parses the query parameters.
@@ -227,10 +230,13 @@ fn connect_request(identity: &Identity, query: &Query) -> Result<ConnectRequest,
     };
     let device = query.get("device").map(Device::new).transpose().map_err(|e| query.invalid("device", e.rule))?;
     let resume = query.get("resume").filter(|r| r.len() <= RESUME_MAX_BYTES).map(str::to_owned);
+    let previous =
+        query.get("previous").map(SessionId::new).transpose().map_err(|e| query.invalid("previous", e.rule))?;
+    let displaces_idle = query.flag("displace")?;
     let watch_contacts = one_of("watch", "contacts", "none")?;
     let activity = if one_of("activity", "active", "idle")? { Activity::Active } else { Activity::Idle };
     let session = if one_of("session", "true", "false")? {
-        Some(NewSession { device: device.unwrap_or_else(Device::unknown), resume, activity })
+        Some(NewSession { device: device.unwrap_or_else(Device::unknown), resume, activity, previous, displaces_idle })
     } else {
         None
     };
@@ -246,8 +252,12 @@ fn connect_request(identity: &Identity, query: &Query) -> Result<ConnectRequest,
 }
 
 /// Serves an upgraded connection until it ends.
-async fn serve_socket(api: Api, upgrade: OnUpgrade, admitted: Admitted, slot: Option<ConnectionPermit>) {
+async fn serve_socket(api: Api, upgrade: OnUpgrade, admitted: Option<Admitted>, slot: Option<ConnectionPermit>) {
     let Ok(upgraded) = upgrade.await else { return };
+    let Some(admitted) = admitted else {
+        let end = CloseCause::Goodbye(GoodbyeReason::Revoked, 0);
+        return Box::pin(async { ServedSocket::new(upgraded).await.close_for(end, &api).await }).await;
+    };
     let open = api.options().connections.enter();
     let Admitted { identity, request, ping_ms, opened } = admitted;
     let (welcome, connection) = opened.claim();

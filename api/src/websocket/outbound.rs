@@ -194,9 +194,10 @@ pub(crate) fn goodbye(reason: GoodbyeReason, after_ms: u64) -> Frame {
 
 /// The JSON object of a goodbye.
 pub(crate) fn goodbye_json(reason: GoodbyeReason, after_ms: u64) -> String {
-    let reconnect = !matches!(reason, GoodbyeReason::Replaced | GoodbyeReason::Revoked);
+    let reconnect = !matches!(reason, GoodbyeReason::Replaced | GoodbyeReason::Displaced | GoodbyeReason::Revoked);
+    let flag = if reason == GoodbyeReason::Displaced { ",\"displaced\":true" } else { "" };
     let reason = reason.name();
-    format!("{{\"type\":\"goodbye\",\"reason\":\"{reason}\",\"reconnect\":{reconnect},\"after_ms\":{after_ms}}}")
+    format!("{{\"type\":\"goodbye\",\"reason\":\"{reason}\",\"reconnect\":{reconnect},\"after_ms\":{after_ms}{flag}}}")
 }
 
 /// How many of `presences` fit into one frame.

@@ -157,7 +157,7 @@ impl ServedSocket {
 
     async fn send_goodbye(&mut self, reason: GoodbyeReason, after_ms: u64) {
         if self.send(&mut outbound::goodbye(reason, after_ms)).await.is_ok() {
-            self.close(reason as u16, reason.name()).await;
+            self.close(reason.close_code(), reason.name()).await;
         }
     }
 

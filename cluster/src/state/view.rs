@@ -90,6 +90,15 @@ impl<'a> View<'a> {
         Ok(keys.is_some_and(|keys| keys.is_revoked(session)))
     }
 
+    /// Like [`Self::is_revoked`], but ignores a tombstone that has expired at `now` and waits for the sweep.
+    ///
+    /// # Errors
+    /// When that cannot be read.
+    pub fn is_recently_revoked(&self, user: &UserId, session: &SessionId, now: UnixMs) -> Result<bool, ReadError> {
+        let keys: Option<KeyTable> = self.state.rows.get_long(&key::user_row(user, UserRowKind::Keys))?;
+        Ok(keys.is_some_and(|keys| keys.is_recently_revoked(session, now)))
+    }
+
     /// The first `limit` contacts of the user, in byte order.
     ///
     /// # Errors

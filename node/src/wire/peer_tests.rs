@@ -532,6 +532,7 @@ fn tokens_and_activity_keep_their_bytes_and_tokens_cannot_nest() {
         (codec::encode(&HomeReply::Activity(vec![report])), "1a0101000001"),
         (codec::encode(&HomeReply::ConnectedSessions(Vec::new())), "1b00"),
         (codec::encode(&Update::Restricted { number: 6 }), "0c06"),
+        (codec::encode(&Update::Displaced { number: 6 }), "0e06"),
     ] {
         assert_eq!(hex(&bytes), expected);
     }

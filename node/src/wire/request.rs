@@ -586,4 +586,10 @@ pub enum Update {
         /// When the home took up the change, by the home's clock.
         at: UnixMs,
     },
+    /// A new session took the place of this idle one. Since
+    /// [`PROTOCOL_WITH_IDLE_DISPLACEMENT`](rollcall_presence::displacement::PROTOCOL_WITH_IDLE_DISPLACEMENT).
+    Displaced {
+        /// The connection's number.
+        number: u64,
+    },
 }

@@ -29,7 +29,7 @@ impl Client {
         user: &UserId,
         resume: Option<String>,
     ) -> Result<Self, ServiceError> {
-        let session = Some(NewSession { activity: Activity::Active, device: Device::new("web").unwrap(), resume });
+        let session = Some(NewSession::new(Device::new("web").unwrap(), Activity::Active, resume));
         Self::open(stage, at, user, session, false).await
     }
 

@@ -120,6 +120,7 @@ impl<R: Relations> Transaction<'_, R> {
             (StreamCommand::PutLastingStatus(status, text, meta, expires_in_s), _) => {
                 self.execute(&Intent::PutLastingStatus { status, text, meta, expires_in_s })
             }
+            (StreamCommand::PutDismissingStatus(status), _) => Ok(self.put_dismissing_status(&status)),
             (StreamCommand::ClearStatus, _) => self.execute(&Intent::ClearStatus),
         }?;
         if let CommandReply::Session(opened) = &reply {

@@ -1,19 +1,60 @@
 //! Sets and expires the manual status, and keeps the text that viewers still see of an invisible user.
 
 use super::{Relations, Transaction};
-use crate::{UnixMs, outcome::CommandReply, public::PublicPresence, record::StatusSetting, status::ManualStatus};
+use crate::{
+    UnixMs,
+    command::DismissingStatus,
+    id::ScheduledStatusId,
+    outcome::CommandReply,
+    public::PublicPresence,
+    record::StatusSetting,
+    scheduled::{PROTOCOL_WITH_BANNED_TEXT_REMOVAL, ScheduledStatuses},
+    status::ManualStatus,
+};
 use alloc::boxed::Box;
 
 impl<R: Relations> Transaction<'_, R> {
-    /// Also dismisses the running scheduled statuses. Not into or out of invisibility: viewers would notice that an offline text disappears.
-    pub(super) fn choose_manual_status(&mut self, setting: StatusSetting) -> CommandReply {
-        if ![setting.status, self.record.setting.status].contains(&ManualStatus::Invisible) {
-            self.record.scheduled.dismiss(self.home_time);
+    /// Also dismisses the running scheduled statuses that `dismiss` names, or else all. Not into or out of invisibility: viewers would
+    /// notice that an offline text disappears.
+    pub(super) fn choose_manual_status(
+        &mut self,
+        setting: StatusSetting,
+        dismiss: Option<&[ScheduledStatusId]>,
+    ) -> CommandReply {
+        let is_visible = ![setting.status, self.record.setting.status].contains(&ManualStatus::Invisible);
+        let reply = self.set_manual_status(setting);
+        if is_visible {
+            self.record.scheduled.dismiss(dismiss, self.home_time);
+            if dismiss.is_some() && self.record.setting.text.is_some() {
+                self.record.scheduled.override_texts(self.home_time);
+            }
         }
-        self.set_manual_status(setting)
+        reply
+    }
+
+    pub(super) fn put_dismissing_status(&mut self, status: &DismissingStatus) -> CommandReply {
+        let DismissingStatus { status, text, meta, expires_in_s, show_offline, dismiss } = status.clone();
+        let setting = StatusSetting { status, text, meta, expires_at: self.expiry(expires_in_s), show_offline };
+        self.choose_manual_status(setting, Some(&dismiss))
+    }
+
+    pub(super) fn expiry(&self, expires_in_s: Option<u64>) -> Option<UnixMs> {
+        expires_in_s.map(|s| self.now.saturating_add(s.saturating_mul(1_000)))
+    }
+
+    /// Of a banned user, no text may remain or appear later, so their scheduled statuses are deleted too.
+    pub(super) fn clear_manual_status(&mut self) -> CommandReply {
+        if !self.record.scheduled.is_empty()
+            && self.relations.protocol_version() >= PROTOCOL_WITH_BANNED_TEXT_REMOVAL
+            && self.relations.restrictions().at(self.now).banned_until.is_some()
+        {
+            self.record.scheduled = ScheduledStatuses::default();
+        }
+        self.choose_manual_status(StatusSetting::automatic(), None)
     }
 
     fn set_manual_status(&mut self, setting: StatusSetting) -> CommandReply {
+        self.record.scheduled.end_text_overrides();
         let is_invisible = setting.status == ManualStatus::Invisible;
         self.record.before_invisible = self.record.offline_setting().filter(|_| is_invisible).cloned().map(Box::new);
         self.record.setting = setting.clone();

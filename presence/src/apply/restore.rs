@@ -135,6 +135,9 @@ impl<R: Relations> Transaction<'_, R> {
         self.record.before_invisible = kept.extension.before_invisible.clone().filter(is_current).map(Box::new);
         self.set_dnd(kept.extension.dnd.clone(), &kept.extension.window);
         self.record.scheduled = kept.extension.scheduled.clone();
+        if is_expired {
+            self.record.scheduled.end_text_overrides();
+        }
         self.advance_scheduled();
         if !self.record.sessions.is_empty() {
             // Live sessions continue under the restored manual status.

@@ -5,13 +5,14 @@ use crate::{
     UnixMs,
     command::{EndCause, Intent},
     displacement::{Displaceable, Opening},
+    dnd::QuietWindow,
     history::{Cause, SessionEnd},
     id::{RoomId, SessionId},
     last_session::LastSession,
     outcome::{Capacity, CommandReply, Rejection},
-    record::{ConnectionRef, Session, SessionKind, SessionMeta, SessionUpdate},
+    record::{Activity, ConnectionRef, Session, SessionKind, SessionMeta, SessionUpdate},
     restrictions::Denial,
-    status::ManualStatus,
+    status::{ManualStatus, SessionStatusKind},
 };
 use alloc::boxed::Box;
 
@@ -55,6 +56,26 @@ impl<R: Relations> Transaction<'_, R> {
         self.execute(&opening.clone().into())
     }
 
+    pub(super) fn open_displacing_idle(
+        &mut self,
+        opening: &Opening,
+        window: &QuietWindow,
+    ) -> Result<CommandReply, Rejection> {
+        let is_unused = |session: &&Session| {
+            session.kind == SessionKind::WebSocket
+                && session.activity == Activity::Idle
+                && session.session_status.status == SessionStatusKind::Online
+        };
+        let oldest = self.record.sessions.iter().find(is_unused).map(|session| Displaceable {
+            session: session.id.clone(),
+            attachment: session.attachment,
+            last_contact: session.last_contact,
+        });
+        let reply = self.open_displacing(opening, oldest.as_slice())?;
+        self.advance_dnd(window);
+        Ok(reply)
+    }
+
     pub(super) fn add_session(&mut self, opened: Session) -> Result<CommandReply, Rejection> {
         if let Some(open) = self.record.session(&opened.id) {
             return Ok(CommandReply::Session(open.clone())); // a node retried the request because it got no response
@@ -64,10 +85,10 @@ impl<R: Relations> Transaction<'_, R> {
         }
         let max = self.policy.sessions_max;
         if self.record.sessions.len() >= max as usize {
-            let is_in_grace = |one: &&Displaceable| {
+            let is_unchanged = |one: &&Displaceable| {
                 self.record.session(&one.session).is_some_and(|live| live.attachment == one.attachment)
             };
-            let Some(oldest) = self.displaceable.iter().find(is_in_grace).cloned() else {
+            let Some(oldest) = self.displaceable.iter().find(is_unchanged).cloned() else {
                 return Err(Rejection::LimitExceeded { what: Capacity::Sessions, max });
             };
             self.end(&oldest.session, None, EndCause::Expired, Some(Cause::Displaced), oldest.last_contact)?;

@@ -168,7 +168,7 @@ impl Metrics {
 
     /// Counts a connection that the server closes.
     pub(crate) fn goodbye(&self, reason: GoodbyeReason) {
-        if let Some(at) = GoodbyeReason::ALL.iter().position(|r| *r == reason) {
+        if let Some(at) = GoodbyeReason::ALL.iter().position(|r| r.name() == reason.name()) {
             self.goodbyes[at].inc();
         }
     }

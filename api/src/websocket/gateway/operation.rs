@@ -233,6 +233,7 @@ impl Executor {
             ClientRequest::Write(Intent::PutLastingStatus { status, text, meta, expires_in_s }) => {
                 StreamCommand::PutLastingStatus(status, text, meta, expires_in_s)
             }
+            ClientRequest::Write(Intent::PutDismissingStatus(status)) => StreamCommand::PutDismissingStatus(status),
             ClientRequest::Write(Intent::ClearStatus) => StreamCommand::ClearStatus,
             other => return client.execute(id, other).await,
         };

@@ -456,6 +456,10 @@ class Goodbye(TypedDict):
     """
     Milliseconds to wait before reconnecting.
     """
+    displaced: NotRequired[bool]
+    """
+    Present with `replaced` if a new session took the place of this idle one.
+    """
     reason: GoodbyeReason
     reconnect: bool
     """
@@ -836,7 +840,7 @@ class ScheduledStatus(TypedDict):
 
     dismissed: bool
     """
-    Whether the manual status was set or cleared while it ran. It has no effect then.
+    Whether a write of the manual status has dismissed it. It has no effect then.
     """
     ends_at: int
     """
@@ -854,7 +858,7 @@ class ScheduledStatus(TypedDict):
     status: ScheduledStatusKind
     text: str | None
     """
-    Shown while the entry runs, in place of a manual or session text.
+    Shown while the entry runs, unless a manual text was written with `dismiss` since it started.
     """
 
 

@@ -129,6 +129,8 @@ export interface components {
         Goodbye: {
             /** @description Milliseconds to wait before reconnecting. */
             after_ms: number;
+            /** @description Present with `replaced` if a new session took the place of this idle one. */
+            displaced?: boolean;
             reason: components["schemas"]["GoodbyeReason"];
             /** @description Whether the client should reconnect. */
             reconnect: boolean;
@@ -462,7 +464,7 @@ export interface components {
         };
         /** @description A status for a span of time. */
         ScheduledStatus: {
-            /** @description Whether the manual status was set or cleared while it ran. It has no effect then. */
+            /** @description Whether a write of the manual status has dismissed it. It has no effect then. */
             dismissed: boolean;
             /**
              * @description Its end, in Unix milliseconds.
@@ -479,7 +481,7 @@ export interface components {
             starts_at: number;
             status: components["schemas"]["ScheduledStatusKind"];
             /**
-             * @description Shown while the entry runs, in place of a manual or session text.
+             * @description Shown while the entry runs, unless a manual text was written with `dismiss` since it started.
              * @example In a meeting
              */
             text: string | null;

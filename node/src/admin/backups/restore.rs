@@ -17,6 +17,7 @@ use rollcall_presence::{
     history::PROTOCOL_WITH_CAUSES,
     restored::SKIPPED_USERS_NAMED_MAX,
     restrictions::{RestrictionChange, Restrictions},
+    scheduled::PROTOCOL_WITH_DISMISS,
 };
 use std::collections::BTreeMap;
 
@@ -36,6 +37,10 @@ pub(crate) async fn restore(
     if node.homes.peers().protocol_version() < PROTOCOL_WITH_CAUSES {
         // The previous release could not read them, and nearly every backup has some.
         users.iter_mut().flat_map(|it| &mut it.parts).flat_map(|it| &mut it.history).for_each(|entry| entry.end = None);
+    }
+    if node.homes.peers().protocol_version() < PROTOCOL_WITH_DISMISS {
+        let records = users.iter_mut().flat_map(|it| &mut it.parts).filter_map(|it| it.last.as_mut());
+        records.for_each(|record| record.extension.scheduled.end_text_overrides());
     }
     if !users.is_empty() {
         node.homes.peers().links().report(EventReport::Restoring { overwrite }).await;

@@ -11,7 +11,7 @@ use crate::{
         call,
         grace::LostConnection,
         request::{HomeError, HomeRequest, Open, Opened},
-        requested_session::RequestedSession,
+        requested_session::{OpenConditions, RequestedSession},
     },
 };
 use futures::TryFutureExt as _;
@@ -24,7 +24,10 @@ use rollcall_api::{
     spawn_detached,
 };
 use rollcall_cluster::Pressure;
-use rollcall_presence::{ConnectionRef, Intent, Rejection, UserId, Viewer, restrictions::UserToken};
+use rollcall_presence::{
+    ConnectionRef, Intent, Rejection, UserId, Viewer, displacement::PROTOCOL_WITH_IDLE_DISPLACEMENT,
+    restrictions::UserToken,
+};
 use std::{sync::Arc, time::Duration};
 
 type Connected = Result<(Welcome, Box<dyn Connection>), ServiceError>;
@@ -146,12 +149,18 @@ async fn open(node: Arc<Node>, request: ConnectRequest, opening: Opening, turn: 
     admitted.token = token;
     let minted = token::generate().map_err(|_| ServiceError::Internal)?;
     let offered = session.as_ref().and_then(|new| new.resume.clone());
+    // An older home cannot decode them. A rejection would keep newer clients out until the upgrade is finalized.
+    let has_conditions = node.homes.peers().protocol_version() >= PROTOCOL_WITH_IDLE_DISPLACEMENT;
     let wanted = session.map(|new| RequestedSession {
         session: minted.session,
         device: new.device,
         activity: new.activity,
         resume_hash: token::hash(&minted.resume),
         resume: new.resume.as_deref().map(token::hash),
+        conditions: OpenConditions {
+            previous: new.previous.filter(|_| has_conditions),
+            displaces_idle: new.displaces_idle && has_conditions,
+        },
     });
     let request = Open { wanted, follow, track, ..admitted.request() };
     let (mut connection, resumed) = turn.run(admitted.open(request, priority, None)).await?;

@@ -500,6 +500,7 @@ impl ConnectionRegistry {
             }
             Update::Room(update) => self.rooms.update(*update),
             Update::Replaced { number } => self.close_connection(number, GoodbyeReason::Replaced),
+            Update::Displaced { number } => self.close_connection(number, GoodbyeReason::Displaced),
             Update::Revoked { number } => self.close_connection(number, GoodbyeReason::Revoked),
             Update::Restricted { number } => {
                 if self.table.lock().by_number.get(&number).is_some_and(|of| of.observer_token.is_some()) {

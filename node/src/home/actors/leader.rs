@@ -356,7 +356,10 @@ impl Leader {
 
     /// Links a session that was opened or resumed to its connection, and responds to the request.
     fn connected(&mut self, user: UserId, at: ConnectionRef, held: HeldSession, reply: Responder) {
-        let Ok(record) = self.home.record(&user) else {
+        // A session may be displaced as soon as it has opened. Its client must retry, and not take that for a revocation.
+        let is_revoked = || matches!(self.home.group.read(|view| view.is_revoked(&user, &held.id)), Ok(Ok(true)));
+        let record = self.home.record(&user).ok().filter(|record| record.session(&held.id).is_some() || is_revoked());
+        let Some(record) = record else {
             reply.send(Err(HomeError::OutcomeUnknown)); // the node then reports the connection as lost
             return;
         };

@@ -22,7 +22,7 @@ pub(super) fn with_quiet_window(mut intent: Intent, record: &UserRecord, now: Un
             }
         }
         (_, None) => {}
-        (Intent::AdvanceDnd(window), Some(rules)) => *window = window_of(rules),
+        (Intent::AdvanceDnd(window) | Intent::OpenDisplacingIdle(_, window), Some(rules)) => *window = window_of(rules),
         (Intent::OpenDisplacing(opening, displaceable), Some(rules)) => {
             return Intent::OpenWithDnd(opening.clone(), std::mem::take(displaceable), window_of(rules));
         }

@@ -25,7 +25,10 @@ use ractor::{Actor, ActorProcessingErr, ActorRef, MessagingErr};
 use rollcall_cluster::{OnOutcome, ProposeError};
 use rollcall_presence::{
     Command, CommandReply, ConnectionRef, Intent, Outcome, Rejection, RequestKey, SessionId, SessionKind, UserId,
-    UserRecord, displacement::Displaceable,
+    UserRecord,
+    displacement::{Displaceable, Opening},
+    dnd::QuietWindow,
+    outcome::Capacity,
 };
 use std::sync::{
     Arc,
@@ -217,6 +220,15 @@ impl UserState {
                 AfterCommit::Connected { at, wanted, resumes: true, reply },
                 Err(HomeError::Rejected(Rejection::UnknownSession)),
             ) if !reply.is_closed() => self.connect(at, RequestedSession { resume: None, ..wanted }, reply),
+            // No session is in its grace period, so an idle one may give way.
+            (
+                AfterCommit::Connected { at, mut wanted, reply, .. },
+                Err(HomeError::Rejected(Rejection::LimitExceeded { what: Capacity::Sessions, .. })),
+            ) if wanted.conditions.displaces_idle && !reply.is_closed() => {
+                wanted.conditions.displaces_idle = false; // a second rejection is final
+                let intent = Intent::OpenDisplacingIdle(Box::new(opening(&at, &wanted)), QuietWindow::default());
+                self.propose(intent, None, AfterCommit::Connected { at, wanted, resumes: false, reply });
+            }
             (AfterCommit::Reply(mut reply) | AfterCommit::Connected { mut reply, .. }, response) => {
                 // A responder sends its response when it is dropped, so it does so without a leader term, too.
                 reply.set_response(response.map(HomeReply::Written));
@@ -239,7 +251,20 @@ impl UserState {
         }
     }
 
+    /// Rejects a client whose previous session was revoked.
+    fn check_previous(&self, wanted: &RequestedSession) -> Result<(), HomeError> {
+        let (UserActorArgs { home, user, .. }, Some(previous)) = (&self.args, &wanted.conditions.previous) else {
+            return Ok(());
+        };
+        let is_revoked = home.group.read(|view| view.is_recently_revoked(user, previous, home.clock.unix_ms()))??;
+        if is_revoked { Err(HomeError::Rejected(Rejection::UnknownSession)) } else { Ok(()) }
+    }
+
     fn connect(&mut self, at: ConnectionRef, wanted: RequestedSession, reply: Responder) {
+        if let Err(error) = self.check_previous(&wanted) {
+            reply.send(Err(error));
+            return;
+        }
         let resumed = wanted.resume.and_then(|hash| {
             let session = self.record.sessions.iter().find(|s| s.resume_hash == Some(hash))?;
             Some((session.id.clone(), hash))
@@ -247,17 +272,15 @@ impl UserState {
         let resumes = resumed.is_some();
         let intent = match resumed {
             Some((session, resume_hash)) => Intent::AttachSession { session, resume_hash, held_by: at.clone() },
-            None => Intent::OpenSession {
-                session: wanted.session.clone(),
-                device: wanted.device.clone(),
-                activity: wanted.activity,
-                kind: SessionKind::WebSocket,
-                held_by: Some(at.clone()),
-                resume_hash: Some(wanted.resume_hash),
-            },
+            None => opening(&at, &wanted).into(),
         };
         self.propose(intent, None, AfterCommit::Connected { at, wanted, resumes, reply });
     }
+}
+
+fn opening(at: &ConnectionRef, wanted: &RequestedSession) -> Opening {
+    let (session, device, held_by) = (wanted.session.clone(), wanted.device.clone(), Some(at.clone()));
+    Opening::Plain(session, device, wanted.activity, SessionKind::WebSocket, held_by, Some(wanted.resume_hash))
 }
 
 fn changes_record(result: &Result<Arc<Outcome>, ProposeError>) -> bool {

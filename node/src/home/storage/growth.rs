@@ -19,10 +19,12 @@ fn is_dispensable(intent: &Intent) -> bool {
         Intent::PutStatus { status, .. } | Intent::PutLastingStatus { status, .. } => {
             *status != ManualStatus::Invisible
         }
+        Intent::PutDismissingStatus(put) => put.status != ManualStatus::Invisible,
         Intent::Stream(_, command) => match &**command {
             StreamCommand::PutStatus(status, ..) | StreamCommand::PutLastingStatus(status, ..) => {
                 *status != ManualStatus::Invisible
             }
+            StreamCommand::PutDismissingStatus(put) => put.status != ManualStatus::Invisible,
             other => matches!(other, StreamCommand::Update(_)),
         },
         _ => false,
@@ -61,6 +63,7 @@ fn is_growth(replica: &Replica, user: &UserId, record: &UserRecord, intent: &Int
         // Rejecting the groups of a token would fail every request of a connected user.
         Intent::PutStatus { .. }
         | Intent::PutLastingStatus { .. }
+        | Intent::PutDismissingStatus(_)
         | Intent::ChangeDnd(..)
         | Intent::PutPrivacy(_)
         | Intent::ImportLastSeen(_)

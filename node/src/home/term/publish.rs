@@ -159,6 +159,7 @@ impl TermState {
         for connection in self.connections.take(&outcome.user, is_gone) {
             let ConnectionRef { instance, number } = connection.at;
             let update = match outcome.end_cause {
+                _ if outcome.has_displaced_idle => Update::Displaced { number },
                 EndCause::Closed => Update::Revoked { number },
                 EndCause::Expired | EndCause::NodeLost => Update::Lost { number },
             };

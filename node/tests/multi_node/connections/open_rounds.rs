@@ -130,7 +130,7 @@ async fn a_banned_member_is_rejected_and_the_others_connect() {
         stage.service(HERE).connect(ConnectRequest {
             token: Some(UserToken { user: user.clone(), issued_at: None }),
             viewer: Viewer { user: user.clone(), service: false },
-            session: Some(NewSession { activity: Activity::Active, device: Device::unknown(), resume: None }),
+            session: Some(NewSession::new(Device::unknown(), Activity::Active, None)),
             group_scope: GroupScope::All,
             watch_contacts: false,
             setting: false,

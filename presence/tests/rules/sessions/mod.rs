@@ -1,6 +1,7 @@
 //! Sessions and their owners.
 
 mod attachments;
+mod displacement;
 mod fencing;
 mod leases;
 mod occupancy;

@@ -14,8 +14,11 @@ use proptest::{collection::vec, option, prelude::*, sample::select};
 use rollcall_presence::{
     BackupRecord, CommandReply, Intent, ManualStatus, Meta, PublicPresence, Reason, Rejection, ScheduledStatusId,
     Status, UnixMs, UserRecord, codec,
+    command::DismissingStatus,
+    gateway::StreamCommand,
     last_session::LastSession,
     outcome::Capacity,
+    restrictions::RestrictionChange,
     scheduled::{
         InvalidEnd, PROTOCOL_WITH_SCHEDULED_STATUSES, Phase, ScheduledContent,
         ScheduledStatusKind::{self, Away, Dnd, Online},
@@ -31,6 +34,18 @@ pub(super) fn content(id: &str, status: ScheduledStatusKind, text: Option<&str>,
 
 pub(super) fn put(content: ScheduledContent, starts_at: Option<UnixMs>) -> Intent {
     Intent::PutScheduledStatus { content: Box::new(content), starts_at }
+}
+
+/// Adds `dismiss` to a write of the manual status.
+pub(super) fn dismissing(write: Intent, ids: &[impl AsRef<str>]) -> Intent {
+    let show_offline = matches!(write, Intent::PutLastingStatus { .. });
+    let (Intent::PutStatus { status, text, meta, expires_in_s }
+    | Intent::PutLastingStatus { status, text, meta, expires_in_s }) = write
+    else {
+        panic!("not a manual status: {write:?}")
+    };
+    let dismiss = ids.iter().map(|id| ScheduledStatusId::new(id.as_ref()).unwrap()).collect();
+    Intent::PutDismissingStatus(Box::new(DismissingStatus { status, text, meta, expires_in_s, show_offline, dismiss }))
 }
 
 fn leave(ends_at: UnixMs) -> ScheduledContent {
@@ -93,6 +108,8 @@ enum Action {
     Edit(Edit),
     /// Sets the manual status with a text, or clears it.
     Manual(Option<ManualStatus>),
+    /// Sets it with `dismiss`.
+    Dismissing(ManualStatus, Vec<String>),
     ToggleSession,
     Wait(u64),
 }
@@ -101,7 +118,9 @@ fn action() -> impl Strategy<Value = Action> {
     let statuses = vec![ManualStatus::Online, ManualStatus::Away, ManualStatus::Dnd, ManualStatus::Invisible];
     prop_oneof![
         5 => edit().prop_map(Action::Edit),
-        2 => option::of(select(statuses)).prop_map(Action::Manual),
+        2 => option::of(select(statuses.clone())).prop_map(Action::Manual),
+        3 => (select(statuses), vec((0..4u8).prop_map(|id| id.to_string()), 0..3))
+            .prop_map(|(status, ids)| Action::Dismissing(status, ids)),
         1 => Just(Action::ToggleSession),
         4 => (1..4u64).prop_map(Action::Wait),
     ]
@@ -113,6 +132,8 @@ struct Reference {
     /// Each with its start, and whether it is dismissed.
     entries: Vec<(ScheduledContent, UnixMs, bool)>,
     manual: Option<ManualStatus>,
+    /// The entries, by id and start, whose texts lose to the manual one.
+    overridden: Vec<(ScheduledStatusId, UnixMs)>,
     has_session: bool,
 }
 
@@ -124,10 +145,12 @@ impl Reference {
                 let replaced = self.entries.iter().find(|(other, ..)| other.id == content.id);
                 let start = starts_at.or(replaced.map(|it| it.1)).unwrap_or(now);
                 let is_dismissed = replaced.is_some_and(|it| it.2 && it.1 == start);
+                let is_replacement = replaced.is_some();
                 if content.ends_at <= start.max(now) {
                     return false;
                 }
                 self.entries.retain(|(other, ..)| other.id != content.id);
+                self.overridden.retain(|(id, at)| *id != content.id || (is_replacement && *at == start));
                 self.entries.push(((**content).clone(), start, is_dismissed));
             }
             Intent::DeleteScheduledStatus(id) => self.entries.retain(|(other, ..)| other.id != *id),
@@ -136,9 +159,13 @@ impl Reference {
         true
     }
 
-    fn set_manual(&mut self, status: Option<ManualStatus>, now: UnixMs) {
+    fn set_manual(&mut self, status: Option<ManualStatus>, dismiss: Option<&[String]>, now: UnixMs) {
+        self.overridden.clear();
         if self.manual != Some(ManualStatus::Invisible) && status != Some(ManualStatus::Invisible) {
-            self.entries.iter_mut().for_each(|(_, start, is_dismissed)| *is_dismissed |= *start <= now);
+            for (content, start, is_dismissed) in self.entries.iter_mut().filter(|it| it.1 <= now) {
+                *is_dismissed |= dismiss.is_none_or(|ids| ids.iter().any(|id| id == content.id.as_str()));
+                self.overridden.push((content.id.clone(), *start));
+            }
         }
         self.manual = status;
     }
@@ -150,6 +177,7 @@ impl Reference {
     fn shown(&self, now: UnixMs) -> (Status, Option<Box<str>>) {
         let is_offline = !self.has_session || self.manual == Some(ManualStatus::Invisible);
         let with_text = self.running(now).filter(|(it, ..)| it.text.is_some() && (it.show_offline || !is_offline));
+        let with_text = with_text.filter(|it| is_offline || !self.overridden.contains(&(it.0.id.clone(), it.1)));
         let text = with_text.max_by_key(|(it, start, _)| (*start, it.id.clone())).and_then(|(it, ..)| it.text.clone());
         let has =
             |manual, scheduled| self.manual == Some(manual) || self.running(now).any(|it| it.0.status == scheduled);
@@ -178,7 +206,11 @@ proptest! {
                 }
                 Action::Manual(status) => {
                     world.put(ALICE, status.map_or(Intent::ClearStatus, manual));
-                    reference.set_manual(*status, now);
+                    reference.set_manual(*status, None, now);
+                }
+                Action::Dismissing(status, ids) => {
+                    world.put(ALICE, dismissing(manual(*status), ids));
+                    reference.set_manual(Some(*status), Some(ids), now);
                 }
                 Action::ToggleSession => {
                     if reference.has_session { sign_off(&mut world) } else { drop(world.put(ALICE, opening().into())) }
@@ -337,4 +369,66 @@ fn entries_keep_their_bytes_and_cost_none_once_they_have_ended() {
     );
     wait(&mut world, 8);
     assert_eq!(codec::encode(&world.users[ALICE].known()), codec::encode(&UserRecord::unknown()));
+}
+
+/// Alice is in a meeting, and has written a text that lasts for a second.
+fn with_overridden_text() -> World {
+    let mut world = World::new();
+    world.put(ALICE, opening().into());
+    world.put(ALICE, put(content("a", Dnd, Some("In a meeting"), world.clock + 9_000), None));
+    let (status, text) = (ManualStatus::Online, Some("manual".into()));
+    let write = Intent::PutStatus { status, text, meta: Meta::empty(), expires_in_s: Some(1) };
+    let shown = world.put(ALICE, dismissing(write, &["unknown"])).shown_after();
+    assert_eq!((shown.status, shown.text.as_deref()), (Status::Dnd, Some("manual")));
+    world
+}
+
+#[test]
+fn an_overridden_text_shows_again_when_the_manual_one_expires() {
+    let mut world = with_overridden_text();
+    let expired = world.put(ALICE, Intent::ExpireStatus { expires_at: world.clock + 1_000 }).shown_after();
+    assert_eq!((expired.status, expired.text.as_deref()), (Status::Dnd, Some("In a meeting")));
+}
+
+#[test]
+fn a_restored_text_stays_overridden_unless_the_manual_one_has_expired() {
+    let old = with_overridden_text();
+    for (after_ms, text) in [(999, "manual"), (1_000, "In a meeting")] {
+        let mut new = World::new();
+        new.clock += after_ms;
+        let restores =
+            Vec::from_iter(parts(&old.users[ALICE], 9, false).into_iter().map(Box::new).map(Intent::Restore));
+        assert_eq!(restores.last().unwrap().min_protocol_version(), 10);
+        restores.into_iter().for_each(|intent| drop(new.put(ALICE, intent)));
+        assert_eq!(new.put(ALICE, opening().into()).shown_after().text.as_deref(), Some(text));
+    }
+}
+
+#[test]
+fn clearing_the_status_deletes_the_entries_only_during_a_ban() {
+    for (after_ms, count) in [(999, 0), (1_000, 2)] {
+        let mut world = World::new();
+        let now = world.clock;
+        world.put(ALICE, put(leave(now + 9_000), None));
+        world.put(ALICE, put(content("later", Dnd, Some("soon"), now + 9_000), Some(now + 5_000)));
+        world.put(ALICE, manual(ManualStatus::Invisible));
+        world.put(ALICE, Intent::Restrict(RestrictionChange::Ban(Some(1))));
+        world.clock += after_ms;
+        let done = world.put(ALICE, Intent::ClearStatus);
+        assert_eq!(done.after.known().scheduled.entries().len(), count);
+        assert_eq!(done.shown_after().text.is_some(), count > 0);
+    }
+}
+
+#[test]
+fn a_dismissing_status_keeps_its_bytes() {
+    let (status, text) = (ManualStatus::Away, Some("t".into()));
+    let intent =
+        dismissing(Intent::PutLastingStatus { status, text, meta: Meta::empty(), expires_in_s: Some(7) }, &["a"]);
+    let bytes = "01 010174 027b7d 0107 01 010161";
+    golden(&intent, &format!("2f {bytes}"));
+    assert_eq!(intent.min_protocol_version(), 10);
+    let Intent::PutDismissingStatus(status) = intent else { unreachable!() };
+    golden(&StreamCommand::PutDismissingStatus(status), &format!("08 {bytes}"));
+    golden(&Phase::TextOverridden, "03");
 }

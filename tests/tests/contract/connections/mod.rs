@@ -2,6 +2,7 @@
 
 mod change_feed;
 mod connection_endings;
+mod displacing;
 mod events;
 mod frames;
 mod known_contacts;

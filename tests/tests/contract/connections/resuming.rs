@@ -155,3 +155,33 @@ async fn an_observer_resumes_nothing() {
     }
     assert_eq!(resumed(&alice, &token).await.session(), session, "still there for a connection");
 }
+
+#[tokio::test]
+async fn a_deleted_previous_session_opens_no_other() {
+    let [alice, bob] = server().people(["alice", "bob"]);
+    let socket = alice.connect("watch=none").await;
+    let (session, token) = (socket.session().to_owned(), socket.resume());
+    let query = format!("watch=none&previous={session}&resume={token}");
+    drop(socket);
+    let socket = alice.connect(&query).await;
+    assert_eq!(socket.welcome["resumed"], true);
+    drop(socket);
+    alice.close(&session).await;
+    let (bearer, protocols) = (format!("Bearer {}", alice.token), format!("rollcall.v1, bearer.{}", alice.token));
+    for header in [("authorization", &*bearer), ("sec-websocket-protocol", &*protocols)] {
+        let mut rejected = Socket::open(&server().address(), &query, &[header]).await.expect("an upgrade");
+        rejected.ends_with("revoked", 4003, false).await;
+    }
+    assert_eq!(alice.reasons().await, ["connected", "disconnected"]);
+    bob.connect(&query).await;
+    assert_eq!(resumed(&alice, &token).await.welcome["resumed"], false, "only `previous` is checked");
+}
+
+#[tokio::test]
+async fn a_previous_session_that_its_client_has_closed_is_no_obstacle() {
+    let [alice] = server().people(["alice"]);
+    let socket = alice.connect("watch=none").await;
+    let query = format!("watch=none&previous={}", socket.session());
+    socket.close(Some(1000)).await;
+    assert_eq!(alice.connect(&query).await.welcome["resumed"], false);
+}

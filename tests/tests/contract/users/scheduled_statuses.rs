@@ -76,6 +76,62 @@ async fn a_dismissed_entry_stays_so_until_its_start_changes() {
 }
 
 #[tokio::test]
+async fn dismiss_ends_only_the_named_entries_and_its_text_wins_over_the_others() {
+    let [alice] = usual().people(["alice"]);
+    let (mut socket, ends_at) = (alice.connect("watch=none").await, now_ms() + HOUR_MS);
+    let shown = async || {
+        let presence = alice.sees("me").await;
+        json!([presence["status"], presence["text"]])
+    };
+    let meeting = json!({"status": "dnd", "text": "In a meeting", "ends_at": ends_at});
+    put(&alice, "leave", json!({"status": "away", "text": "On leave", "ends_at": ends_at})).await;
+    put(&alice, "standup", meeting.clone()).await;
+    alice.set_status(json!({"status": "online", "text": "Back at 3", "dismiss": []})).await;
+    put(&alice, "standup", meeting).await;
+    assert_eq!(shown().await, json!(["dnd", "Back at 3"]), "also after the calendar's next sync");
+    socket.must(json!({"type": "status", "status": "online", "dismiss": ["standup", "unknown"]})).await;
+    assert_eq!(shown().await, json!(["away", "On leave"]));
+    for status in ["invisible", "online"] {
+        alice.set_status(json!({"status": status, "text": "Back at 3", "dismiss": ["leave"]})).await;
+    }
+    assert_eq!(shown().await, json!(["away", "On leave"]), "invisibility ignores the field");
+    let entries = listed(&alice).await;
+    assert_eq!([&entries[0]["dismissed"], &entries[1]["dismissed"]], [false, true]);
+
+    let mut gateway = usual().service().gateway("").await;
+    gateway.ask(json!({"type": "open", "streams": [{"stream": 1, "user": alice.id}]})).await;
+    let frame = json!({"type": "status", "status": "online", "text": "Through a gateway", "dismiss": []});
+    gateway.must(json!({"type": "send", "frames": [{"stream": 1, "frame": frame}]})).await;
+    assert_eq!(shown().await, json!(["away", "Through a gateway"]));
+}
+
+#[tokio::test]
+async fn dismiss_takes_up_to_16_ids() {
+    let [alice] = usual().people(["alice"]);
+    let ids = |count: u8| Value::from_iter((0..count).map(|id| id.to_string()));
+    alice.set_status(json!({"status": "away", "dismiss": ids(16)})).await;
+    for dismiss in [ids(17), json!("a"), json!([1]), json!(["a:b"])] {
+        let reply = alice.put("/v1/users/me/status", json!({"status": "invisible", "dismiss": dismiss})).await;
+        assert!(reply.problem(400, "invalid_request").starts_with("dismiss"), "{dismiss}");
+    }
+}
+
+#[tokio::test]
+async fn clearing_the_status_of_a_banned_user_removes_every_text() {
+    let ([mallory], service) = (usual().people(["mallory"]), usual().service());
+    let (path, starts_at) = (format!("/v1/users/{}", mallory.id), now_ms() + HOUR_MS);
+    mallory.set_status(json!({"status": "online", "text": "kept", "show_offline": true})).await;
+    mallory.set_status(json!({"status": "invisible"})).await;
+    let mut entry = json!({"status": "online", "text": "abuse", "show_offline": true, "ends_at": starts_at + 1});
+    put(&mallory, "now", entry.clone()).await;
+    entry["starts_at"] = json!(starts_at);
+    put(&mallory, "later", entry).await;
+    assert_eq!(service.put(&format!("{path}/ban"), json!({})).await.status, 200);
+    assert_eq!(service.delete(&format!("{path}/status")).await.must(200)["presence"]["text"], Value::Null);
+    assert_eq!(service.get(&format!("{path}/scheduled-statuses")).await.must(200)["scheduled_statuses"], json!([]));
+}
+
+#[tokio::test]
 async fn an_invalid_entry_is_rejected_with_its_field() {
     let ([alice], later) = (usual().people(["alice"]), now_ms() + HOUR_MS);
     put(&alice, "a", json!({"status": "away", "starts_at": later, "ends_at": later + 1})).await;

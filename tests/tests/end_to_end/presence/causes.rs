@@ -20,7 +20,7 @@ fn start() -> Server {
 }
 
 /// A node at protocol version 9. A new cluster would start at the newest one.
-fn start_unfinalized() -> Server {
+pub(super) fn start_unfinalized() -> Server {
     let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("compat/v8/data");
     let protect_keys = |data: &Path| {
         for key in ["auth.key", "cluster.key"] {

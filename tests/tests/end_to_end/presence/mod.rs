@@ -10,4 +10,5 @@ mod quiet_hours;
 mod races;
 mod retention;
 mod scheduled_statuses;
+mod unfinalized;
 mod updates;

@@ -69,7 +69,7 @@ async fn stay_alone(workload: Arc<Workload>, user: UserId, rooms: Vec<RoomId>) -
         workload.set_state(CLIENT, ClientState::Connecting);
         workload.pause(50..500).await;
         let Some(server) = workload.any_server() else { continue };
-        let session = Some(NewSession { activity: Activity::Idle, device: Device::unknown(), resume: resume.clone() });
+        let session = Some(NewSession::new(Device::unknown(), Activity::Idle, resume.clone()));
         let (viewer, group_scope, sent) = (Viewer { user: user.clone(), service: false }, GroupScope::All, world.now());
         let request =
             ConnectRequest { token: None, viewer, session, group_scope, watch_contacts: false, setting: false };

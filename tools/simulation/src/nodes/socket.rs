@@ -27,7 +27,7 @@ impl Socket {
         let request = ConnectRequest {
             token,
             viewer: Viewer { user: user.clone(), service: false },
-            session: Some(NewSession { activity: Activity::Active, device: Device::unknown(), resume }),
+            session: Some(NewSession::new(Device::unknown(), Activity::Active, resume)),
             group_scope: GroupScope::All,
             watch_contacts: false,
             setting: false,

@@ -110,11 +110,7 @@ impl SocketClient {
         let request = ConnectRequest {
             token: None,
             viewer: Viewer { user: self.user.clone(), service: false },
-            session: Some(NewSession {
-                activity: Activity::Active,
-                device: Device::new("web").ok()?,
-                resume: self.resume.clone(),
-            }),
+            session: Some(NewSession::new(Device::new("web").ok()?, Activity::Active, self.resume.clone())),
             group_scope: GroupScope::All,
             watch_contacts: self.follows_contacts,
             setting: false,

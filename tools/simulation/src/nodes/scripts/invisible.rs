@@ -30,7 +30,7 @@ pub(in crate::nodes) async fn run(workload: Arc<Workload>) -> Option<()> {
         let Some(server) = workload.any_server() else { continue };
         let (viewer, session) = (
             Viewer { user: user.clone(), service: false },
-            Some(NewSession { activity: Activity::Active, device: Device::new("web").ok()?, resume: resume.clone() }),
+            Some(NewSession::new(Device::new("web").ok()?, Activity::Active, resume.clone())),
         );
         let request = ConnectRequest {
             token: None,
