@@ -173,6 +173,10 @@ func testScheduledStatuses(t fixture, c *rollcall.Client) {
 	entry := must(c.ScheduledStatuses.Set(t.ctx, user, "call", update))
 	t.fails(c.ScheduledStatuses.Delete(t.ctx, user, ".."), rollcall.ErrInvalidRequest)
 	t.equal(must(c.Users.Export(t.ctx, user)).ScheduledStatuses, []rollcall.ScheduledStatus{entry})
+	for _, dismiss := range [][]string{{}, {"call"}} {
+		must(c.Status.Set(t.ctx, user, rollcall.StatusUpdate{Status: rollcall.ManualAway, Dismiss: dismiss}))
+		t.equal(must(c.ScheduledStatuses.List(t.ctx, user))[0].Dismissed, len(dismiss) > 0)
+	}
 }
 
 // Programs may use a RoomTotal as a map key.

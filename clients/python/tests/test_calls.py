@@ -302,3 +302,11 @@ def test_setting_the_privacy_resets_an_omitted_field(rollcall: Rollcall) -> None
     assert rollcall.privacy.set(user, last_seen="nobody") == {"last_seen": "nobody", "devices": "contacts"}
     rollcall.privacy.set(user, devices="nobody")
     assert rollcall.privacy.get(user) == {"last_seen": "contacts", "devices": "nobody"}
+
+
+def test_a_status_dismisses_only_the_entries_that_it_names(rollcall: Rollcall) -> None:
+    user = someone("in-a-meeting")
+    rollcall.scheduled_statuses.set(user, "call", "dnd", ends_at=datetime.now(UTC) + timedelta(hours=1))
+    for dismiss in (list[str](), ["call"]):
+        rollcall.status.set(user, "away", dismiss=dismiss)
+        assert [entry["dismissed"] for entry in rollcall.scheduled_statuses.list(user)] == [bool(dismiss)]

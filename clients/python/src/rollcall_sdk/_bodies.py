@@ -31,11 +31,17 @@ def viewer_body(viewer: str, groups: Iterable[str] | None) -> dict[str, Any]:
 
 
 def status_body(
-    status: str, text: str | None, meta: dict[str, Any] | None, expires_in: float | None, show_offline: bool
+    status: str,
+    text: str | None,
+    meta: dict[str, Any] | None,
+    expires_in: float | None,
+    show_offline: bool,
+    dismiss: Iterable[str] | None,
 ) -> dict[str, Any]:
     body = {"status": status, "text": text, "meta": meta, "expires_in_s": whole_seconds(expires_in)}
-    # Older nodes reject the field, even if it is false.
-    return body | without_none(show_offline=show_offline or None)
+    ids = None if dismiss is None else to_list(dismiss, "dismiss")
+    # Older nodes reject these fields, even if they are false or null.
+    return body | without_none(show_offline=show_offline or None, dismiss=ids)
 
 
 def with_changes(values: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]:

@@ -17,6 +17,8 @@ export interface StatusOptions {
   expiresIn?: number | undefined;
   /** Keeps `text` and `meta` visible while the user is offline. */
   showOffline?: boolean | undefined;
+  /** The IDs of the running scheduled statuses to dismiss. Default: all. Needs a 0.6.0 cluster. */
+  dismiss?: readonly string[] | undefined;
 }
 
 /** Rounds up. JSON would turn NaN into null, which the server treats like an omitted field. */
@@ -25,7 +27,8 @@ export function wholeNumber(value: number | undefined, name: string, unit = 'sec
   return value && Math.ceil(value);
 }
 
-export function statusBody(status: wire.ManualStatus, { text, meta, expiresIn, showOffline }: StatusOptions): object {
+export function statusBody(status: wire.ManualStatus, options: StatusOptions): object {
+  const { text, meta, expiresIn, showOffline, dismiss } = options;
   // Older nodes reject `show_offline`, even if it is false.
   return {
     status,
@@ -33,6 +36,7 @@ export function statusBody(status: wire.ManualStatus, { text, meta, expiresIn, s
     meta,
     expires_in_s: wholeNumber(expiresIn, 'expiresIn'),
     ...(showOffline && { show_offline: true }),
+    ...(dismiss && { dismiss }),
   };
 }
 

@@ -100,6 +100,15 @@ test('the server accepts tokens of private keys, and its webhooks are verified',
   expect(event.type === 'presence.changed' && usersOf(event.data.presences)).toEqual(['bob']);
 });
 
+test('a status dismisses only the scheduled statuses that it names', async () => {
+  const user = someone('in-a-meeting');
+  await rollcall.scheduledStatuses.set(user, 'call', 'dnd', { endsAt: Date.now() + 3_600_000 });
+  for (const dismiss of [[], ['call']]) {
+    await rollcall.status.set(user, 'away', { dismiss });
+    expect(await rollcall.scheduledStatuses.list(user)).toMatchObject([{ dismissed: dismiss.length > 0 }]);
+  }
+});
+
 test('status and sessions', async () => {
   const user = someone('auth0|a+b@c');
   const { session } = await rollcall.sessions.open(user, { device: 'bot' });

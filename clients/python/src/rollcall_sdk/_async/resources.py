@@ -119,12 +119,14 @@ class AsyncManualStatuses:
         meta: dict[str, Any] | None = None,
         expires_in: float | None = None,
         show_offline: bool = False,
+        dismiss: Iterable[str] | None = None,
     ) -> Status:
         """Replaces the manual status, for `expires_in` seconds or indefinitely. It does not bring the user online.
 
         With `show_offline`, the text and `meta` stay visible while the user is offline.
+        `dismiss` names the running scheduled statuses to dismiss, by default all. It needs a 0.6.0 cluster.
         """
-        body = status_body(status, text, meta, expires_in, show_offline)
+        body = status_body(status, text, meta, expires_in, show_offline, dismiss)
         return cast(Status, await self._transport.call("PUT", f"{user_path(user)}/status", body))
 
     async def clear(self, user: str) -> Status:

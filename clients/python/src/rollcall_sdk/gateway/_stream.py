@@ -51,9 +51,10 @@ class Stream:
         meta: dict[str, Any] | None = None,
         expires_in: float | None = None,
         show_offline: bool = False,
+        dismiss: Iterable[str] | None = None,
     ) -> None:
         """Replaces the manual status on all of the user's devices. Call it only for the user's own choice."""
-        await self._call("status", **status_body(status, text, meta, expires_in, show_offline))
+        await self._call("status", **status_body(status, text, meta, expires_in, show_offline, dismiss))
 
     async def clear_status(self) -> None:
         await self._call("clear_status")
