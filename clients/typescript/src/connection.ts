@@ -145,6 +145,8 @@ export class Connection {
   resume: string | null = null;
   /** The `invisible` from before `close()`, which a new session must not overtake. It never rejects. */
   hiding: Promise<void> | undefined;
+  /** A prerendered page requests no token and opens no session before this. It never rejects. */
+  activation: Promise<void> | undefined;
   readonly tokens: Tokens;
   readonly gate = new Gate();
 
@@ -380,6 +382,7 @@ export class Connection {
     this.#waitsForUse = this.#wasDisplaced && !this.#owner.isInUse();
     if (this.#waitsForUse) return;
     const attempt = (this.#attempt = {});
+    if (this.activation) await this.activation;
     if (this.hiding) await this.hiding;
     if (attempt !== this.#attempt) return;
     // The backend may have ended the session and the login, and only the app still knows.

@@ -61,7 +61,7 @@ export class Lifecycle {
     const { connection } = this.#parts;
     this.#isSignedOut = false;
     const { signal } = (this.#opened = new AbortController());
-    this.#page.onOpened();
+    this.#page.onOpened(signal);
     this.#listenLast = observePage(this.#page, signal);
     observeSignOuts((account) => connection.onSignOut(account), signal);
     connection.open();

@@ -3,7 +3,8 @@ import type { Activity } from './activity.js';
 import type { Connection } from './connection.js';
 import type { SessionMeta } from './meta.js';
 import type { PageEvents } from './page.js';
-import { releasePosition, storeSession, takeSession, type StoredSession } from './resume.js';
+import { isPrerendering, whenActivated } from './prerender.js';
+import { acceptSession, releasePosition, storeSession, takeSession, type StoredSession } from './resume.js';
 import type { Rooms } from './rooms.js';
 import type { ManualStatus } from './status.js';
 
@@ -35,9 +36,15 @@ export class PageSession implements PageEvents {
     this.#owner = owner;
   }
 
-  onOpened(): void {
-    this.#take(!this.#parts.connection.resume);
-    this.#parts.activity.clock.start();
+  /** `signal` is aborted when the client is closed. */
+  onOpened(signal: AbortSignal): void {
+    const { connection, activity } = this.#parts;
+    this.#take(!connection.resume);
+    activity.clock.start();
+    if (!isPrerendering()) return;
+    connection.activation = whenActivated((offer) => acceptSession(this, offer), signal).then(() => {
+      if (!signal.aborted) this.stored();
+    });
   }
 
   onClosed(): void {

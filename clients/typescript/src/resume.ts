@@ -1,6 +1,7 @@
 // Stores the resume token while a page reloads. The token is removed as soon as a page runs, because browsers copy the session
 // storage when they duplicate a tab. Two tabs would then take the same session from each other.
 import { isPage } from './page.js';
+import { offerToNextPage } from './prerender.js';
 
 const INPUT_KEY = 'rollcall.input';
 const INVISIBLE_KEY = 'rollcall.invisible';
@@ -18,10 +19,12 @@ const clients = new Map<object, boolean>();
 
 const keyAt = (position: number, name: string) => `rollcall.${name}${position > 0 ? String(position) : ''}`;
 
+const positionOf = (client: object) => [...clients.keys()].filter((each) => !clients.get(each)).indexOf(client);
+
 /** Returns the stored session and removes it. */
 export function takeSession(client: object): StoredSession | undefined {
   if (isPage()) clients.set(client, false);
-  const position = [...clients.keys()].filter((each) => !clients.get(each)).indexOf(client);
+  const position = positionOf(client);
   const resume = take(keyAt(position, 'resume'));
   if (!resume) return undefined;
   return {
@@ -31,8 +34,21 @@ export function takeSession(client: object): StoredSession | undefined {
   };
 }
 
-export function storeSession(client: object, { resume, rooms, hasMeta }: StoredSession): void {
+export function storeSession(client: object, session: StoredSession): void {
   const position = [...clients.set(client, true).keys()].indexOf(client);
+  storeAt(position, session);
+  offerToNextPage({ position, session });
+}
+
+/** Stores a session that the previous page has offered, if it is the one for this client. */
+export function acceptSession(client: object, offer: unknown): boolean {
+  const { position, session } = offer as { position: number; session: StoredSession };
+  if (position !== positionOf(client)) return false;
+  storeAt(position, session);
+  return true;
+}
+
+function storeAt(position: number, { resume, rooms, hasMeta }: StoredSession): void {
   if (!resume) return;
   store(keyAt(position, 'rooms'), rooms.join('\n'));
   if (hasMeta) store(keyAt(position, 'meta'), 'true');

@@ -18,9 +18,10 @@ export interface Chromium {
   stop(): Promise<void>;
 }
 
-export async function startChromium(path: string): Promise<Chromium> {
+/** No debugger attaches to the tab with `firstUrl`, which would turn prerendering off. */
+export async function startChromium(path: string, firstUrl = 'about:blank'): Promise<Chromium> {
   const profile = await mkdtemp(join(tmpdir(), 'rollcall-chromium-'));
-  const args = [...FLAGS, ...OFFLINE, `--user-data-dir=${profile}`, 'about:blank'];
+  const args = [...FLAGS, ...OFFLINE, `--user-data-dir=${profile}`, firstUrl];
   const browser = spawn(path, args, { stdio: ['ignore', 'ignore', 'pipe'] });
   const exited = once(browser, 'exit');
   let output = '';
