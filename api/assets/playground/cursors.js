@@ -43,7 +43,7 @@ export function shareCursor(board, client, user, friend) {
     create('span', 'cursor', friend.name, Object.assign(create('rollcall-status-text', ''), { user: friend.id }));
   room.on('change', () => {
     const cursors = room.members
-      .filter((member) => member.user === friend.id && [member.state.x, member.state.y].every(Number.isFinite))
+      .filter(({ user, stale, state }) => user === friend.id && !stale && [state.x, state.y].every(Number.isFinite))
       .map(({ state }, at) => {
         const cursor = /** @type {HTMLElement | null} */ (layer.children.item(at)) ?? createCursor();
         cursor.style.left = `${String(toPercent(state.x))}%`;

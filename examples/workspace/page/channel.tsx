@@ -63,7 +63,9 @@ export function Channel({ workspace, name }: { workspace: string; name: string }
       <header>
         <h2>{name}</h2>
         <AvatarStack room={room} />
-        <span id="here">{room.users.length} here</span>
+        <span id="here">
+          {room.users.length} here{room.status === 'reconnecting' && ' (may be outdated)'}
+        </span>
       </header>
       <Messages channel={name} messages={messages} />
       <form onSubmit={send}>
