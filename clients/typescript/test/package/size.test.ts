@@ -9,8 +9,8 @@ const EVERYTHING = "export * from './src/index.ts'; export * from './src/react.t
 
 // The limits are the current sizes, rounded up, so that growth is a decision.
 test.each([
-  { name: 'the core', contents: CORE, maxBytes: 20_500 },
-  { name: 'the core with hooks', contents: HOOKS, maxBytes: 22_000 },
+  { name: 'the core', contents: CORE, maxBytes: 21_000 },
+  { name: 'the core with hooks', contents: HOOKS, maxBytes: 22_500 },
   { name: 'everything', contents: EVERYTHING, maxBytes: 38_000 },
 ])('$name is small in an app that is built for production', async ({ name, contents, maxBytes }) => {
   const { outputFiles } = await build({

@@ -348,6 +348,29 @@ describe.runIf(executablePath)('the team components', () => {
       expect([await focused(page), logged]).toEqual(['Online', []]);
     });
 
+    test('without a connection the stack is marked, and a draft that loses to another device is kept', async () => {
+      const { page, alice, bob, group } = await open();
+      const room = bringOnline(bob).room(group);
+      await page.locator('#room').getByTitle('Bob').waitFor();
+      await page.evaluate('app.client().suspend()');
+      room.leave();
+      const stack = page.getByRole('group', { name: 'People here (may be outdated)' });
+      await stack.getByTitle('Bob').waitFor();
+      expect(await stack.evaluate((each) => getComputedStyle(each).outlineStyle)).toBe('dashed');
+      expect(await accessibilityViolations(page)).toEqual([]);
+
+      await trigger(page).click();
+      await page.getByRole('textbox').fill('Lunch');
+      await press(page, 'Enter', 'Escape');
+      await server.call('PUT', `/v1/users/${alice}/status`, { status: 'invisible' });
+      await page.evaluate('app.client().resume()');
+      await stack.waitFor({ state: 'detached' });
+      await page.getByRole('alert').getByText('It was changed on another device.').waitFor();
+      await button(page, 'Your status: Invisible').click();
+      expect(await page.getByRole('textbox').inputValue()).toBe('Lunch');
+      expect(await setting(alice)).toMatchObject({ status: 'invisible', text: null });
+    });
+
     test('a list observes the rows near the viewport, and joins only without observe', async () => {
       const { page, logged, frames, alice, group } = await open();
       const [first, last, stranger] = [`${group}-0`, `${group}-299`, someone('stranger')];

@@ -49,7 +49,9 @@ const RULES = {
     'margin:1em 1em 0;padding:.6em .7em;border-radius:.4em;background:#bf7d0a29;font-size:.9em;overflow-wrap:anywhere',
   '[part~=duration]': 'padding-inline-start:2.4em',
   ':is([part~=item],[part=clear],[part=end]):is(:hover,:focus-visible)': `background:${HOVER}`,
-  'dialog [part=error]': 'display:block;padding:.7em 1em;background:#e5484d29',
+  '>[part=error]': 'max-width:21em;margin-top:.6em;font-size:.85em',
+  // It stays in view in a menu that scrolls.
+  'dialog [part=error]': `display:block;position:sticky;bottom:0;padding:.7em 1em;background:color-mix(in srgb,#e5484d 16%,${BACKGROUND})`,
 };
 
 let sheet: CSSStyleSheet | undefined;
