@@ -1,5 +1,6 @@
 // Tests what the controls of the status menu and the picker write, without a DOM.
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import type { WebSocketLike } from '../../src/connection.js';
 import { RollcallError, type Rollcall } from '../../src/index.js';
 import { TestServer } from '../../src/testing/index.js';
 import { LABELS } from '../../src/ui/labels.js';
@@ -122,12 +123,15 @@ test('that dismissal does not replace a later choice', async () => {
   const entries = await client.fetchScheduledStatuses();
   vi.spyOn(client, 'fetchScheduledStatuses').mockImplementation(async () => {
     await new Promise((resolve) => setTimeout(resolve, 100));
-    void client.setStatus('invisible');
+    void client.setStatus('invisible').catch(() => {});
     return entries;
   });
   picker.choose('online');
+  await soon();
+  // The later choice stays unconfirmed.
+  const send = vi.spyOn(server.options.WebSocket?.prototype as WebSocketLike, 'send').mockReturnValue();
   await pass(100);
-  expect(server.myStatus().status).toBe('invisible');
+  expect(send.mock.lastCall?.[0]).toContain('invisible');
 });
 
 test('the menu ends one entry, and keeps the manual status and its expiry', async () => {
