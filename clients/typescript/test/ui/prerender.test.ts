@@ -10,26 +10,27 @@ import { Server } from '../support/server.js';
 
 const executablePath = process.env.CHROMIUM ?? '';
 
-/** Each page joins the room with its name. The first prerenders the second, and goes there once `/go` responds. */
+/** Each page joins the room with its name. The first prerenders the second, and runs the script from `/go` before it goes there. */
 const pageOf = (name: string, url: string) => `<!doctype html>
   <script type="module" src="/rollcall.js"></script>
   <rollcall-provider url="${url}" token-url="/token"><rollcall-avatar-stack room="${name}"></rollcall-avatar-stack></rollcall-provider>
   ${
     name === 'first'
       ? `<script type="speculationrules">{"prerender":[{"urls":["/second"]}]}</script>
-         <script>fetch('/go').then(() => location.assign('/second'))</script>`
+         <script>fetch('/go').then((go) => go.text()).then(eval).then(() => location.assign('/second'))</script>`
       : `<script>onload = () => setTimeout(() => fetch('/loaded?prerendering=' + document.prerendering))</script>`
   }`;
 
-test.runIf(executablePath)('a prerendered page waits until it is shown, and then resumes the session', async () => {
+/** Resolves once the first page is connected and the second is prerendered. */
+async function prerender() {
   const requests: string[] = [];
-  let go: (() => void) | undefined;
+  let go: ((script: string) => void) | undefined;
   const app = createServer(({ url = '' }, response) => {
     requests.push(url);
     response.setHeader('content-type', url.endsWith('.js') ? 'text/javascript' : 'text/html');
     // Without the back/forward cache, the first page ends after the second is shown.
     response.setHeader('cache-control', 'no-store');
-    if (url === '/go') go = () => response.end();
+    if (url === '/go') go = (script) => response.end(script);
     else if (url === '/rollcall.js') response.end(readFileSync('../../api/assets/client/rollcall.js'));
     else if (url.startsWith('/token')) response.end(server.token('alice', { rooms: ['*'] }));
     else response.end(pageOf(url.slice(1), server.url));
@@ -49,10 +50,22 @@ test.runIf(executablePath)('a prerendered page waits until it is shown, and then
 
   await until(() => members('first')).toBe(1);
   await until(() => requests).toEqual(expect.arrayContaining(['/go', '/loaded?prerendering=true']));
+  return { server, requests, members, sessions, go: (script = '') => go?.(script) };
+}
+
+test.runIf(executablePath)('a prerendered page waits until it is shown, and then resumes the session', async () => {
+  const { requests, members, sessions, go } = await prerender();
   const before = await sessions();
   expect(requests).not.toContain('/token?room=second');
-  go?.();
+  go();
   await until(() => members('second')).toBe(1);
   expect(await sessions()).toEqual(before);
   await until(() => members('first')).toBe(0);
+});
+
+test.runIf(executablePath)('a prerendered page sends the invisible that a dead socket has lost', async () => {
+  const { server, go } = await prerender();
+  go(`WebSocket.prototype.send = () => {};
+    void document.querySelector('rollcall-provider').client.setStatus('invisible')`);
+  await until(() => server.call('GET', '/v1/users/alice/status')).toMatchObject({ setting: { status: 'invisible' } });
 });
