@@ -24,7 +24,7 @@ use crate::{
     restored::RestorePart,
     restrictions::{PROTOCOL_WITH_RESTRICTIONS, RestrictionChange},
     room_removals::PROTOCOL_WITH_ROOM_REMOVALS,
-    scheduled::{PROTOCOL_WITH_DISMISS, PROTOCOL_WITH_SCHEDULED_STATUSES, ScheduledContent},
+    scheduled::{DismissingStatus, PROTOCOL_WITH_DISMISS, PROTOCOL_WITH_SCHEDULED_STATUSES, ScheduledContent},
     status::ManualStatus,
     webhook::{PROTOCOL_WITH_WEBHOOK_STATE, PROTOCOL_WITH_WEBHOOK_USERS, WebhookUpdate},
 };
@@ -173,23 +173,6 @@ pub struct ListChanges {
     pub add: Vec<UserId>,
     /// Users to remove. An id that is also in `add` stays on the list.
     pub remove: Vec<UserId>,
-}
-
-/// A manual status that dismisses only some of the running scheduled statuses. Its text wins over those of the others.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct DismissingStatus {
-    /// The new status.
-    pub status: ManualStatus,
-    /// Free text, at most 512 bytes.
-    pub text: Option<Box<str>>,
-    /// A free JSON object, at most 2,048 bytes.
-    pub meta: Meta,
-    /// Seconds until the manual status expires.
-    pub expires_in_s: Option<u64>,
-    /// Whether the text and the metadata stay while the user is offline.
-    pub show_offline: bool,
-    /// The entries to dismiss, if they are running.
-    pub dismiss: Vec<ScheduledStatusId>,
 }
 
 /// Why a session ends.

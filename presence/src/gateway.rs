@@ -6,11 +6,11 @@
 use crate::{
     UnixMs,
     codec::ExtendedFlag,
-    command::DismissingStatus,
     id::{Device, GatewayId, SessionId},
     limits::LEASE_RESUMES_MAX,
     meta::Meta,
     record::{Activity, ConnectionRef, Session, SessionKind, SessionUpdate, UserRecord},
+    scheduled::DismissingStatus,
     status::ManualStatus,
 };
 use alloc::{boxed::Box, vec::Vec};

@@ -18,8 +18,8 @@ use crate::{
 use axum::extract::{Request, State};
 use http::StatusCode;
 use rollcall_presence::{
-    CommandReply, Intent, ManualStatus, PublicPresence, ScheduledStatusId, StatusSetting, UnixMs,
-    command::DismissingStatus, limits,
+    CommandReply, Intent, ManualStatus, PublicPresence, ScheduledStatusId, StatusSetting, UnixMs, limits,
+    scheduled::DismissingStatus,
 };
 use serde::Serialize;
 use serde_json::value::RawValue;

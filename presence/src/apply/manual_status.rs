@@ -3,12 +3,11 @@
 use super::{Relations, Transaction};
 use crate::{
     UnixMs,
-    command::DismissingStatus,
     id::ScheduledStatusId,
     outcome::CommandReply,
     public::PublicPresence,
     record::StatusSetting,
-    scheduled::{PROTOCOL_WITH_BANNED_TEXT_REMOVAL, ScheduledStatuses},
+    scheduled::{DismissingStatus, PROTOCOL_WITH_BANNED_TEXT_REMOVAL, ScheduledStatuses},
     status::ManualStatus,
 };
 use alloc::boxed::Box;

@@ -14,13 +14,12 @@ use proptest::{collection::vec, option, prelude::*, sample::select};
 use rollcall_presence::{
     BackupRecord, CommandReply, Intent, ManualStatus, Meta, PublicPresence, Reason, Rejection, ScheduledStatusId,
     Status, UnixMs, UserRecord, codec,
-    command::DismissingStatus,
     gateway::StreamCommand,
     last_session::LastSession,
     outcome::Capacity,
     restrictions::RestrictionChange,
     scheduled::{
-        InvalidEnd, PROTOCOL_WITH_SCHEDULED_STATUSES, Phase, ScheduledContent,
+        DismissingStatus, InvalidEnd, PROTOCOL_WITH_SCHEDULED_STATUSES, Phase, ScheduledContent,
         ScheduledStatusKind::{self, Away, Dnd, Online},
     },
 };
