@@ -27,7 +27,8 @@ pub enum Event {
     Removed(String),
     /// The server rejected a frame, or the token of a reconnect, with this error code and detail.
     Refused(String, String),
-    /// The connection was lost. The next attempt follows after this delay.
+    /// The connection was lost. The next attempt follows after this delay, unless the follower
+    /// [was displaced](crate::Follower::is_displaced).
     Lost(Duration),
     /// The connection was reestablished. The value is `true` if the session was resumed.
     Back(bool),
@@ -52,6 +53,8 @@ pub enum Update {
     /// Show these users as stale until their next presence, because their home has not responded. Only a gateway's stream delivers
     /// it, because that keeps no presences. A follower delivers the stale presences instead.
     Unconfirmed(Vec<String>),
+    /// Follows [`Event::Lost`] if the follower [was displaced](crate::Follower::is_displaced), and waits until it is used.
+    Displaced,
 }
 
 /// The status that the user has chosen, on any device.

@@ -2,7 +2,9 @@
 //!
 //! Owns the resume token and the backoff, as `docs/reference/websocket.md` requires of clients.
 
+mod displacement;
 mod handshakes;
+mod last_contact;
 mod lifecycle;
 mod liveness;
 mod options;
@@ -17,10 +19,12 @@ pub use options::Following;
 
 use crate::{
     Answer, Backoff, Event, Frame, SessionUpdate, Socket, SocketError, SocketEvent, Update, Welcome, command,
-    identity::Identity, socket::WelcomeDetails, token::HandshakeToken, view::View,
+    frame::is_displacement, identity::Identity, seen_status::SeenStatus, socket::WelcomeDetails, token::HandshakeToken,
+    view::View,
 };
 use futures::future::BoxFuture;
 use handshakes::Handshakes;
+use last_contact::LastContact;
 use liveness::Liveness;
 use pending_status::{FIRST_STATUS_ID, PendingStatus};
 use renewal::Renewal;
@@ -60,6 +64,11 @@ pub struct Follower {
     /// The last accepted token, for a reconnect while the source is down.
     held_token: Option<String>,
     resume: Option<String>,
+    /// The session of the last connection.
+    previous: Option<String>,
+    last_contact: LastContact,
+    /// Whether it was used after a displacement, so that even an idle session may displace another.
+    reclaims_session: bool,
     view: View,
     /// What was set with `update_session`.
     session: SessionUpdate,
@@ -68,6 +77,7 @@ pub struct Follower {
     /// Shared with an attempt to connect, which reads it as late as possible.
     is_idle: Arc<AtomicBool>,
     status: Option<PendingStatus>,
+    seen_status: SeenStatus,
     /// The id of the newest `status` frame.
     status_id: u64,
     /// The frames with `WATCH_ID` that this connection has completed.
@@ -99,6 +109,8 @@ enum FollowerState {
     /// Stored here so that the attempt survives a canceled call of `recv`.
     Connecting(BoxFuture<'static, Result<Connected, SocketError>>),
     Suspended,
+    /// Waits until it is used.
+    Displaced,
     Closed,
 }
 
@@ -135,10 +147,14 @@ impl Follower {
             identity: None,
             held_token: None,
             resume: None,
+            previous: None,
+            last_contact: LastContact::now(),
+            reclaims_session: false,
             session: SessionUpdate::default(),
             session_due: None,
             is_idle: Arc::default(),
             status: None,
+            seen_status: SeenStatus::default(),
             status_id: FIRST_STATUS_ID,
             answered_watches: 0,
             missed_pong: false,
@@ -155,7 +171,10 @@ impl Follower {
     /// Changes this session, and any session that replaces it after a reconnect. A rejected update results in [`Event::Refused`].
     pub fn update_session(&mut self, update: SessionUpdate) -> BoxFuture<'_, ()> {
         self.session.merge(update);
-        self.is_idle.store(self.session.is_idle() == Some(true), Ordering::Relaxed);
+        let is_idle = self.session.is_idle() == Some(true);
+        if self.is_idle.swap(is_idle, Ordering::Relaxed) && !is_idle {
+            self.end_displacement();
+        }
         self.session_due = Some(Instant::now());
         Box::pin(self.send_due())
     }
@@ -194,15 +213,9 @@ impl Follower {
             let _ = socket.send(command::ping(PING_ID)).await;
             liveness.sent_ping();
         }
-        if let Some(status) = &mut self.status {
-            if status.due.is_some_and(|at| at <= Instant::now()) {
-                let _ = socket.send(status.frame.clone()).await;
-                status.due = None;
-            }
-            if status.hides {
-                return;
-            }
-        }
+        self.send_due_status().await;
+        let is_hiding = self.is_hiding();
+        let (FollowerState::Up { socket, .. }, false) = (&mut self.state, is_hiding) else { return };
         if self.session_due.is_some_and(|at| at <= Instant::now()) {
             let _ = socket.send(self.session.frame().to_string()).await;
             self.session_due = None;
@@ -217,7 +230,7 @@ impl Follower {
     /// Handles one event of the socket, or returns when something is due.
     async fn read(&mut self) {
         let retry = self.view.next_due().into_iter().chain(self.session_due).min().filter(|_| !self.is_hiding());
-        let retries = retry.into_iter().chain(self.status.as_ref().and_then(|status| status.due));
+        let retries = retry.into_iter().chain(self.status_due());
         let FollowerState::Up { socket, liveness, renewal } = &mut self.state else { return };
         if let Some(frame) = self.view.rosters.take_due(Instant::now()) {
             // If the socket is broken, the next read finds out.
@@ -233,6 +246,9 @@ impl Follower {
         };
         if received.is_ok() {
             liveness.received();
+        }
+        if matches!(received, Ok(SocketEvent::Text(_) | SocketEvent::Ping)) {
+            self.last_contact = LastContact::now();
         }
         match received {
             Ok(SocketEvent::Text(text)) => self.handle_frame(&text),
@@ -262,7 +278,9 @@ impl Follower {
                     let result = attempt.await;
                     self.handle_attempt(result).await;
                 }
-                FollowerState::Suspended | FollowerState::Closed => std::future::pending().await,
+                FollowerState::Suspended | FollowerState::Displaced | FollowerState::Closed => {
+                    std::future::pending().await
+                }
             }
         }
     }
@@ -283,6 +301,8 @@ impl Follower {
             Ok(frame) if frame.id > Some(FIRST_STATUS_ID) && frame.id <= Some(self.status_id) => {
                 self.handle_status_response(frame)
             }
+            Ok(frame) if matches!(&*frame.kind, "setting" | "dnd") => self.handle_own_frame(frame, text),
+            Ok(frame) if frame.kind == "goodbye" && is_displacement(text) => self.handle_displacement(),
             Ok(frame)
                 if frame.kind == "goodbye"
                     && frame.reason.as_deref() == Some("replaced")

@@ -99,8 +99,8 @@ async fn a_lost_connection_is_resumed_and_only_changes_are_reported() {
     };
     let both = futures::future::join(server, client);
     let ((first, second, _peer), received) = tokio::time::timeout(DEADLINE, both).await.unwrap();
-    assert_eq!(first, "device=terminal&watch=contacts");
-    assert_eq!(second, "device=terminal&watch=contacts&resume=token-1");
+    assert_eq!(first, "device=terminal&watch=contacts&setting=true&displace=true");
+    assert_eq!(second, "device=terminal&watch=contacts&resume=token-1&setting=true&previous=s&displace=true");
     assert_eq!(received, ["5", "lost", "Back(true)", "6"]);
 }
 
@@ -399,6 +399,63 @@ async fn a_join_waits_for_the_retry_of_invisible() {
     for kind in ["status", "status", "join"] {
         assert_eq!(tokio::time::timeout(DEADLINE, next_json(&mut peer)).await.unwrap()["type"], kind);
     }
+}
+
+#[tokio::test]
+async fn a_held_status_waits_for_the_current_one_and_loses_to_a_newer_choice() {
+    let setting = |status: &str| json!({"type": "setting", "setting": {"status": status}});
+    let (listener, mut follower, _peer) = in_a_room("alice").await;
+    follower.handle_frame(&setting("online").to_string());
+    follower.state = FollowerState::Down { until: Instant::now() };
+    follower.set_status(&crate::Choice::Away.into()).await;
+    let frames = [welcome(true), setting("invisible")];
+    let ((_, mut peer), _) = both(serve(&listener, &frames), follower.recv()).await;
+    let (first, update) = both(next_json(&mut peer), follower.recv_update()).await;
+    assert!(matches!(&update, Update::Event(Event::Refused(code, _)) if code == "conflict"), "{update:?}");
+    assert_eq!(first["type"], "join");
+    follower.set_status(&crate::Choice::Dnd.into()).await;
+    assert_eq!(tokio::time::timeout(DEADLINE, next_json(&mut peer)).await.unwrap()["status"], "dnd");
+}
+
+#[tokio::test]
+async fn only_the_kept_token_names_the_previous_session_and_a_revoked_one_ends_the_follower() {
+    let (listener, mut follower, _peer) = in_a_room("alice").await;
+    follower.following.tokens = Arc::new(format!("{}new", token_of("alice")));
+    let revoked = json!({"type": "goodbye", "reason": "revoked", "reconnect": false});
+    for (frame, has_previous, expected) in
+        [(welcome(true), false, Event::Back(true)), (revoked, true, Event::Ended(Ending::Goodbye("revoked".into())))]
+    {
+        follower.state = FollowerState::Down { until: Instant::now() };
+        let ((query, _peer), event) = both(serve(&listener, &[frame]), follower.recv()).await;
+        assert_eq!((query.contains("previous=s"), event), (has_previous, expected));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_ten_minutes_the_kept_token_does_not_replace_a_source_that_fails() {
+    let mut follower = follower();
+    follower.following.servers = vec![Server::at("http://127.0.0.1:0").unwrap()];
+    follower.following.tokens = Arc::new(|| async { Err::<String, crate::TokenError>("signed out".into()) });
+    follower.held_token = Some(format!("e30.{}.c2ln", URL_SAFE_NO_PAD.encode(r#"{"exp":9e9}"#)));
+    for is_reused in [true, false] {
+        let error = follower.connect().await.err().unwrap();
+        assert_eq!(!matches!(error, SocketError::Refused(crate::ClientError::Token(_))), is_reused, "{error}");
+        tokio::time::advance(Duration::from_secs(600)).await;
+    }
+}
+
+#[tokio::test]
+async fn a_displaced_follower_connects_again_when_it_turns_active() {
+    let (listener, mut follower, _peer) = in_a_room("alice").await;
+    follower.update_session(SessionUpdate::default().idle(true)).await;
+    follower.handle_frame(r#"{"type":"goodbye","reason":"replaced","reconnect":false,"displaced":true}"#);
+    assert_eq!(follower.view.pending, [Update::Event(Event::Lost(Duration::ZERO)), Update::Displaced]);
+    follower.view.pending.clear();
+    follower.network_changed();
+    assert!(follower.is_displaced());
+    follower.update_session(SessionUpdate::default().idle(false)).await;
+    let ((query, _peer), event) = both(serve(&listener, &[welcome(false)]), follower.recv()).await;
+    assert_eq!((query.contains("displace=true"), event), (true, Event::Back(false)));
 }
 
 #[tokio::test(start_paused = true)]

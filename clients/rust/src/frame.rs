@@ -14,6 +14,11 @@ pub(crate) fn is_transient(code: &str) -> bool {
     matches!(code, "unavailable" | "rate_limited" | "internal")
 }
 
+/// Whether a `goodbye` has `displaced`. That is not a part of [`Frame`], which is exhaustive.
+pub(crate) fn is_displacement(goodbye: &str) -> bool {
+    serde_json::from_str::<Value>(goodbye).is_ok_and(|frame| frame["displaced"] == true)
+}
+
 /// The status in a presence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

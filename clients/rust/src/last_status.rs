@@ -1,6 +1,9 @@
 //! Sets the status that was pending at a close. It uses HTTP, because a connection would open a session.
 
-use crate::{Client, ClientError};
+use crate::{
+    Client, ClientError, ManualStatus,
+    seen_status::{self, SeenStatus},
+};
 use serde_json::Value;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -12,9 +15,15 @@ pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Tries the nodes in turn until the outcome is final, so the caller must set a deadline. Fails with `revoked` for a deleted user.
-pub(crate) async fn write(clients: &[Client], user: &str, setting: &Value) -> Result<(), ClientError> {
+/// With `seen`, it fails with `conflict` if the status was changed elsewhere.
+pub(crate) async fn write(
+    clients: &[Client],
+    user: &str,
+    setting: &Value,
+    mut seen: Option<&mut SeenStatus>,
+) -> Result<(), ClientError> {
     for client in clients.iter().cycle() {
-        match attempt(client, user, setting).await {
+        match attempt(client, user, setting, seen.as_deref_mut()).await {
             result if result.as_ref().err().is_none_or(is_final) => return result,
             _ => sleep(RETRY_DELAY).await,
         }
@@ -27,7 +36,12 @@ pub(crate) fn unconfirmed() -> ClientError {
     ClientError::Refused { status: 503, code: "closed".into(), detail }
 }
 
-async fn attempt(client: &Client, user: &str, setting: &Value) -> Result<(), ClientError> {
+async fn attempt(
+    client: &Client,
+    user: &str,
+    setting: &Value,
+    seen: Option<&mut SeenStatus>,
+) -> Result<(), ClientError> {
     if bounded(client.is_deleted(user)).await? {
         return Err(ClientError::Refused {
             status: 404,
@@ -35,7 +49,16 @@ async fn attempt(client: &Client, user: &str, setting: &Value) -> Result<(), Cli
             detail: "the user was deleted".into(),
         });
     }
-    bounded(client.put(&format!("/v1/users/{user}/status"), setting)).await.map(drop)
+    let path = format!("/v1/users/{user}/status");
+    if let Some(seen) = seen {
+        let body = bounded(client.get(&path)).await?;
+        seen.received(*ManualStatus::from_frame(&body).ok_or_else(unconfirmed)?);
+        if seen.has_conflict() {
+            return Err(seen_status::conflict());
+        }
+        seen.sent(setting);
+    }
+    bounded(client.put(&path, setting)).await.map(drop)
 }
 
 async fn bounded<T>(request: impl Future<Output = Result<T, ClientError>>) -> Result<T, ClientError> {

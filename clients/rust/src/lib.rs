@@ -51,6 +51,7 @@ mod room_reads;
 mod rooms;
 mod rosters;
 mod scheduled_statuses;
+mod seen_status;
 mod server;
 mod session;
 mod socket;

@@ -63,6 +63,34 @@ pub struct SocketOptions<'a> {
     pub resume: Option<&'a str>,
 }
 
+/// The options that only a follower sets. Most are dropped if an older node rejects them.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct ConnectParameters<'a> {
+    pub(crate) ping_interval: Option<Duration>,
+    pub(crate) is_idle: bool,
+    pub(crate) watches_setting: bool,
+    pub(crate) previous: Option<&'a str>,
+    pub(crate) displaces: bool,
+}
+
+impl ConnectParameters<'_> {
+    fn append_to(self, url: &mut Url) {
+        let ping_ms = self.ping_interval.map(|interval| u32::try_from(interval.as_millis()).unwrap_or(u32::MAX));
+        url.query_pairs_mut()
+            .extend_pairs(ping_ms.map(|ms| ("ping_ms", ms.to_string())))
+            .extend_pairs(self.is_idle.then_some(("activity", "idle")))
+            .extend_pairs(self.watches_setting.then_some(("setting", "true")))
+            .extend_pairs(self.previous.map(|session| ("previous", session)))
+            .extend_pairs(self.displaces.then_some(("displace", "true")));
+    }
+
+    /// Drops the newest ones: those of 0.6.0, then of 0.4.0, then of 0.2.0. Returns whether there were any.
+    fn drop_newest(&mut self) -> bool {
+        let had_newest = self.previous.take().is_some() | std::mem::take(&mut self.displaces);
+        had_newest || std::mem::take(&mut self.is_idle) || self.ping_interval.take().is_some()
+    }
+}
+
 /// Why a connection could not be opened, or why it failed.
 #[derive(Debug, thiserror::Error)]
 pub enum SocketError {
@@ -113,8 +141,10 @@ pub struct Welcome {
 #[serde(default)]
 pub(crate) struct WelcomeDetails {
     pub(crate) user: String,
-    /// Nodes before 0.4.0 omit it.
+    pub(crate) session: Option<String>,
+    /// Nodes before 0.4.0 omit it, and `now`.
     pub(crate) protocol: Option<u32>,
+    pub(crate) now: Option<u64>,
 }
 
 /// The text of a frame. [`Frame::read`] parses it.
@@ -158,7 +188,7 @@ impl Socket {
     /// Connects, and waits for the server's welcome.
     pub fn open<'a>(options: &'a SocketOptions<'a>) -> Answer<'a, (Self, Welcome), SocketError> {
         Box::pin(async move {
-            Self::open_with_details(options, None, false, false, CONNECT_TIMEOUT)
+            Self::open_with_details(options, ConnectParameters::default(), CONNECT_TIMEOUT)
                 .await
                 .map(|(socket, welcome, _)| (socket, welcome))
         })
@@ -167,26 +197,17 @@ impl Socket {
     /// Like [`open`](Self::open), with a time limit, and the parameters that older nodes do not support.
     pub(crate) async fn open_with_details(
         options: &SocketOptions<'_>,
-        ping_interval: Option<Duration>,
-        mut is_idle: bool,
-        watches_setting: bool,
+        mut parameters: ConnectParameters<'_>,
         limit: Duration,
     ) -> Result<(Self, Welcome, WelcomeDetails), SocketError> {
         let config = WebSocketConfig::default()
             .read_buffer_size(READ_BUFFER_BYTES)
             .max_write_buffer_size(WRITE_BUFFER_MAX_BYTES);
-        let mut ping_ms = ping_interval.map(|interval| u32::try_from(interval.as_millis()).unwrap_or(u32::MAX));
         loop {
             let mut url = connect_url(options);
-            url.query_pairs_mut().extend_pairs(ping_ms.map(|ms| ("ping_ms", ms.to_string())));
-            url.query_pairs_mut().extend_pairs(is_idle.then_some(("activity", "idle")));
-            url.query_pairs_mut().extend_pairs(watches_setting.then_some(("setting", "true")));
+            parameters.append_to(&mut url);
             match Self::open_url(options.server, options.token, url, config, limit).await {
-                // Nodes before 0.4.0 reject `activity`, and those before 0.2.0 also `ping_ms`.
-                Err(SocketError::Refused(ClientError::Refused { status: 400, .. })) if is_idle => is_idle = false,
-                Err(SocketError::Refused(ClientError::Refused { status: 400, .. })) if ping_ms.is_some() => {
-                    ping_ms = None
-                }
+                Err(SocketError::Refused(ClientError::Refused { status: 400, .. })) if parameters.drop_newest() => {}
                 result => return result,
             }
         }
@@ -358,6 +379,10 @@ fn welcome(text: &str, broken: &dyn Fn(&dyn fmt::Display) -> SocketError) -> Res
     /// The default `ping_ms`, if the server omits it.
     const PING_MS: u64 = 20_000;
     let frame = Frame::read(text)?;
+    if frame.kind == "goodbye" && frame.reason.as_deref() == Some("revoked") {
+        let detail = "the previous session was ended".into();
+        return Err(ClientError::Refused { status: 403, code: "revoked".into(), detail }.into());
+    }
     if frame.kind != "welcome" {
         let message = frame.detail.or(frame.reason).unwrap_or_default();
         return Err(broken(&format!("expected a welcome frame, received {} {message}", frame.kind)));

@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 pub(crate) type Outcome<T = Value> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// `op` determines which fields apply.
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Request {
     id: u64,

@@ -1,7 +1,9 @@
 //! A user's client: a `Follower`, and what an app would show of it.
 
 use crate::request::{Outcome, Request};
-use rollcall_client::{Client, Dnd, Event, Follower, Following, ManualStatus, Setting, Status, Update};
+use rollcall_client::{
+    Client, ClientError, Dnd, Event, Follower, Following, ManualStatus, Setting, SocketError, Status, Update,
+};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -17,10 +19,13 @@ struct App {
     presences: Map<String, Value>,
     rooms: Vec<String>,
     groups: Vec<String>,
+    /// `Follower::start` fails fast, so the app repeats it, and then sets the status that was chosen meanwhile.
+    postponed: Vec<Request>,
 }
 
 pub(crate) async fn serve(mut requests: UnboundedReceiver<Request>) {
     let mut app = App::default();
+    let mut retries = tokio::time::interval(Duration::from_secs(1));
     loop {
         tokio::select! {
             Some(update) = async { Some(app.follower.as_mut()?.recv_update().await) } => match update {
@@ -30,6 +35,11 @@ pub(crate) async fn serve(mut requests: UnboundedReceiver<Request>) {
                 _ => {}
             },
             Some(request) = requests.recv() => request.respond(app.handle(&request).await),
+            _ = retries.tick(), if !app.postponed.is_empty() => {
+                for request in std::mem::take(&mut app.postponed) {
+                    app.error = app.handle(&request).await.err().map(|error| error.to_string());
+                }
+            }
             else => return,
         }
     }
@@ -68,8 +78,12 @@ impl App {
                 if let Some(ms) = request.ping_ms {
                     following = following.ping_interval(Duration::from_millis(ms));
                 }
-                (self.follower, self.state) = (Some(Follower::start(following).await?), "connected");
+                match Follower::start(following).await {
+                    Err(SocketError::Broken { .. }) => self.postponed.push(request.clone()),
+                    started => (self.follower, self.state) = (Some(started?), "connected"),
+                }
             }
+            "set_status" if !self.postponed.is_empty() => self.postponed.push(request.clone()),
             "view" => return Ok(self.view()),
             "set_activity" | "set_meta" => self.follower()?.update_session(request.session_update()).await,
             "set_status" => {
@@ -101,9 +115,11 @@ impl App {
             "resume" => self.follower()?.resume(),
             "network_changed" => self.follower()?.network_changed(),
             "close" => {
-                self.state = "closed";
-                if let Some(follower) = self.follower.take() {
-                    follower.leave().await;
+                (self.state, self.postponed) = ("closed", Vec::new());
+                if let Some(follower) = self.follower.take()
+                    && let Err(ClientError::Refused { code, .. }) = follower.close().await
+                {
+                    self.error = Some(code);
                 }
             }
             other => return Err(format!("unknown op {other}").into()),

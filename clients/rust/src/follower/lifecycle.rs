@@ -59,6 +59,7 @@ impl Follower {
     /// Ends [`suspend`](Self::suspend). The next [`recv`](Self::recv) reconnects immediately and restores the activity. It delivers
     /// [`Event::Back`], and then what has changed meanwhile.
     pub fn resume(&mut self) {
+        self.end_displacement();
         if matches!(self.state, FollowerState::Suspended) {
             self.connect_now();
         }
@@ -76,11 +77,11 @@ impl Follower {
             }
             FollowerState::Down { .. } if self.is_wait_requested => {}
             FollowerState::Down { .. } | FollowerState::Connecting(_) => self.connect_now(),
-            FollowerState::Suspended | FollowerState::Closed => {}
+            FollowerState::Suspended | FollowerState::Displaced | FollowerState::Closed => {}
         }
     }
 
-    fn connect_now(&mut self) {
+    pub(super) fn connect_now(&mut self) {
         self.backoff.reset();
         self.handshakes = Handshakes::default();
         self.state = FollowerState::Connecting(self.connect());

@@ -16,3 +16,10 @@ pub(super) struct PendingStatus {
     /// `None` while it is in flight.
     pub(super) due: Option<Instant>,
 }
+
+impl PendingStatus {
+    /// Such a status is always sent, whatever was chosen elsewhere.
+    pub(super) fn is_invisible(&self) -> bool {
+        self.setting["status"] == "invisible"
+    }
+}

@@ -3,6 +3,7 @@
 use super::{
     Connected, Follower, FollowerState, Following, WATCH_ID,
     handshakes::{HELD_TIMEOUT, Handshakes},
+    last_contact::LastContact,
     liveness::{BACKOFF_AFTER_TIMEOUT, Liveness},
     renewal::Renewal,
 };
@@ -12,6 +13,7 @@ use crate::{
     identity::{Identity, UserChanged},
     rooms::Rooms,
     rosters::Rosters,
+    socket::ConnectParameters,
     token::fetch_or_reuse,
 };
 use futures::future::BoxFuture;
@@ -39,9 +41,10 @@ impl Follower {
         let watched = watched.as_deref().unwrap_or_default();
         frames.extend(watched.chunks(WATCH_FRAME_MAX_IDS).map(|users| self.view.watch(WATCH_ID, users)));
         let (earlier, held, is_idle) = (self.identity.clone(), self.held_token.clone(), Arc::clone(&self.is_idle));
-        let watches_setting = self.following.watches_setting;
+        let (may_reuse, previous, reclaims) =
+            (self.last_contact.is_recent(), self.previous.clone(), self.reclaims_session);
         Box::pin(async move {
-            let token = fetch_or_reuse(tokens, held).await?;
+            let token = fetch_or_reuse(tokens, held.clone().filter(|_| may_reuse)).await?;
             if earlier.as_ref().is_some_and(|earlier| earlier.excludes(&token.token)) {
                 return Err(SocketError::Refused(UserChanged.into()));
             }
@@ -54,8 +57,17 @@ impl Follower {
                 resume: resume.as_deref(),
             };
             let is_idle = options.session && is_idle.load(Ordering::Relaxed);
-            let (mut socket, welcome, details) =
-                Socket::open_with_details(&options, ping_interval, is_idle, watches_setting, limit).await?;
+            // With a new token, the app has decided that the user is still signed in.
+            let mut known = held.iter().chain(earlier.as_ref().map(|earlier| &earlier.token));
+            let is_kept = known.any(|known| *known == token.token);
+            let parameters = ConnectParameters {
+                ping_interval,
+                is_idle,
+                watches_setting: true,
+                previous: previous.as_deref().filter(|_| is_kept),
+                displaces: options.session && (!is_idle || reclaims),
+            };
+            let (mut socket, welcome, details) = Socket::open_with_details(&options, parameters, limit).await?;
             if earlier.is_some_and(|earlier| earlier.user != details.user) {
                 socket.close().await;
                 return Err(SocketError::Refused(UserChanged.into()));
@@ -76,6 +88,8 @@ impl Follower {
             Liveness::new(ping_interval, self.following.ping_interval.is_some(), std::mem::take(&mut self.missed_pong));
         self.state = FollowerState::Up { socket: Box::new(socket), liveness, renewal: Renewal::new(&token) };
         self.answered_watches = 0;
+        (self.previous, self.last_contact, self.reclaims_session) = (details.session, LastContact::now(), false);
+        self.seen_status.reconnected(details.now);
         self.status.iter_mut().for_each(|status| status.due = Some(Instant::now()));
         self.view.reconnected();
         // A fixed token is as new as any that could follow.
@@ -154,7 +168,7 @@ impl Follower {
                 self.state = FollowerState::Closed;
                 self.view.push(Event::Ended(Ending::Unauthenticated(detail)));
             }
-            Err(SocketError::Refused(ClientError::Refused { code, .. })) if code == "banned" => {
+            Err(SocketError::Refused(ClientError::Refused { code, .. })) if code == "banned" || code == "revoked" => {
                 self.state = FollowerState::Closed;
                 self.view.push(Event::Ended(Ending::Goodbye(code)));
             }

@@ -2,8 +2,9 @@
 
 use super::{Follower, FollowerState, pending_status::PendingStatus};
 use crate::{
-    Answer, Client, ClientError, Event, Frame, Setting, SocketEvent,
+    Answer, Client, ClientError, Event, Frame, ManualStatus, Setting, SocketEvent,
     last_status::{self, ATTEMPT_TIMEOUT, FLUSH_TIMEOUT},
+    seen_status::{CONFLICT_CODE, CONFLICT_DETAIL},
 };
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
@@ -12,6 +13,8 @@ use tokio::time::{Instant, timeout};
 impl Follower {
     /// Sets the user's manual status. The newest one is repeated until the server confirms it, or rejects it with [`Event::Refused`].
     /// Joins, room states and session updates wait until [`recv`](Self::recv) has received the confirmation of `Invisible`.
+    ///
+    /// If the status is changed elsewhere before this one gets through, this one is rejected with `conflict`, unless it is `Invisible`.
     pub fn set_status(&mut self, setting: &Setting<'_>) -> BoxFuture<'_, ()> {
         self.choose_status(json!(setting))
     }
@@ -24,7 +27,40 @@ impl Follower {
     fn choose_status(&mut self, setting: Value) -> BoxFuture<'_, ()> {
         let hiding = self.status.take().filter(|earlier| earlier.hides);
         self.queue_status(setting, hiding.map(|earlier| earlier.fallback.unwrap_or(earlier.setting)));
+        self.seen_status.chosen();
+        self.end_displacement();
         Box::pin(self.send_due())
+    }
+
+    /// When to send the pending status. After a reconnect, it waits for the current one.
+    pub(super) fn status_due(&self) -> Option<Instant> {
+        self.status.as_ref().filter(|status| status.is_invisible() || !self.seen_status.is_outdated())?.due
+    }
+
+    /// Sends the pending status if it is due, or rejects it if another was chosen in the meantime.
+    pub(super) async fn send_due_status(&mut self) {
+        while self.status_due().is_some_and(|at| at <= Instant::now())
+            && let (FollowerState::Up { socket, .. }, Some(status)) = (&mut self.state, &mut self.status)
+        {
+            if self.seen_status.has_conflict() && !status.is_invisible() {
+                self.reject_status(CONFLICT_CODE.into(), CONFLICT_DETAIL.into());
+                continue;
+            }
+            self.seen_status.sent(&status.setting);
+            // If the socket is broken, the next read finds out.
+            let _ = socket.send(status.frame.clone()).await;
+            status.due = None;
+        }
+    }
+
+    /// Handles a `setting` or a `dnd` frame. The server always sends them, because a pending status depends on the former.
+    pub(super) fn handle_own_frame(&mut self, frame: Frame<'_>, text: &str) {
+        if let Some(status) = ManualStatus::from_frame(text) {
+            self.seen_status.received(*status);
+        }
+        if self.following.watches_setting {
+            self.view.apply(frame, text);
+        }
     }
 
     fn queue_status(&mut self, setting: Value, fallback: Option<Value>) {
@@ -57,9 +93,10 @@ impl Follower {
         // The source may already return the next user's token.
         let clients = self.following.servers.iter().map(|server| Client::new(server.clone(), identity.token.clone()));
         let clients = clients.collect::<Result<Vec<_>, _>>()?;
-        let result = last_status::write(&clients, &identity.user, &status.setting).await;
+        let seen = Some(&mut self.seen_status).filter(|seen| seen.is_known() && !status.is_invisible());
+        let result = last_status::write(&clients, &identity.user, &status.setting, seen).await;
         if let (Err(_), Some(invisible)) = (&result, &status.fallback) {
-            last_status::write(&clients, &identity.user, invisible).await?;
+            last_status::write(&clients, &identity.user, invisible, None).await?;
         }
         result
     }
@@ -88,12 +125,19 @@ impl Follower {
             status.due = Instant::now().checked_add(delay);
             return;
         }
-        let fallback = self.status.take().and_then(|status| status.fallback);
-        if let Some(code) = frame.code {
-            if let Some(invisible) = fallback {
-                self.queue_status(invisible, None);
+        match frame.code {
+            Some(code) => {
+                self.seen_status.rejected(&status.setting);
+                self.reject_status(code, frame.detail.unwrap_or_default());
             }
-            self.view.push(Event::Refused(code, frame.detail.unwrap_or_default()));
+            None => self.status = None,
         }
+    }
+
+    fn reject_status(&mut self, code: String, detail: String) {
+        if let Some(invisible) = self.status.take().and_then(|status| status.fallback) {
+            self.queue_status(invisible, None);
+        }
+        self.view.push(Event::Refused(code, detail));
     }
 }

@@ -72,7 +72,7 @@ impl Runner {
         let _permit = self.permits.acquire().await;
         let client = |server: &Server| Client::with_source(server.clone(), self.tokens.clone()).ok();
         let clients = self.clients.get_or_init(|| self.servers.iter().filter_map(client).collect());
-        last_status::write(clients, user, setting).await.map_err(|error| match error {
+        last_status::write(clients, user, setting, None).await.map_err(|error| match error {
             ClientError::Refused { code, .. } if code == "revoked" => GatewayError::Closed(code),
             ClientError::Refused { code, detail, .. } => GatewayError::Rejected { code, detail },
             ClientError::Unauthenticated { detail } => {
