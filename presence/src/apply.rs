@@ -25,7 +25,7 @@ use crate::{
     groups::UserGroups,
     history::{HistoryEntry, SessionEnd},
     id::{GatewayId, SessionId, UserId},
-    idempotency::{KeyLookup, KeyTable, PROTOCOL_WITH_SESSION_TOMBSTONES},
+    idempotency::{KeyLookup, KeyTable, PROTOCOL_WITH_LATE_REVOCATION, PROTOCOL_WITH_SESSION_TOMBSTONES},
     ledger::{Ledger, version_floor},
     limits::HISTORY_DROP_MAX,
     outcome::{ChangedRow, CommandReply, Outcome, Rejection},
@@ -178,6 +178,14 @@ fn update_keys(
         let connected = before.iter().flat_map(|was| &was.sessions).filter(|it| it.kind != SessionKind::Http);
         let revoked = connected.map(|it| &it.id).filter(|id| outcome.ended.contains(id));
         outcome.keys_changed |= keys.add_tombstones(revoked.cloned(), now);
+        // The session of a client that is offline has usually expired by the time that its backend ends it.
+        if let Intent::EndSession { session, .. } = &command.intent
+            && relations.protocol_version() >= PROTOCOL_WITH_LATE_REVOCATION
+            && before.is_some_and(|was| was.session(session).is_none())
+            && !keys.is_recently_revoked(session, now)
+        {
+            outcome.keys_changed |= keys.add_tombstones([session.clone()].into_iter(), now);
+        }
     }
     let stores_keys = outcome.keys_changed || command.key.is_some() || command.intent.is_sweep();
     let corrected = stores_keys && relations.ahead_until() > now && keys.clamp_future_times(now);

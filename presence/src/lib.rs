@@ -82,8 +82,9 @@ pub type UnixMs = u64;
 /// 8: a sweep that trims history and erases the log, sessions that open as idle, guests that expire, resumed room memberships,
 /// do not disturb, and texts that stay while offline. 9: a version floor from the clock, resets when a webhook's users change,
 /// fixed offsets as time zones, write stamps, session tombstones, stored removals from rooms and scheduled statuses. 10: the cause
-/// and the device of a session's end in the history, sync positions, cluster names, dismissals by id, displaced idle sessions and
-/// the removal of a banned user's scheduled statuses. Each addition has a constant with the version that introduced it.
+/// and the device of a session's end in the history, sync positions, cluster names, dismissals by id, displaced idle sessions, revocations
+/// of ended sessions and the removal of a banned user's scheduled statuses. Each addition has a constant with the version that
+/// introduced it.
 pub const PROTOCOL_VERSION: u16 = 10;
 
 /// The protocol version of the previous release, the oldest that a peer may run. Older versions occur only in stored data.

@@ -29,3 +29,18 @@ fn only_a_revoked_connection_leaves_a_tombstone_and_only_from_version_9() {
     }
     assert!(!has_tombstone(9, SessionKind::WebSocket, &close(Some(1))), "its own client has closed it");
 }
+
+#[test]
+fn an_expired_session_can_be_revoked_from_version_10() {
+    let (user, session) = (id("alice"), SessionId::new("s").unwrap());
+    for (version, expected) in [(9, [false, false]), (10, [false, true])] {
+        let mut replica = Replica::new(1 << 20);
+        replica.run(version, &user, open("s"));
+        let has_tombstone = [EndCause::Expired, EndCause::Closed].map(|cause| {
+            let end = Intent::EndSession { session: session.clone(), attachment: None, cause, last_contact: 0 };
+            replica.run(version, &user, end);
+            replica.state.read(|view| view.is_revoked(&user, &session)).unwrap()
+        });
+        assert_eq!(has_tombstone, expected);
+    }
+}

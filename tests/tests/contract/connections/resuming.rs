@@ -178,10 +178,16 @@ async fn a_deleted_previous_session_opens_no_other() {
 }
 
 #[tokio::test]
-async fn a_previous_session_that_its_client_has_closed_is_no_obstacle() {
+async fn a_previous_session_that_has_ended_otherwise_is_no_obstacle_until_it_is_deleted() {
     let [alice] = server().people(["alice"]);
     let socket = alice.connect("watch=none").await;
-    let query = format!("watch=none&previous={}", socket.session());
+    let session = socket.session().to_owned();
+    let query = format!("watch=none&previous={session}");
     socket.close(Some(1000)).await;
     assert_eq!(alice.connect(&query).await.welcome["resumed"], false);
+    alice.close(&session).await;
+    let bearer = format!("Bearer {}", alice.token);
+    let mut rejected =
+        Socket::open(&server().address(), &query, &[("authorization", &*bearer)]).await.expect("an upgrade");
+    rejected.ends_with("revoked", 4003, false).await;
 }
