@@ -215,6 +215,14 @@ fn user_frames() -> Vec<(&'static str, Shape)> {
                     expires_in_s,
                     show_offline,
                     dismiss,
+                    (
+                        "settings_seen",
+                        integer(
+                            1,
+                            u32::MAX.into(),
+                            "The number of `setting` frames received. If the client has missed one for over a second, the write fails with `unavailable`.",
+                        ),
+                    ),
                 ],
             ),
         ),

@@ -11,6 +11,7 @@ use super::{
     outbound::{self, Frame},
     room_frames,
     room_states::RoomStates,
+    sent_settings::SentSettings,
 };
 use crate::{
     auth::token::Identity,
@@ -44,6 +45,7 @@ pub(super) struct Client<S> {
     /// Whether one of these frames was rejected, which makes the list incomplete.
     pub(super) has_rejected_part: bool,
     pub(super) states: RoomStates,
+    pub(super) settings: SentSettings,
 }
 
 impl<S: FrameSink> Client<S> {
@@ -66,6 +68,7 @@ impl<S: FrameSink> Client<S> {
             known_contacts: BTreeMap::new(),
             has_rejected_part: false,
             states: RoomStates::default(),
+            settings: SentSettings::default(),
         }
     }
 
@@ -117,7 +120,10 @@ impl<S: FrameSink> Client<S> {
             }
             Delivery::Unwatched(users) => self.send(outbound::unwatched(&users)).await?,
             Delivery::Contacts(changes) => Box::pin(self.send_contact_changes(changes)).await?,
-            Delivery::ManualStatus(setting) => self.send(outbound::setting(&setting)).await?,
+            Delivery::ManualStatus(setting) => {
+                self.settings.record();
+                self.send(outbound::setting(&setting)).await?;
+            }
             Delivery::Dnd(dnd) => self.send(outbound::dnd(&dnd)).await?,
             Delivery::RoomList(list) => self.send_room_list(None, &list).await?,
             Delivery::RoomChanges(changes) => self.send_room_changes(&changes).await?,
@@ -173,7 +179,7 @@ impl<S: FrameSink> Client<S> {
                 self.respond(id, result).await
             }
             ClientRequest::Activity(..) => self.error(id, &no_session()).await,
-            ClientRequest::Write(_) | ClientRequest::Token(_) => self.respond(id, Err(ServiceError::Internal)).await,
+            ClientRequest::Write(..) | ClientRequest::Token(_) => self.respond(id, Err(ServiceError::Internal)).await,
             ClientRequest::Join(room, wanted) => Box::pin(self.join_room(id, room, wanted)).await,
             ClientRequest::State(room, state) => {
                 self.states.push(&**connection, id, room, state);

@@ -296,7 +296,10 @@ impl ConnectionHandler {
     async fn execute(&mut self, id: Option<i64>, request: ClientRequest) -> Result<(), CloseCause> {
         match request {
             ClientRequest::Activity(update) if self.client.has_session => Box::pin(self.set_activity(id, update)).await,
-            ClientRequest::Write(intent) => {
+            ClientRequest::Write(intent, seen) => {
+                if let Err(error) = self.client.settings.check(seen) {
+                    return self.client.error(id, &error.into()).await;
+                }
                 self.pending_request = Some((id, self.write(intent)));
                 Ok(())
             }

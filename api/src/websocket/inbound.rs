@@ -26,7 +26,8 @@ pub(crate) enum ClientRequest {
     TrackContacts,
     Unwatch(Vec<UserId>),
     Activity(SessionUpdate),
-    Write(Intent),
+    /// With the number of `setting` frames that the client had received, if it says so.
+    Write(Intent, Option<u64>),
     Token(String),
     Join(RoomId, JoinOptions),
     State(RoomId, Meta),
@@ -71,7 +72,7 @@ impl ClientRequest {
         match self {
             Self::Watch(users) => Cost::ids(users.len()),
             Self::WatchContacts(part) => Cost { contacts: !part.more, ..Cost::default() },
-            Self::Activity(..) | Self::Write(_) => Cost::write(0),
+            Self::Activity(..) | Self::Write(..) => Cost::write(0),
             Self::Join(..) | Self::Leave(_) | Self::Follow(_) => Cost::ids(1),
             Self::TrackContacts
             | Self::Unwatch(_)
@@ -134,8 +135,8 @@ fn request(kind: &str, id: Option<i64>, frame: &mut ObjectMembers<'_>) -> Option
         "track_contacts" => Ok(ClientRequest::TrackContacts),
         "unwatch" => unwatch(frame),
         "activity" => activity(frame),
-        "status" => status::read_status(frame).map(ClientRequest::Write),
-        "clear_status" => Ok(ClientRequest::Write(Intent::ClearStatus)),
+        "status" => status_write(frame),
+        "clear_status" => Ok(ClientRequest::Write(Intent::ClearStatus, None)),
         "token" => token(frame),
         "join" => join(frame),
         "state" => state(frame),
@@ -145,6 +146,10 @@ fn request(kind: &str, id: Option<i64>, frame: &mut ObjectMembers<'_>) -> Option
         "ping" => Ok(ClientRequest::Ping),
         _ => return None,
     })
+}
+
+fn status_write(frame: &mut ObjectMembers<'_>) -> Result<ClientRequest, Problem> {
+    Ok(ClientRequest::Write(status::read_status(frame)?, frame.integer("settings_seen", 1, u32::MAX.into())?))
 }
 
 fn watch(frame: &mut ObjectMembers<'_>, id: Option<i64>) -> Result<ClientRequest, Problem> {

@@ -15,6 +15,7 @@ pub(crate) mod outbound;
 mod renewal;
 pub(crate) mod room_frames;
 mod room_states;
+mod sent_settings;
 mod socket;
 mod timers;
 

@@ -226,15 +226,20 @@ impl Executor {
         {
             client.respond_to_state(completed).await?;
         }
+        if let ClientRequest::Write(_, seen) = &request
+            && let Err(error) = client.settings.check(*seen)
+        {
+            return client.error(id, &error.into()).await;
+        }
         let command = match request {
-            ClientRequest::Write(Intent::PutStatus { status, text, meta, expires_in_s }) => {
+            ClientRequest::Write(Intent::PutStatus { status, text, meta, expires_in_s }, _) => {
                 StreamCommand::PutStatus(status, text, meta, expires_in_s)
             }
-            ClientRequest::Write(Intent::PutLastingStatus { status, text, meta, expires_in_s }) => {
+            ClientRequest::Write(Intent::PutLastingStatus { status, text, meta, expires_in_s }, _) => {
                 StreamCommand::PutLastingStatus(status, text, meta, expires_in_s)
             }
-            ClientRequest::Write(Intent::PutDismissingStatus(status)) => StreamCommand::PutDismissingStatus(status),
-            ClientRequest::Write(Intent::ClearStatus) => StreamCommand::ClearStatus,
+            ClientRequest::Write(Intent::PutDismissingStatus(status), _) => StreamCommand::PutDismissingStatus(status),
+            ClientRequest::Write(Intent::ClearStatus, _) => StreamCommand::ClearStatus,
             other => return client.execute(id, other).await,
         };
         let result = self.service.execute(number, &client.identity.user, command).await;

@@ -67,3 +67,18 @@ async fn the_manual_status_is_not_sent_unless_requested() {
     }
     assert!(told_of.fence().await.is_empty(), "it was told once");
 }
+
+#[tokio::test]
+async fn a_write_that_has_missed_a_setting_for_a_second_has_no_effect() {
+    let [alice] = server().people(["alice"]);
+    let mut laptop = alice.connect("setting=true&watch=none").await;
+    told(&mut laptop).await;
+    alice.set_status(json!({"status": "invisible"})).await;
+    told(&mut laptop).await;
+    tokio::time::sleep(std::time::Duration::from_millis(1_100)).await;
+    laptop.send(&json!({"type": "status", "id": 77, "status": "away", "settings_seen": 1})).await;
+    let response = laptop.until(|frame| frame["id"] == 77).await;
+    assert_eq!(response["code"], "unavailable", "{response}");
+    assert_eq!(alice.get("/v1/users/me/status").await.must(200)["setting"]["status"], "invisible");
+    laptop.must(json!({"type": "status", "status": "away", "settings_seen": 2})).await;
+}
