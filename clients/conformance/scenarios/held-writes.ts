@@ -1,11 +1,15 @@
 // A manual status that waits for a connection never overrides a choice that the client has not seen.
 import assert from 'node:assert/strict';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { scenariosFor, type Context } from '../src/scenario.js';
 import { until } from '../src/wait.js';
 import { connect, disconnect, seesChange, shows } from './steps.js';
 
 const client = scenariosFor('client');
 const scenario = (name: string, run: (t: Context) => Promise<void>) => client([name, 'held_writes'], run);
+
+/** Longer than the server takes a `setting` frame to be in flight. */
+const STALL_MS = 1_100;
 
 const LUNCH = { status: 'away', text: 'lunch' };
 const AUTOMATIC = { status: 'online', text: null };
@@ -62,6 +66,16 @@ for (const closes of [false, true]) {
     await until(() => manualStatus(t), LUNCH);
   });
 
+  scenario(`drops a text saved while invisible ${when} if another device has chosen a status`, async (t) => {
+    await chooseElsewhere(t, { status: 'invisible', expires_in_s: 3_600 });
+    await start(t);
+    await disconnect(t);
+    await t.call('set_status', { status: 'invisible', text: 'hidden' });
+    await chooseElsewhere(t, INVISIBLE);
+    await release(t);
+    await loses(t);
+  });
+
   scenario(`sends a held invisible ${when} whatever another device has chosen`, async (t) => {
     await start(t);
     await disconnect(t);
@@ -81,6 +95,19 @@ scenario('drops a status that was lost with its connection if another device has
   await chooseElsewhere(t, INVISIBLE);
   link.cut();
   restore(t);
+  await loses(t);
+});
+
+scenario('drops a status that its link delivers after another device has chosen one (protocol 10)', async (t) => {
+  await start(t);
+  const { link } = t.proxy;
+  await link.delay(async () => {
+    await t.call('set_status', LUNCH);
+    await until(() => link.sentOf('status').length, 1);
+    await chooseElsewhere(t, INVISIBLE);
+    await until(() => link.received.filter(({ type }) => type === 'setting').length, 2);
+    await sleep(STALL_MS);
+  });
   await loses(t);
 });
 

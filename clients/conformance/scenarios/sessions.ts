@@ -99,14 +99,21 @@ scenario(['does not ask to displace while it is idle', 'displace'], async (t) =>
   assert.ok(t.proxy.attempts.slice(earlier).every(({ url }) => url.searchParams.get('displace') !== 'true'));
 });
 
-scenario(['waits after it is displaced, and connects when it is used (protocol 10)', 'displace'], async (t) => {
-  await connect(t);
-  await becomeIdle(t);
-  await fillSessions(t);
-  const other = await openSocket(t, '/connect?displace=true&activity=idle', { sub: t.alice });
-  await shows(t, ({ state }) => state === 'connected', false);
-  assert.equal(await attemptsWithin(t, FIRST_BACKOFF_MS), 0);
-  await t.proxy.reconnect(() => t.call('set_activity', { activity: 'active' }));
-  await seesChange(t);
-  other.close();
-});
+const USES = {
+  'it is active': (t: Context) => t.call('set_activity', { activity: 'active' }),
+  'it sets a status': (t: Context) => t.call('set_status', { status: 'dnd', text: 'busy' }),
+};
+
+for (const [when, use] of Object.entries(USES)) {
+  scenario([`waits after it is displaced, and connects when ${when} (protocol 10)`, 'displace'], async (t) => {
+    await connect(t);
+    await becomeIdle(t);
+    await fillSessions(t);
+    const other = await openSocket(t, '/connect?displace=true&activity=idle', { sub: t.alice });
+    await shows(t, ({ state }) => state === 'connected', false);
+    assert.equal(await attemptsWithin(t, FIRST_BACKOFF_MS), 0);
+    await t.proxy.reconnect(() => use(t));
+    await seesChange(t);
+    other.close();
+  });
+}

@@ -45,6 +45,7 @@ export class Link {
   /** The streams that were removed from each `open`. */
   readonly #failedStreams = new Map<Frame['id'], object[]>();
   #isStalled = false;
+  #delayed: string[] | undefined;
 
   constructor(
     private readonly client: WebSocket,
@@ -104,6 +105,14 @@ export class Link {
     this.#isStalled = true;
   }
 
+  /** Keeps the client's frames from the server until `meanwhile` has finished, as TCP does during an outage. */
+  async delay(meanwhile: () => Promise<unknown>): Promise<void> {
+    const delayed: string[] = (this.#delayed = []);
+    await meanwhile();
+    this.#delayed = undefined;
+    for (const text of delayed) this.server.send(text);
+  }
+
   #fromClient(text: string): void {
     this.rules.log(`> ${text}`);
     const frame = JSON.parse(text) as Frame;
@@ -119,6 +128,8 @@ export class Link {
       this.#reject(frame, unavailable);
     } else if (parts.flatMap(Object.keys).some((field) => this.rules.unknownFields.has(field))) {
       this.#reject(frame, invalid);
+    } else if (this.#delayed) {
+      this.#delayed.push(text);
     } else {
       this.server.send(frame.type === 'open' ? this.#withoutFailingStreams(frame) : text);
     }

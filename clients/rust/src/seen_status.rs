@@ -11,6 +11,8 @@ pub(crate) const CONFLICT_DETAIL: &str = "the status was changed elsewhere befor
 const SENT_MAX: usize = 16;
 /// How far the estimate of the server's clock may be behind, ms.
 const CLOCK_SLACK_MS: u64 = 1_000;
+/// The first protocol version with `settings_seen`.
+const COUNTED_SETTINGS: u32 = 10;
 
 /// The last manual status that a follower has received, and its own writes since then.
 #[derive(Default)]
@@ -21,13 +23,16 @@ pub(crate) struct SeenStatus {
     /// The writes that may still show up, oldest first.
     sent: VecDeque<Value>,
     has_conflict: bool,
+    /// The `setting` frames of this connection, if its server can check their number.
+    frames: Option<u32>,
     /// The server's clock minus this machine's, ms.
     clock_offset_ms: i64,
 }
 
 impl SeenStatus {
     /// Starts a connection to a server whose time is `now`.
-    pub(crate) fn reconnected(&mut self, now: Option<u64>) {
+    pub(crate) fn reconnected(&mut self, now: Option<u64>, protocol: Option<u32>) {
+        self.frames = (protocol >= Some(COUNTED_SETTINGS)).then_some(0);
         self.is_outdated = self.latest.is_some();
         self.clock_offset_ms = now.and_then(|now| now.checked_signed_diff(local_ms())).unwrap_or(0);
     }
@@ -40,6 +45,22 @@ impl SeenStatus {
     /// Whether there is a status to compare with.
     pub(crate) fn is_known(&self) -> bool {
         self.latest.is_some()
+    }
+
+    /// The `settings_seen` of a write.
+    pub(crate) fn frames_received(&self) -> Option<u32> {
+        self.frames.filter(|count| *count > 0)
+    }
+
+    /// Whether `write` only gives a user who is already invisible an expiry or another text.
+    pub(crate) fn is_edit_while_invisible(&self, write: &Value) -> bool {
+        let Some(latest) = self.latest.as_ref().filter(|latest| latest.status == Choice::Invisible) else {
+            return false;
+        };
+        let has_new_text =
+            write["text"].as_str().is_some_and(|text| !text.is_empty() && Some(text) != latest.text.as_deref());
+        (has_new_text || !write["expires_in_s"].is_null())
+            && self.sent.iter().chain([write]).all(|each| each["status"] == "invisible")
     }
 
     /// Whether the status was changed elsewhere since the last [`chosen`](Self::chosen).
@@ -79,6 +100,7 @@ impl SeenStatus {
             self.has_conflict |= status != *earlier && !has_expired;
         }
         (self.latest, self.is_outdated) = (Some(status), false);
+        self.frames = self.frames.map(|count| count.saturating_add(1));
     }
 }
 
@@ -122,7 +144,7 @@ mod tests {
             let mut seen = SeenStatus::default();
             before.into_iter().for_each(|before| seen.received(status(before)));
             seen.sent(&own);
-            seen.reconnected(Some(now));
+            seen.reconnected(Some(now), None);
             assert_eq!(seen.is_outdated(), before.is_some());
             seen.received(status(after));
             assert_eq!(seen.has_conflict(), has_conflict, "{before:?}, then {after} at {now}");

@@ -464,12 +464,14 @@ export class Connection {
 
   #sessionQuery(): Record<string, string> {
     const pingMs = Math.min(Math.ceil(this.#options.pingMs ?? 0), TIMER_MAX_MS);
+    const isIdle = this.#owner.activity() === 'idle';
     const query = {
       device: this.#options.device ?? (runtime.document ? 'web' : this.#owner.defaultDevice),
       ...(this.resume && { resume: this.resume }),
       ...(!this.legacy && { watch: 'none', setting: 'true' }),
       ...(pingMs && { ping_ms: String(pingMs) }),
-      ...(this.#owner.activity() === 'idle' ? { activity: 'idle' } : { displace: 'true' }),
+      ...(isIdle && { activity: 'idle' }),
+      ...((!isIdle || this.#owner.isInUse()) && { displace: 'true' }),
       ...(this.#previous?.token === this.tokens.current && { previous: this.#previous.session }),
     };
     return Object.fromEntries(Object.entries(query).filter(([name]) => !this.#omitted.has(name)));

@@ -22,6 +22,12 @@ export function isUnseen(current: MyStatus, { last, own }: Seen, now: number): b
   return !(isResultOf(current, AUTOMATIC) && [last, ...own].some(({ expiresAt }) => expiresAt && expiresAt <= now));
 }
 
+/** Whether `write` only gives a user who is already invisible an expiry or another text. It replaces the write `held`. */
+export function isEditWhileInvisible(write: MyStatus, { last, own }: Seen, held = last): boolean {
+  const staysInvisible = [write, last, held, ...own].every(({ status }) => status === 'invisible');
+  return staysInvisible && (!!write.expiresAt || (!!write.text && write.text !== last.text));
+}
+
 /** The server computes the time of the expiry, and may reorder the keys of `meta`. */
 export function isResultOf(current: MyStatus, write: MyStatus): boolean {
   return fingerprint(current) === fingerprint(write);

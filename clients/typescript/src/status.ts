@@ -4,10 +4,10 @@ import { closed, toError, type RollcallError } from './errors.js';
 import { toMyStatus, type MyStatus } from './presence.js';
 import type { ResponseFrame, WireSetting } from './protocol.js';
 import { readInvisible, storeInvisible } from './resume.js';
-import { conflict, isResultOf, isUnseen, type Seen } from './status-conflict.js';
+import { conflict, isEditWhileInvisible, isResultOf, isUnseen, type Seen } from './status-conflict.js';
 import { StatusFlush, unconfirmed, type StatusCall } from './status-flush.js';
 
-/** The first protocol version with `dismiss`. */
+/** The first protocol version with `dismiss` and `settings_seen`. */
 export const DISMISS_PROTOCOL = 10;
 
 export interface StatusBody {
@@ -32,7 +32,7 @@ interface Pending {
   reject: (error: RollcallError) => void;
 }
 
-const isInvisible = (pending: Pending | undefined) => pending?.body.status === 'invisible';
+const turnsInvisible = (pending: Pending | undefined) => pending?.body.status === 'invisible' && !pending.seen;
 
 export class ManualStatus {
   value: MyStatus | null = null;
@@ -41,8 +41,8 @@ export class ManualStatus {
   #newest: Pending | undefined;
   /** The writes that were sent, and whose result the server has not reported. */
   #own: MyStatus[] = [];
-  /** Whether the server has reported the status on this connection. */
-  #isCurrent = false;
+  /** How often the server has reported the status on this connection. */
+  #reports = 0;
   #retry: ReturnType<typeof setTimeout> | undefined;
   readonly #connection: Connection;
   readonly #onChange: (status: MyStatus) => void;
@@ -57,13 +57,17 @@ export class ManualStatus {
     return this.#pending?.status;
   }
 
-  set(body: StatusBody): Promise<void> {
+  /** `isRestored`: an earlier page of this tab has turned the user invisible. */
+  set(body: StatusBody, isRestored = false): Promise<void> {
     const { text, meta = {}, expires_in_s } = body;
     const expires_at = expires_in_s ? this.#connection.now() + expires_in_s * 1_000 : null;
     const status = toMyStatus({ ...body, text: text === '' ? null : (text ?? null), meta, expires_at });
-    const seen = this.value && body.status !== 'invisible' ? { last: this.value, own: [...this.#own] } : undefined;
     const earlier = this.#pending;
-    const fallback = isInvisible(earlier) ? earlier : earlier?.fallback;
+    const known = this.value && { last: this.value, own: [...this.#own] };
+    const isEdit =
+      !isRestored && !turnsInvisible(earlier) && known && isEditWhileInvisible(status, known, earlier?.status);
+    const seen = known && (body.status !== 'invisible' || isEdit) ? known : undefined;
+    const fallback = turnsInvisible(earlier) ? earlier : earlier?.fallback;
     const done = new Promise<void>((resolve, reject) => {
       this.#setPending((this.#newest = { status, body, seen, fallback, resolve, reject }));
     });
@@ -74,8 +78,7 @@ export class ManualStatus {
   }
 
   receive(status: MyStatus): void {
-    const [wasWaiting, pending] = [!this.#isCurrent, this.#pending];
-    this.#isCurrent = true;
+    const [wasWaiting, pending] = [!this.#reports++, this.#pending];
     // Writes are applied in order.
     this.#own.splice(0, wasWaiting ? Infinity : this.#own.findIndex((write) => isResultOf(status, write)) + 1);
     this.#update(status);
@@ -84,22 +87,23 @@ export class ManualStatus {
   }
 
   onConnected(): void {
-    this.#isCurrent = false;
+    this.#reports = 0;
     this.#send();
   }
 
   /** Whether an `invisible` has to be sent before a session opens. It may be from an earlier page of this tab. */
   prepareHiding(): boolean {
     const stored = this.#pending ? undefined : readInvisible(this.#connection.subject());
-    if (stored) this.set({ ...stored, status: 'invisible' }).catch((error: unknown) => this.#reportRestored(error));
+    if (stored)
+      this.set({ ...stored, status: 'invisible' }, true).catch((error: unknown) => this.#reportRestored(error));
     // The app may have set its status before the user was known.
     else if (this.#pending) this.#setPending(this.#pending);
-    return isInvisible(this.#pending);
+    return turnsInvisible(this.#pending);
   }
 
   /** The request for that `invisible`, unless the app has replaced it. */
   hidingRequest(): Request | undefined {
-    return this.#pending && isInvisible(this.#pending) ? this.#toRequest(this.#pending) : undefined;
+    return this.#pending && turnsInvisible(this.#pending) ? this.#toRequest(this.#pending) : undefined;
   }
 
   /** While the page was in the back/forward cache, a later one may have sent its `invisible`. */
@@ -137,7 +141,7 @@ export class ManualStatus {
       const pending = each;
       const send = () => flush.run((call) => write(pending, call));
       each.resolve((done = done?.catch(send) ?? send()));
-      if (isInvisible(each)) this.#connection.hiding = done.catch(() => {});
+      if (turnsInvisible(each)) this.#connection.hiding = done.catch(() => {});
     }
     this.#pending = undefined;
   }
@@ -152,7 +156,7 @@ export class ManualStatus {
 
   #setPending(pending: Pending | undefined): void {
     this.#pending = pending;
-    const isStored = storeInvisible(this.#connection.subject(), isInvisible(pending) ? pending?.body : undefined);
+    const isStored = storeInvisible(this.#connection.subject(), turnsInvisible(pending) ? pending?.body : undefined);
     if (pending) pending.isStored = isStored;
   }
 
@@ -169,11 +173,13 @@ export class ManualStatus {
     if (!pending || connection.state !== 'connected') return;
     // Older servers do not report the status.
     if (pending.seen && this.value && !connection.legacy) {
-      if (!this.#isCurrent) return;
+      if (!this.#reports) return;
       if (isUnseen(this.value, pending.seen, connection.now())) return this.#fail(pending, conflict());
     }
     const { frame, done } = this.#toRequest(pending);
-    connection.request(frame, done);
+    // A stalled link may deliver the write after a newer choice. The server then has it retried, and so compared again.
+    const isChecked = pending.seen && this.#reports && connection.protocol >= DISMISS_PROTOCOL;
+    connection.request(isChecked ? { ...frame, settings_seen: this.#reports } : frame, done);
   }
 
   #toRequest(pending: Pending): Request {

@@ -54,10 +54,11 @@ rollcall.on('connection', (state) => {
   $('#connection').hidden = state === 'connected';
   $('#connection').textContent = state === 'disconnected' ? 'Disconnected. Reload to reconnect.' : 'Connecting …';
 });
-rollcall.on('error', ({ message }) => {
+const showError = ({ message }) => {
   $('#connection').hidden = false;
   $('#connection').textContent = message;
-});
+};
+rollcall.on('error', showError);
 
 // The manual status is the same in every tab and on every device.
 const [status, text] = [$('#me select'), $('#me input')];
@@ -70,7 +71,8 @@ rollcall.on('status', (mine) => {
 $('#me').addEventListener('change', () => {
   const mine = rollcall.myStatus();
   // The new status does not expire, so a temporary text must not stay while the user is offline.
-  rollcall.setStatus(status.value, { text: text.value, showOffline: mine?.expiresAt === null && mine.showOffline });
+  const showOffline = mine?.expiresAt === null && mine.showOffline;
+  rollcall.setStatus(status.value, { text: text.value, showOffline }).catch(showError);
 });
 $('#me').addEventListener('submit', (event) => event.preventDefault());
 

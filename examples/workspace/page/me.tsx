@@ -23,6 +23,8 @@ export function Me({ user }: { user: string }) {
       text: fields.get('text') as string,
       meta: mine.meta,
       showOffline: fields.has('stays'),
+      // A text must not end a meeting.
+      dismiss: [],
       ...(mine.expiresAt !== null && { expiresIn: Math.max(1, (mine.expiresAt - rollcall.now()) / 1_000) }),
     }).catch(console.error);
   }

@@ -8,18 +8,12 @@ pub(super) const FIRST_STATUS_ID: u64 = 1 << 48;
 
 pub(super) struct PendingStatus {
     pub(super) setting: Value,
-    pub(super) frame: String,
+    /// Whether it turns the user invisible. It is then sent whatever was chosen elsewhere.
+    pub(super) turns_invisible: bool,
     /// An unconfirmed `invisible` that it has replaced, and that is set if this one is rejected.
     pub(super) fallback: Option<Value>,
-    /// Whether it or its fallback is `invisible`.
+    /// Whether it or its fallback turns the user invisible.
     pub(super) hides: bool,
     /// `None` while it is in flight.
     pub(super) due: Option<Instant>,
-}
-
-impl PendingStatus {
-    /// Such a status is always sent, whatever was chosen elsewhere.
-    pub(super) fn is_invisible(&self) -> bool {
-        self.setting["status"] == "invisible"
-    }
 }

@@ -89,7 +89,7 @@ impl Follower {
         self.state = FollowerState::Up { socket: Box::new(socket), liveness, renewal: Renewal::new(&token) };
         self.answered_watches = 0;
         (self.previous, self.last_contact, self.reclaims_session) = (details.session, LastContact::now(), false);
-        self.seen_status.reconnected(details.now);
+        self.seen_status.reconnected(details.now, details.protocol);
         self.status.iter_mut().for_each(|status| status.due = Some(Instant::now()));
         self.view.reconnected();
         // A fixed token is as new as any that could follow.

@@ -14,7 +14,8 @@ impl Follower {
     /// Sets the user's manual status. The newest one is repeated until the server confirms it, or rejects it with [`Event::Refused`].
     /// Joins, room states and session updates wait until [`recv`](Self::recv) has received the confirmation of `Invisible`.
     ///
-    /// If the status is changed elsewhere before this one gets through, this one is rejected with `conflict`, unless it is `Invisible`.
+    /// If the status is changed elsewhere before this one gets through, this one is rejected with `conflict`, unless it turns the
+    /// user invisible.
     pub fn set_status(&mut self, setting: &Setting<'_>) -> BoxFuture<'_, ()> {
         self.choose_status(json!(setting))
     }
@@ -25,8 +26,13 @@ impl Follower {
     }
 
     fn choose_status(&mut self, setting: Value) -> BoxFuture<'_, ()> {
-        let hiding = self.status.take().filter(|earlier| earlier.hides);
-        self.queue_status(setting, hiding.map(|earlier| earlier.fallback.unwrap_or(earlier.setting)));
+        let earlier = self.status.take();
+        let is_edit = self.seen_status.is_edit_while_invisible(&setting)
+            && earlier.as_ref().is_none_or(|earlier| earlier.setting["status"] == "invisible" && !earlier.hides);
+        let fallback =
+            earlier.filter(|earlier| earlier.hides).map(|earlier| earlier.fallback.unwrap_or(earlier.setting));
+        let turns_invisible = setting["status"] == "invisible" && !is_edit;
+        self.queue_status(setting, turns_invisible, fallback);
         self.seen_status.chosen();
         self.end_displacement();
         Box::pin(self.send_due())
@@ -34,7 +40,7 @@ impl Follower {
 
     /// When to send the pending status. After a reconnect, it waits for the current one.
     pub(super) fn status_due(&self) -> Option<Instant> {
-        self.status.as_ref().filter(|status| status.is_invisible() || !self.seen_status.is_outdated())?.due
+        self.status.as_ref().filter(|status| status.turns_invisible || !self.seen_status.is_outdated())?.due
     }
 
     /// Sends the pending status if it is due, or rejects it if another was chosen in the meantime.
@@ -42,13 +48,18 @@ impl Follower {
         while self.status_due().is_some_and(|at| at <= Instant::now())
             && let (FollowerState::Up { socket, .. }, Some(status)) = (&mut self.state, &mut self.status)
         {
-            if self.seen_status.has_conflict() && !status.is_invisible() {
+            if self.seen_status.has_conflict() && !status.turns_invisible {
                 self.reject_status(CONFLICT_CODE.into(), CONFLICT_DETAIL.into());
                 continue;
             }
             self.seen_status.sent(&status.setting);
+            let mut frame = status.setting.clone();
+            (frame["type"], frame["id"]) = ("status".into(), self.status_id.into());
+            if let Some(count) = self.seen_status.frames_received().filter(|_| !status.turns_invisible) {
+                frame["settings_seen"] = count.into();
+            }
             // If the socket is broken, the next read finds out.
-            let _ = socket.send(status.frame.clone()).await;
+            let _ = socket.send(frame.to_string()).await;
             status.due = None;
         }
     }
@@ -63,12 +74,10 @@ impl Follower {
         }
     }
 
-    fn queue_status(&mut self, setting: Value, fallback: Option<Value>) {
+    fn queue_status(&mut self, setting: Value, turns_invisible: bool, fallback: Option<Value>) {
         self.status_id += 1;
-        let (mut frame, hides) = (setting.clone(), fallback.is_some() || setting["status"] == "invisible");
-        (frame["type"], frame["id"]) = ("status".into(), self.status_id.into());
-        self.status =
-            Some(PendingStatus { setting, frame: frame.to_string(), fallback, hides, due: Some(Instant::now()) });
+        let hides = turns_invisible || fallback.is_some();
+        self.status = Some(PendingStatus { setting, turns_invisible, fallback, hides, due: Some(Instant::now()) });
     }
 
     /// Ends the session. A pending [`set_status`](Self::set_status) is sent first, for up to 10 s and over HTTP if necessary.
@@ -93,7 +102,7 @@ impl Follower {
         // The source may already return the next user's token.
         let clients = self.following.servers.iter().map(|server| Client::new(server.clone(), identity.token.clone()));
         let clients = clients.collect::<Result<Vec<_>, _>>()?;
-        let seen = Some(&mut self.seen_status).filter(|seen| seen.is_known() && !status.is_invisible());
+        let seen = Some(&mut self.seen_status).filter(|seen| seen.is_known() && !status.turns_invisible);
         let result = last_status::write(&clients, &identity.user, &status.setting, seen).await;
         if let (Err(_), Some(invisible)) = (&result, &status.fallback) {
             last_status::write(&clients, &identity.user, invisible, None).await?;
@@ -136,7 +145,7 @@ impl Follower {
 
     fn reject_status(&mut self, code: String, detail: String) {
         if let Some(invisible) = self.status.take().and_then(|status| status.fallback) {
-            self.queue_status(invisible, None);
+            self.queue_status(invisible, true, None);
         }
         self.view.push(Event::Refused(code, detail));
     }

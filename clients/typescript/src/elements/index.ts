@@ -13,7 +13,7 @@ import { observeHistory } from './swaps.js';
 import { TypingElement } from './typing.js';
 
 export type { ResolvedUser, ResolveUsers } from '../ui/directory.js';
-export type { Labels } from '../ui/labels.js';
+export type { ElementLabels as Labels } from '../ui/labels.js';
 export type {
   AvatarElement,
   AvatarStackElement,

@@ -22,7 +22,7 @@ const FIRST_LABELS = {
   statusFailed: 'Your status was not saved.',
 };
 
-export const LABELS = {
+const ELEMENT_LABELS = {
   ...FIRST_LABELS,
   pauseFor: 'Pause notifications for…',
   /** The selected status during a snooze or quiet hours. */
@@ -40,6 +40,14 @@ export const LABELS = {
   pausedUntil: (time: string) => `Paused until ${time}`,
   thenOnline: 'Your status then returns to Online.',
   save: 'Save',
+  team: 'Team',
+  onlineCount: (count: number) => `${String(count)} online`,
+  you: '(you)',
+  groupFailed: 'The members cannot be shown.',
+};
+
+export const LABELS = {
+  ...ELEMENT_LABELS,
   /** Why a status was not saved. One of these follows `statusFailed`. */
   failedConflict: 'It was changed on another device.',
   failedInvalid: 'The text is too long or not allowed.',
@@ -51,10 +59,6 @@ export const LABELS = {
   end: 'End',
   /** The text that others can read while the user is invisible. */
   stillShown: (text: string) => `Others still see “${text}”. To change that, become visible first.`,
-  team: 'Team',
-  onlineCount: (count: number) => `${String(count)} online`,
-  you: '(you)',
-  groupFailed: 'The members cannot be shown.',
 };
 
 /** Every text that the components show. */
@@ -62,6 +66,9 @@ export type Labels = typeof LABELS;
 
 /** The texts that an app provides. Those that are newer than 0.3.0 are optional, so that its translations still compile. */
 export type AppLabels = typeof FIRST_LABELS & Partial<Labels>;
+
+/** The same for the elements, where those that are newer than 0.5.0 are optional. */
+export type ElementLabels = typeof ELEMENT_LABELS & Partial<Labels>;
 
 const REASONS: Partial<Record<string, Extract<keyof Labels, `failed${string}`>>> = {
   conflict: 'failedConflict',

@@ -90,16 +90,19 @@ export class StatusStore<Input> implements Store<StatusState<Input>> {
     if (!client || !schedule) return false;
     const dismisses = ![status, this.state.mine?.status].includes('invisible');
     const due = () => schedule.dismissedByChoice(at);
+    const isBlind = this.state.isOverridden && !due().length;
     // Waiting for the entries first would let this write overtake a newer choice.
     const isSaved = await this.setStatus(status, { ...options, dismiss: due() }, input, seen);
-    if (isSaved && dismisses) {
-      void schedule.refresh().then(() => {
-        const isCurrent = schedule === this.#schedule && client.connectionState === 'connected';
-        if (!isCurrent || client.internals().pendingStatus || this.state.mine?.status !== status) return;
-        if (!schedule.isStale && due().length) this.dismiss(due());
-      });
-    }
-    return isSaved;
+    if (!isSaved || !dismisses) return isSaved;
+    const checked = schedule.refresh().then(() => {
+      const isCurrent = schedule === this.#schedule && client.connectionState === 'connected';
+      if (!isCurrent || client.internals().pendingStatus || this.state.mine?.status !== status) return;
+      if (!schedule.isStale && due().length) this.dismiss(due());
+      // Without the entries, the choice cannot end the one that overrides it.
+      if (schedule.isStale && isBlind) this.set({ failure: { input, error: 'unreachable' } });
+    });
+    if (isBlind) await checked;
+    return true;
   }
 
   /** Ends running entries, and keeps the manual status and its expiry. */

@@ -9,6 +9,8 @@ export interface Choice {
 /** The last choice on a device that cannot hear the server. */
 export interface Held {
   choice: Choice;
+  /** Whether it is sent in any case. A text that is saved while invisible is not. */
+  turnsInvisible: boolean;
   /** An earlier `invisible` of the same outage. It is sent if `choice` fails. */
   invisible: Choice | undefined;
 }
@@ -32,12 +34,16 @@ export class Outage {
 
   hold(choice: Choice): void {
     const earlier = this.held;
-    this.held = { choice, invisible: earlier?.choice.status === 'invisible' ? earlier.choice : earlier?.invisible };
+    const isEdit = earlier
+      ? earlier.choice.status === 'invisible' && !earlier.turnsInvisible
+      : this.known[0]?.status === 'invisible' && !!choice.text;
+    const turnsInvisible = choice.status === 'invisible' && !isEdit;
+    this.held = { choice, turnsInvisible, invisible: earlier?.turnsInvisible ? earlier.choice : earlier?.invisible };
   }
 
   /** A client cannot detect choices that have led back to a status that it knows, so then either outcome is right. */
   outcome(current: Choice): 'saved' | 'conflict' | 'either' {
-    if (!this.isOutdated || this.held?.choice.status === 'invisible') return 'saved';
+    if (!this.isOutdated || this.held?.turnsInvisible) return 'saved';
     return this.known.some((known) => matches(current, known)) ? 'either' : 'conflict';
   }
 }

@@ -134,12 +134,12 @@ export class Walk {
       if (this.#ended.has(device)) await this.#signInAgain(device);
     },
     reload: (device) => {
-      const choice = this.#outages.get(device)?.held?.choice;
+      const held = this.#outages.get(device)?.held;
       this.#outages.delete(device);
       this.#ended.delete(device);
       device.reload();
       // The menu has shown any other choice as unsaved.
-      if (choice?.status === 'invisible') this.#onChosen(choice);
+      if (held?.turnsInvisible) this.#onChosen(held.choice);
     },
     end: async (device) => {
       this.#ended.add(device);
@@ -189,10 +189,10 @@ export class Walk {
     this.#outages.delete(device);
     await this.#settle();
     if (!outage?.held) return;
-    const { choice, invisible } = outage.held;
+    const { choice, turnsInvisible, invisible } = outage.held;
     const { menu } = device.page;
     const isEnded = this.#ended.has(device);
-    const outcome = isEnded && choice.status !== 'invisible' ? 'closed' : outage.outcome(this.#chosen);
+    const outcome = isEnded && !turnsInvisible ? 'closed' : outage.outcome(this.#chosen);
     if (outcome === 'saved' || (outcome === 'either' && !menu.state.failure)) {
       this.#onChosen(choice);
       return;

@@ -90,6 +90,15 @@ test("a meeting that has just begun is dismissed although the client's clock lag
   expect(await dismissed()).toEqual(['meeting']);
 });
 
+test('a choice that cannot end a meeting without the list of entries fails', async () => {
+  await addMeeting();
+  vi.spyOn(client, 'fetchScheduledStatuses').mockRejectedValue(new RollcallError('unreachable', 'Blocked.'));
+  const menu = await openMenu();
+  menu.save('online');
+  await soon();
+  expect(menu.state).toMatchObject({ draft: {}, failure: { error: 'unreachable' } });
+});
+
 test('the picker keeps showing a leave that its choice does not end', async () => {
   await addLeave();
   const picker = await mount(new PickerStore(client));
@@ -171,6 +180,7 @@ test('an invisible user sees the text that others can read, and can end nothing'
   expect(menu.state).toMatchObject({
     presence: { status: 'invisible', text: 'Sick leave' },
     schedule: { canEnd: false },
+    draft: { text: '' },
   });
   expect(await dismissed()).toEqual([]);
 });

@@ -33,8 +33,11 @@ export class MenuStore extends StatusStore<Draft> {
     const saved = picked
       ? this.pick(status, options, draft)
       : this.setStatus(status, { ...options, dismiss: [] }, draft);
+    // Turning invisible keeps such a text public, and the open menu says so.
+    const keepsOldText =
+      status === 'invisible' && mine.status !== status && mine.showOffline && !!mine.text && options.text !== mine.text;
     void saved.then((isSaved) => {
-      if (isSaved && !this.choice && !this.state.failure && this.state.draft === draft) this.close();
+      if (isSaved && !keepsOldText && !this.choice && !this.state.failure && this.state.draft === draft) this.close();
     });
   }
 
