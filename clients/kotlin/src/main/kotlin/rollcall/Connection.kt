@@ -98,6 +98,9 @@ internal class Connection(
         /** Whether a new session has to start as idle. */
         val isIdle: Boolean
 
+        /** Whether a new session may displace an idle one at the session limit. */
+        val isInUse: Boolean
+
         /** Receives every frame that is not a response to a request. */
         fun onFrame(frame: Frame)
 
@@ -248,7 +251,7 @@ internal class Connection(
         listOfNotNull(pingInterval?.let { "ping_ms" to "${it.inWholeMilliseconds.coerceAtMost(Int.MAX_VALUE.toLong())}" }),
         listOfNotNull(("activity" to "idle").takeIf { listener.isIdle }),
         listOfNotNull(
-            ("displace" to "true").takeUnless { listener.isIdle },
+            ("displace" to "true").takeIf { listener.isInUse },
             lost?.takeIf { it.token == token }?.id?.let { "previous" to it },
         ),
     ).filter { it.isNotEmpty() }

@@ -162,7 +162,7 @@ public class Rollcall(
     /**
      * Sets the manual status on all devices, and returns once it is durable. Waits for a connection if necessary.
      *
-     * It fails with `conflict` if the user chooses a status elsewhere while it waits, unless it is [Status.INVISIBLE].
+     * It fails with `conflict` if the user chooses a status elsewhere while it waits, unless it turns the user invisible.
      * Canceling it does not withdraw the status.
      */
     public suspend fun setStatus(
@@ -377,6 +377,7 @@ public class Rollcall(
 
     private inner class Router : Connection.Listener {
         override val isIdle: Boolean get() = session.isIdle
+        override val isInUse: Boolean get() = session.isInUse
 
         override fun onFrame(frame: Frame) {
             when (frame) {

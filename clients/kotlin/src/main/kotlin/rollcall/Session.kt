@@ -20,6 +20,7 @@ internal class Session(private val connection: Connection, private val status: S
     private var suspension: Job? = null
 
     val isIdle get() = activity.wanted.value == SessionActivity.IDLE
+    val isInUse get() = !isIdle || status.isPending
 
     suspend fun run() = connection.onEachLink { link ->
         if (!link.resumed) {
@@ -38,7 +39,7 @@ internal class Session(private val connection: Connection, private val status: S
 
     /** An unused client stays disconnected: it would only compete for the user's sessions. */
     fun onDisplaced() {
-        if (isIdle && !status.isPending) connection.suspended.value = true
+        if (!isInUse) connection.suspended.value = true
     }
 
     /** Reconnects after a displacement, unless the app has suspended the client. */

@@ -1,5 +1,7 @@
 package rollcall
 
+import kotlin.time.Duration
+
 /** Allows for latency, and for the difference between the clocks of two nodes. */
 private const val EXPIRY_TOLERANCE_MS = 1_000L
 
@@ -18,11 +20,17 @@ internal class StatusConflicts(private val serverTime: () -> Long) {
     private var sent = emptyList<StatusWrite>()
 
     /** Whether [write] must wait for the server's current status. */
-    fun appliesTo(write: StatusWrite) = !write.hides && last != null
+    fun appliesTo(write: StatusWrite) = !write.isAlwaysSent && last != null
+
+    /** Whether [value] sets the expiry or the text of a user who is invisible, and whom no own write is about to show. */
+    @Synchronized
+    fun isEdit(value: ManualStatus, expiresIn: Duration?, waiting: List<StatusWrite>) = last?.status == Status.INVISIBLE &&
+        (expiresIn != null || (value.text != null && value.text != last?.text)) &&
+        (waiting + sent).all { it.hides || it.result.isCompleted }
 
     @Synchronized
     fun check(write: StatusWrite) {
-        if (!write.hides && write.choicesSeen != choices) {
+        if (!write.isAlwaysSent && write.choicesSeen != choices) {
             throw RollcallException("conflict", "The status was changed elsewhere while this one waited. Set it again.")
         }
     }

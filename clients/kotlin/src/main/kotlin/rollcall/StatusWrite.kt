@@ -11,6 +11,9 @@ import kotlin.time.Duration.Companion.seconds
 /** The first protocol version with `dismiss`. */
 private const val DISMISS_PROTOCOL = 10
 
+/** The first protocol version with `settings_seen`. */
+private const val SETTINGS_SEEN_PROTOCOL = 10
+
 /** The server accepts only whole seconds. */
 internal val Duration.secondsRoundedUp: Long get() = ceil(this / 1.seconds).toLong()
 
@@ -20,9 +23,13 @@ internal class StatusWrite(
     val expiresIn: Duration?,
     private val dismiss: List<String>?,
     var choicesSeen: Long,
+    isEdit: Boolean,
 ) {
     val result = CompletableDeferred<RollcallException?>()
     val hides = value.status == Status.INVISIBLE
+
+    /** Turning invisible skips the conflict check. */
+    val isAlwaysSent = hides && !isEdit
 
     @Volatile var isAwaited = true
 
@@ -34,7 +41,8 @@ internal class StatusWrite(
         }
     }
 
-    fun request(protocol: Int) = frame("status") {
+    /** With [settingsSeen], the server rejects a write that was delayed past a newer `setting` frame. */
+    fun request(protocol: Int, settingsSeen: Long = 0) = frame("status") {
         put("status", value.status.name.lowercase())
         put("text", value.text)
         put("meta", value.meta)
@@ -42,6 +50,7 @@ internal class StatusWrite(
         if (value.showOffline) put("show_offline", true)
         expiresIn?.let { put("expires_in_s", it.secondsRoundedUp) }
         if (dismiss != null && protocol >= DISMISS_PROTOCOL) put("dismiss", JsonArray(dismiss.map(::JsonPrimitive)))
+        if (settingsSeen > 0 && !isAlwaysSent && protocol >= SETTINGS_SEEN_PROTOCOL) put("settings_seen", settingsSeen)
     }
 
     /** Only the server knows the exact expiry. */

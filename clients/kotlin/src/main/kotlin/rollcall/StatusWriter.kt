@@ -23,6 +23,9 @@ internal class StatusWriter(private val connection: Connection, private val clos
     /** The connection that has delivered [current]. */
     private val source = MutableStateFlow<Link?>(null)
 
+    /** The number of `setting` frames from [source]. */
+    @Volatile private var settingsSeen = 0L
+
     /** Oldest first, or null once the client is closed. Callers add to it on their own thread, so that [close] misses none. */
     private val pending = MutableStateFlow<List<StatusWrite>?>(emptyList())
 
@@ -30,20 +33,22 @@ internal class StatusWriter(private val connection: Connection, private val clos
 
     /** The write outlasts its caller: an app's scope often ends just before [close]. */
     fun add(value: ManualStatus, expiresIn: Duration?, dismiss: List<String>?): StatusWrite {
-        val write = StatusWrite(value, expiresIn, dismiss, conflicts.choices)
+        val choices = conflicts.choices
+        val write = StatusWrite(value, expiresIn, dismiss, choices, conflicts.isEdit(value, expiresIn, pending.value.orEmpty()))
         pending.updateAndGet { it?.withoutAbandoned()?.plus(write) } ?: throw closedError()
         return write
     }
 
-    /** Keeps the first `invisible`, because the newer status may be rejected. */
+    /** Keeps the first `invisible`, because the newer status may be rejected. One that cannot conflict is preferred. */
     private fun List<StatusWrite>.withoutAbandoned(): List<StatusWrite> {
-        val hiding = find { it.hides }
+        val hiding = find { it.isAlwaysSent } ?: find { it.hides }
         return filter { it.isAwaited || it === hiding }
     }
 
     fun receive(status: ManualStatus) {
         conflicts.receive(status)
         current.value = status
+        settingsSeen = if (source.value === connection.link.value) settingsSeen + 1 else 1
         source.value = connection.link.value
     }
 
@@ -55,7 +60,7 @@ internal class StatusWriter(private val connection: Connection, private val clos
     suspend fun run() = connection.onEachLink { link ->
         while (true) {
             combine(pending, source) { _, _ -> }.first { sendable(link) != null }
-            sendable(link)?.let { send(link.socket, it) }
+            sendable(link)?.let { send(link, it) }
         }
     }
 
@@ -63,16 +68,18 @@ internal class StatusWriter(private val connection: Connection, private val clos
 
     private fun canCheck(write: StatusWrite, link: Link) = source.value === link || !conflicts.appliesTo(write)
 
-    private fun checkedRequest(write: StatusWrite): JsonObject {
+    private fun checkedRequest(write: StatusWrite, link: Link): JsonObject {
+        // Read first: `close` runs on any thread, and must not count a frame that the check has missed.
+        val seen = if (source.value === link) settingsSeen else 0
         conflicts.check(write)
         conflicts.onSent(write)
-        return write.request(connection.protocol)
+        return write.request(connection.protocol, seen)
     }
 
-    private suspend fun send(socket: Socket, writes: List<StatusWrite>) {
+    private suspend fun send(link: Link, writes: List<StatusWrite>) {
         val newest = writes.last()
         val before = current.value
-        val error = failureOf { socket.request(checkedRequest(newest)) }
+        val error = failureOf { link.socket.request(checkedRequest(newest, link)) }
         if (error == null) {
             // The `setting` frame may come later.
             val assumed = newest.value.copy(expiresAt = newest.expiresIn?.let { connection.serverTime + it.inWholeMilliseconds })
@@ -98,7 +105,8 @@ internal class StatusWriter(private val connection: Connection, private val clos
         val writes = pending.getAndUpdate { null }.orEmpty()
         if (cause != null || writes.isEmpty()) return complete(writes, cause)
         // An older status may be in flight on the socket, and must not take effect last.
-        failureOf { connection.link.value?.takeIf { canCheck(writes.last(), it) }?.socket?.send(checkedRequest(writes.last())) }
+        val link = connection.link.value
+        if (link != null && canCheck(writes.last(), link)) failureOf { link.socket.send(checkedRequest(writes.last(), link)) }
         (connection.scope + Job()).launch { StatusFlush(connection, conflicts).run(writes) }
     }
 }

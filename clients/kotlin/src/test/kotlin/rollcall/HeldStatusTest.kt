@@ -1,18 +1,20 @@
 package rollcall
 
+import kotlinx.coroutines.Deferred
 import kotlinx.coroutines.async
 import kotlinx.coroutines.launch
 import kotlin.test.Test
 import kotlin.test.assertEquals
 import kotlin.test.assertNull
+import kotlin.time.Duration
 import kotlin.time.Duration.Companion.minutes
 import kotlin.time.Duration.Companion.seconds
 
 class HeldStatusTest {
     private fun ScriptedServer.setting(fields: String) = push("setting", "'setting':{$fields}")
 
-    private fun ScriptedServer.set(status: Status) = scope.async {
-        failureOf { client.setStatus(status) }?.code
+    private fun ScriptedServer.set(status: Status, text: String? = null, expiresIn: Duration? = null) = scope.async {
+        failureOf { client.setStatus(status, text, expiresIn = expiresIn) }?.code
     }.also { advance() }
 
     /** Connects, receives a manual status and loses the connection. */
@@ -119,6 +121,66 @@ class HeldStatusTest {
                 assertEquals(emptyList(), take("status"))
             }
         }
+    }
+
+    @Test
+    fun `a checked write counts the setting frames of its connection, from protocol 10`() = scripted {
+        fun ScriptedServer.countOf(status: Status): String? {
+            set(status)
+            return expect("status").also { it.accept() }["settings_seen"]?.toString()
+        }
+        protocol = 10
+        welcome()
+        assertNull(countOf(Status.AWAY))
+        repeat(2) { setting("'status':'away'") }
+        set(Status.DND)
+        expect("status", "'settings_seen':2").reject("unavailable", afterMs = 1_000)
+        setting("'status':'away'")
+        advance(1.seconds)
+        expect("status", "'settings_seen':3").accept()
+        assertNull(countOf(Status.INVISIBLE))
+        for ((version, expected) in listOf(10 to "1", 9 to null)) {
+            protocol = version
+            reconnect()
+            setting("'status':'away'")
+            assertEquals(expected, countOf(Status.DND))
+        }
+    }
+
+    @Test
+    fun `an edit while invisible can conflict, but turning invisible cannot`() {
+        val cases = listOf<Pair<String?, ScriptedServer.() -> Deferred<String?>>>(
+            "conflict" to { set(Status.INVISIBLE, "new") },
+            "conflict" to { set(Status.INVISIBLE, "old", 1.minutes) },
+            null to { set(Status.INVISIBLE, "old") },
+            null to { set(Status.INVISIBLE, "") },
+            null to {
+                set(Status.DND)
+                set(Status.INVISIBLE, "new", 1.minutes)
+            },
+        )
+        for ((expected, write) in cases) {
+            scripted {
+                disconnectedAfter("'status':'invisible','text':'old','expires_at':9000000000000")
+                val outcome = write()
+                welcome()
+                setting("'status':'invisible','text':'old'")
+                take("status").forEach { it.accept() }
+                assertEquals(expected, outcome.await())
+            }
+        }
+    }
+
+    @Test
+    fun `an abandoned invisible outlasts the edits around it`() = scripted {
+        disconnectedAfter("'status':'invisible'")
+        for (text in listOf("first", null, "last")) {
+            set(Status.INVISIBLE, text).cancel()
+            advance()
+        }
+        welcome()
+        setting("'status':'away'")
+        expect("status", "'status':'invisible','text':null")
     }
 
     @Test

@@ -79,6 +79,19 @@ class SessionEndTest {
     }
 
     @Test
+    fun `an idle client displaces another one while a status waits`() = scripted {
+        client.setActivity(SessionActivity.IDLE)
+        welcome()
+        displace()
+        scope.launch { client.setStatus(Status.DND) }
+        assertEquals(listOf("true", "idle"), listOf("displace", "activity").map { parameter(it) })
+        welcome()
+        expect("status").accept()
+        client.networkChanged()
+        assertNull(parameter("displace"))
+    }
+
+    @Test
     fun `a client that has just become active reconnects after a displacement`() = scripted {
         welcome()
         displace()
