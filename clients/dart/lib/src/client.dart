@@ -57,6 +57,7 @@ final class Rollcall {
       pingInterval: pingInterval,
       clock: Zone.current[DateTime] as DateTime Function()? ?? DateTime.timestamp,
       isIdle: () => _session.isIdle,
+      isInUse: () => _session.isInUse,
       onFrame: _route,
       report: _report,
       onDisplaced: () => _session.onDisplaced(),
@@ -142,7 +143,7 @@ final class Rollcall {
 
   /// Sets the manual status on all devices, and completes once it is durable. Waits for a connection if necessary.
   ///
-  /// It fails with `conflict` if the user chooses a status elsewhere while it waits, unless it is [Status.invisible].
+  /// It fails with `conflict` if the user chooses a status elsewhere while it waits, unless it turns the user invisible.
   ///
   /// With [showOffline], [text] and [meta] stay visible while the user is offline. Of the scheduled statuses that are
   /// running, it dismisses only those whose IDs are in [dismiss], at most 16. Null dismisses all, and so does a cluster

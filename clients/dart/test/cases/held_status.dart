@@ -6,10 +6,11 @@ import '../support/harness.dart';
 import '../support/scripted.dart';
 
 extension on Script {
-  Future<void> setting(String status, [Duration? expiresIn]) => push({
+  Future<void> setting(String status, [Duration? expiresIn, String? text]) => push({
     'type': 'setting',
     'setting': {
       'status': status,
+      'text': ?text,
       if (expiresIn != null) 'expires_at': serverTime.add(expiresIn).millisecondsSinceEpoch,
     },
   });
@@ -103,6 +104,59 @@ void heldStatusTests() {
       expect(t.calls.any((call) => call.body['status'] == 'dnd'), expected == 'ok');
     });
   }
+
+  scripted('a checked write counts the setting frames of its connection, from protocol 10', (t) async {
+    Future<Object?> countOf(Status status, [Map<String, Object?> response = const {'type': 'ok'}]) async {
+      unawaited(t.set(status));
+      return (await t.reply('status', response))['settings_seen'];
+    }
+
+    await (t..protocol = 10).welcome();
+    expect(await countOf(Status.away), null);
+    await t.setting('away');
+    await t.setting('away');
+    expect(await countOf(Status.dnd, errorOf('unavailable', afterMs: 1000)), 2);
+    await t.setting('away');
+    await t.elapse(1);
+    expect((await t.reply('status'))['settings_seen'], 3);
+    expect(await countOf(Status.invisible), null);
+    for (final (protocol, expected) in [(10, 1), (9, null)]) {
+      await (t..protocol = protocol).reconnect();
+      await t.setting('away');
+      expect(await countOf(Status.dnd), expected);
+    }
+  });
+
+  for (final (name, text, expiresIn, earlier, expected) in [
+    ('a new text', 'new', null, null, 'conflict'),
+    ('an expiry', 'old', hour, null, 'conflict'),
+    ('the same text', 'old', null, null, 'ok'),
+    ('no text', '', null, null, 'ok'),
+    ('a visible status before it', 'new', hour, Status.dnd, 'ok'),
+  ]) {
+    scripted('a held invisible with $name, while invisible: $expected', (t) async {
+      await t.welcome();
+      await t.setting('invisible', hour, 'old');
+      t.client.networkChanged();
+      await t.elapse();
+      if (earlier != null) unawaited(t.set(earlier));
+      final outcome = outcomeOf(t.client.setStatus(Status.invisible, text: text, expiresIn: expiresIn));
+      await t.welcome();
+      await t.setting('invisible', null, 'old');
+      if (t.sent('status').isNotEmpty) await t.reply('status');
+      expect(await outcome, expected);
+    });
+  }
+
+  scripted('a full queue keeps the invisible that cannot conflict', (t) async {
+    await t.disconnectAfter('invisible');
+    for (final text in ['first', null, ...List.filled(1000, 'later')]) {
+      t.client.setStatus(Status.invisible, text: text).ignore();
+    }
+    await t.welcome();
+    await t.setting('away');
+    expect((await t.reply('status'))['text'], null);
+  });
 
   for (final protocol in [9, 10]) {
     scripted('dismiss is sent from protocol 10, with $protocol', (t) async {

@@ -65,6 +65,18 @@ void sessionEndTests() {
     });
   }
 
+  scripted('an idle client displaces another one while a status waits', (t) async {
+    t.client.setActivity(SessionActivity.idle);
+    await t.welcome();
+    await t.push(_displaced);
+    t.client.setStatus(Status.dnd).ignore();
+    await t.welcome();
+    expect((t.parameter('displace'), t.parameter('activity')), ('true', 'idle'));
+    await t.reply('status');
+    await t.reconnect();
+    expect(t.parameter('displace'), null);
+  });
+
   scripted('a client that has just become active reconnects after a displacement', (t) async {
     await t.welcome();
     await t.push(_displaced);

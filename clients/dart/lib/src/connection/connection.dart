@@ -71,6 +71,7 @@ final class Connection {
     required this.pingInterval,
     required this.clock,
     required this.isIdle,
+    required this.isInUse,
     required this.onFrame,
     required this.report,
     required this.onDisplaced,
@@ -90,6 +91,9 @@ final class Connection {
 
   /// Whether a new session has to start as idle.
   final bool Function() isIdle;
+
+  /// Whether a new session may displace an idle one at the session limit.
+  final bool Function() isInUse;
 
   /// Receives every frame that is not a response to a request.
   final void Function(Message) onFrame;
@@ -249,7 +253,7 @@ final class Connection {
   List<Map<String, String>> _optionalParameters(String token) => [
     {if (pingInterval case final ping?) 'ping_ms': '${ping.inMilliseconds.clamp(1, _pingMaxMs)}'},
     {if (isIdle()) 'activity': 'idle'},
-    {if (!isIdle()) 'displace': 'true', if (_lost?.token == token) 'previous': ?_lost?.session},
+    {if (isInUse()) 'displace': 'true', if (_lost?.token == token) 'previous': ?_lost?.session},
   ]..removeWhere((group) => group.isEmpty);
 
   Socket _open(Scope attempt, String token, int tokenSerial, Map<String, String> optional) {

@@ -26,6 +26,8 @@ final class Session {
 
   bool get isIdle => _activity.wanted.value == SessionActivity.idle;
 
+  bool get isInUse => !isIdle || _status.isPending;
+
   void setActivity(SessionActivity activity) {
     _foregroundActivity = activity;
     if (_suspension == null) _activity.wanted.value = activity;
@@ -34,7 +36,7 @@ final class Session {
 
   /// An unused client stays disconnected: it would only compete for the user's sessions.
   void onDisplaced() {
-    if (isIdle && !_status.isPending) _connection.suspend();
+    if (!isInUse) _connection.suspend();
   }
 
   /// Reconnects after a displacement, unless the app has suspended the client.

@@ -23,11 +23,17 @@ final class StatusConflicts {
   int get choices => _choices;
 
   /// Whether [write] must wait for the server's current status.
-  bool appliesTo(StatusWrite write) => !write.hides && _last != null;
+  bool appliesTo(StatusWrite write) => !write.isAlwaysSent && _last != null;
+
+  /// Whether [value] sets the expiry or the text of a user who is invisible, and whom no own write is about to show.
+  bool isEdit(ManualStatus value, Duration? expiresIn, List<StatusWrite> waiting) =>
+      _last?.status == Status.invisible &&
+      (expiresIn != null || (value.text != null && value.text != _last?.text)) &&
+      waiting.followedBy(_sent).every((write) => write.hides || write.result.isCompleted);
 
   /// Throws if [write] would override a choice. Otherwise, it counts as sent.
   void beforeSend(StatusWrite write) {
-    if (!write.hides && write.choicesSeen != _choices) {
+    if (!write.isAlwaysSent && write.choicesSeen != _choices) {
       throw const RollcallException(
         'conflict',
         'The status was changed elsewhere while this one waited. Set it again.',

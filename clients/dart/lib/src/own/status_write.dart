@@ -8,13 +8,17 @@ import '../model/values.dart';
 /// The first protocol version with `dismiss`.
 const _dismissProtocol = 10;
 
+/// The first protocol version with `settings_seen`.
+const _settingsSeenProtocol = 10;
+
 /// One call that sets the manual status.
 final class StatusWrite {
-  StatusWrite(this.value, this.expiresIn, this.dismiss, this.choicesSeen);
+  StatusWrite(this.value, this.expiresIn, this.dismiss, this.choicesSeen, {required this.isEdit});
 
   final ManualStatus value;
   final Duration? expiresIn;
   final List<String>? dismiss;
+  final bool isEdit;
   final result = Completer<RollcallException?>();
 
   /// The number of choices from elsewhere that the client had received at the time of the call.
@@ -22,7 +26,11 @@ final class StatusWrite {
 
   bool get hides => value.status == Status.invisible;
 
-  Json body(int protocol) => {
+  /// Turning invisible skips the conflict check.
+  bool get isAlwaysSent => hides && !isEdit;
+
+  /// With [settingsSeen], the server rejects a write that was delayed past a newer `setting` frame.
+  Json body(int protocol, {int settingsSeen = 0}) => {
     'status': value.status.name,
     'text': value.text,
     'meta': value.meta,
@@ -30,6 +38,7 @@ final class StatusWrite {
     // Nodes before 0.4.0 reject the field.
     if (value.showOffline) 'show_offline': true,
     if (protocol >= _dismissProtocol) 'dismiss': ?dismiss,
+    if (settingsSeen > 0 && !isAlwaysSent && protocol >= _settingsSeenProtocol) 'settings_seen': settingsSeen,
   };
 
   /// The manual status that results if the server applies it at [time].

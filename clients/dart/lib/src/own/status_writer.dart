@@ -48,6 +48,9 @@ final class StatusWriter {
   /// The socket that has delivered [current].
   final _source = Cell<Socket?>(null);
 
+  /// The number of `setting` frames from [_source].
+  int _settingsSeen = 0;
+
   /// Oldest first.
   final _pending = Cell<List<StatusWrite>>(const []);
 
@@ -56,14 +59,19 @@ final class StatusWriter {
   void receive(ManualStatus status) {
     _conflicts.receive(status);
     current.value = status;
+    _settingsSeen = _source.value == _connection.link?.socket ? _settingsSeen + 1 : 1;
     _source.value = _connection.link?.socket;
   }
 
   Future<void> set(ManualStatus value, Duration? expiresIn, List<String>? dismiss) async {
-    final write = StatusWrite(value, expiresIn, dismiss, _conflicts.choices);
+    final isEdit = _conflicts.isEdit(value, expiresIn, _pending.value);
+    final write = StatusWrite(value, expiresIn, dismiss, _conflicts.choices, isEdit: isEdit);
     final writes = _pending.value = [..._pending.value, write];
-    // An `invisible` stays, because the newer statuses may be rejected.
-    if (writes.length > _pendingMax) _complete([writes[writes.first.hides ? 1 : 0]], _dropped);
+    if (writes.length > _pendingMax) {
+      // An `invisible` stays, because the newer statuses may be rejected. One that cannot conflict is preferred.
+      final keepsFirst = writes[0].isAlwaysSent || (writes[0].hides && !writes[1].isAlwaysSent);
+      _complete([writes[keepsFirst ? 1 : 0]], _dropped);
+    }
     if (await write.result.future case final error?) throw error;
   }
 
@@ -84,7 +92,8 @@ final class StatusWriter {
 
   Future<void> _request(Link link, StatusWrite write) async {
     _conflicts.beforeSend(write);
-    await link.request({'type': 'status', ...write.body(_connection.protocol)});
+    final seen = _source.value == link.socket ? _settingsSeen : 0;
+    await link.request({'type': 'status', ...write.body(_connection.protocol, settingsSeen: seen)});
   }
 
   Future<void> _send(Link link, List<StatusWrite> writes) async {
