@@ -83,6 +83,7 @@ final class Engine {
 
 extension Engine: ConnectionListener {
     var isIdle: Bool { session.isIdle }
+    var isInUse: Bool { session.isInUse }
     var joinedRooms: Set<String> { rooms.joined }
 
     func onWelcome(_ link: Link) {

@@ -26,7 +26,7 @@ extension RollcallClient {
     /// It waits for a connection if necessary. Canceling the task does not withdraw the status. With `showOffline`, `text` and
     /// `meta` stay visible while the user is offline.
     ///
-    /// It fails with `conflict` if the user chooses a status elsewhere while it waits, unless it is ``Status/invisible``.
+    /// It fails with `conflict` if the user chooses a status elsewhere while it waits, unless it turns the user invisible.
     public func setStatus(
         _ status: Status, text: String? = nil, meta: JSONObject = [:], expiresIn: Duration? = nil, showOffline: Bool = false
     ) async throws {

@@ -4,8 +4,8 @@ import Testing
 @testable import Rollcall
 
 extension ScriptedSocket {
-    fileprivate func setting(_ status: JSONValue, expiresAt: JSONValue = .null) async throws {
-        try await push(["type": "setting", "setting": ["status": status, "expires_at": expiresAt]])
+    fileprivate func setting(_ status: JSONValue, text: JSONValue = .null, expiresAt: JSONValue = .null) async throws {
+        try await push(["type": "setting", "setting": ["status": status, "text": text, "expires_at": expiresAt]])
     }
 
     fileprivate var statuses: [JSONValue?] { sent("status").map { $0["status"] } }
@@ -13,8 +13,10 @@ extension ScriptedSocket {
 
 extension Script {
     @discardableResult
-    fileprivate func set(_ status: Status, expiresIn: Duration? = nil, dismiss: [String]? = nil) async -> Pending<Void> {
-        let call = Pending { [client] in try await client.setStatus(status, expiresIn: expiresIn, dismiss: dismiss) }
+    fileprivate func set(
+        _ status: Status, text: String? = nil, expiresIn: Duration? = nil, dismiss: [String]? = nil
+    ) async -> Pending<Void> {
+        let call = Pending { [client] in try await client.setStatus(status, text: text, expiresIn: expiresIn, dismiss: dismiss) }
         await clock.advance()
         return call
     }
@@ -110,6 +112,57 @@ struct HeldStatusTests {
         try await eventually { call.result != nil }
         #expect(call.code == (hasChanged ? .conflict : nil) && socket.statuses.isEmpty)
         #expect(script.network.calls.last?.route == (hasChanged ? "GET" : "PUT") + " /v1/users/alice/status")
+    }
+
+    @Test func aCheckedWriteCountsTheSettingFramesOfItsConnectionFromProtocol10() async throws {
+        let script = try Script()
+        var socket = try await script.connect(["protocol": 10])
+        await script.set(.away)
+        try await socket.reply(to: "status")
+        for _ in 0..<2 { try await socket.setting("away") }
+        await script.set(.dnd)
+        try await socket.reject("status", code: "unavailable", afterMs: 1_000)
+        try await socket.setting("away")
+        await script.clock.advance(by: .seconds(1))
+        try await socket.reply(to: "status")
+        await script.set(.invisible)
+        for version: JSONValue in [10, 9] {
+            try await socket.reply(to: "status")
+            await socket.cut()
+            socket = try await script.connect(["protocol": version])
+            try await socket.setting("away")
+            await script.set(.dnd)
+        }
+        let expected: [JSONValue?] = [.none, .int(2), .int(3), .none, .int(1), .none]
+        #expect(script.network.sockets.flatMap { $0.sent("status") }.map { $0["settings_seen"] } == expected)
+    }
+
+    @Test func anEditWhileInvisibleCanConflictButTurningInvisibleCannot() async throws {
+        let cases: [(text: String, expiresIn: Duration?, earlier: Status?, conflicts: Bool)] = [
+            ("new", nil, nil, true), ("old", .seconds(60), nil, true), ("old", nil, nil, false), ("", nil, nil, false),
+            ("new", .seconds(60), .dnd, false),
+        ]
+        for (text, expiresIn, earlier, conflicts) in cases {
+            let script = try Script()
+            let first = try await script.connect()
+            try await first.setting("invisible", text: "old", expiresAt: 9_000_000_000_000)
+            await first.cut()
+            if let earlier { await script.set(earlier) }
+            let call = await script.set(.invisible, text: text, expiresIn: expiresIn)
+            let socket = try await script.connect()
+            try await socket.setting("invisible", text: "old")
+            #expect(socket.statuses.isEmpty == conflicts && call.code == (conflicts ? .conflict : nil))
+        }
+    }
+
+    @Test func anAbandonedInvisibleOutlastsTheEditsAroundIt() async throws {
+        let script = try Script()
+        try await script.connect(setting: "invisible").cut()
+        for text in ["first", nil, "last"] {
+            await script.set(.invisible, text: text).cancel()
+            await script.clock.advance()
+        }
+        #expect(try await script.connect(setting: "away").sent("status").map { $0["text"] } == [.some(.null)])
     }
 
     @Test(arguments: [9, 10] as [Int64])

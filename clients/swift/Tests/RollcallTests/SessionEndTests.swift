@@ -53,6 +53,18 @@ struct SessionEndTests {
         #expect(script.client.connectionState.value == .connected)
     }
 
+    @Test func anIdleClientDisplacesAnotherOneWhileAStatusWaits() async throws {
+        let script = try Script()
+        script.client.setActivity(.idle)
+        try await script.connect().push(displaced)
+        _ = Pending { [client = script.client] in try await client.setStatus(.dnd) }
+        let socket = try await script.connect()
+        #expect(["displace", "activity"].map(socket.parameter) == ["true", "idle"])
+        try await socket.reply(to: "status")
+        await socket.cut()
+        #expect(try await script.nextSocket().parameter("displace") == nil)
+    }
+
     @Test func aClientThatHasJustBecomeActiveReconnectsAfterADisplacement() async throws {
         let script = try Script()
         try await script.connect().push(displaced)

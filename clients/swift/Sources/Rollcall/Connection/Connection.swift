@@ -4,6 +4,8 @@ import Foundation
 protocol ConnectionListener: AnyObject {
     /// Whether a new session has to start as idle.
     var isIdle: Bool { get }
+    /// Whether a new session may displace an idle one at the session limit.
+    var isInUse: Bool { get }
     /// The rooms that a token has to permit.
     var joinedRooms: Set<String> { get }
 
@@ -142,9 +144,9 @@ final class Connection {
     private func attempt() async throws {
         let tokenSerial = tokens.serial
         let token = try await tokens.forHandshake(isFresh: lost?.isForgotten(at: clock.now) == true)
-        let isIdle = listener?.isIdle == true
         let optional = OptionalParameters(
-            pingInterval: pingInterval, isIdle: isIdle, displaces: !isIdle, previous: lost?.token == token ? lost?.id : nil)
+            pingInterval: pingInterval, isIdle: listener?.isIdle == true, displaces: listener?.isInUse == true,
+            previous: lost?.token == token ? lost?.id : nil)
         try await open(token: token, tokenSerial: tokenSerial, optional)
     }
 

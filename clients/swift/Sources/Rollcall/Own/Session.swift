@@ -22,6 +22,7 @@ final class Session {
     }
 
     var isIdle: Bool { activity.wanted.value == .idle }
+    var isInUse: Bool { !isIdle || status.isPending }
 
     func onWelcome(_ link: Link) {
         guard !link.welcome.isResumed else { return }
@@ -45,7 +46,7 @@ final class Session {
 
     /// An unused client stays disconnected: it would only compete for the user's sessions.
     func onDisplaced() {
-        if isIdle && !status.isPending { connection.isSuspended.value = true }
+        if !isInUse { connection.isSuspended.value = true }
     }
 
     /// Reconnects after a displacement, unless the app has suspended the client.

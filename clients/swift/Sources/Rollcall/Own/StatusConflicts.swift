@@ -17,11 +17,18 @@ final class StatusConflicts {
     private var sent: [StatusWrite] = []
 
     /// Whether `write` must wait for the server's current status.
-    func applies(to write: StatusWrite) -> Bool { !write.hides && last != nil }
+    func applies(to write: StatusWrite) -> Bool { !write.isAlwaysSent && last != nil }
+
+    /// Whether `value` sets the expiry or the text of a user who is invisible, and whom no own write is about to show.
+    func isEdit(_ value: ManualStatus, expiresIn: Duration?, waiting: [StatusWrite]) -> Bool {
+        guard let last, last.status == .invisible else { return false }
+        guard expiresIn != nil || (value.text != nil && value.text != last.text) else { return false }
+        return (waiting + sent).allSatisfy { $0.hides || $0.result.isFinished }
+    }
 
     /// Throws if `write` would override a choice. Otherwise, it counts as sent.
     func beforeSend(_ write: StatusWrite) throws {
-        guard write.hides || write.choicesSeen == choices else {
+        guard write.isAlwaysSent || write.choicesSeen == choices else {
             throw RollcallError(.conflict, "The status was changed elsewhere while this one waited. Set it again.")
         }
         sent = sent.filter { $0 !== write }.suffix(Self.sentMax - 1) + [write]

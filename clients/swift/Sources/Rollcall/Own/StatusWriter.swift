@@ -10,6 +10,8 @@ final class StatusWriter {
     private let changed = Signal()
     /// The connection that has delivered ``current``.
     private let source = Cell<Link?>(nil)
+    /// The number of `setting` frames from ``source``.
+    private var settingsSeen: Int64 = 0
     /// Oldest first.
     private var pending: [StatusWrite] = [] {
         didSet { changed.notify() }
@@ -24,14 +26,17 @@ final class StatusWriter {
     func receive(_ status: ManualStatus) {
         conflicts.receive(status, at: connection.serverTime)
         current.value = status
+        settingsSeen = source.value == connection.link.value ? settingsSeen + 1 : 1
         source.value = connection.link.value
     }
 
     /// Canceling it does not withdraw the status: a view's task often ends just before the client closes.
     func set(_ value: ManualStatus, expiresIn: Duration?, dismiss: [String]?) async throws {
-        let write = StatusWrite(value, expiresIn: expiresIn, dismiss: dismiss, choicesSeen: conflicts.choices)
+        let isEdit = conflicts.isEdit(value, expiresIn: expiresIn, waiting: pending)
+        let write = StatusWrite(value, expiresIn: expiresIn, dismiss: dismiss, choicesSeen: conflicts.choices, isEdit: isEdit)
         // The first `invisible` stays even if it is abandoned, because the newer status may be rejected.
-        let hiding = pending.first { $0.hides }
+        // One that cannot conflict is preferred.
+        let hiding = pending.first { $0.isAlwaysSent } ?? pending.first { $0.hides }
         pending = pending.filter { $0.isAwaited || $0 === hiding } + [write]
         defer { write.isAwaited = false }
         try await wait(on: [write.result]) { write.result.isFinished }
@@ -47,7 +52,7 @@ final class StatusWriter {
         try await connection.onEachLink { [self] link in
             while true {
                 try await wait(on: [changed, source]) { pending.last.map { canCheck($0, on: link) } ?? false }
-                try await send(pending, on: link.socket)
+                try await send(pending, on: link)
             }
         }
     }
@@ -58,21 +63,24 @@ final class StatusWriter {
         guard cause == nil, let newest = writes.last else { return complete(writes, cause) }
         pending = []
         // An older status may be in flight on the socket, and must not take effect last.
-        if let link = connection.link.value, canCheck(newest, on: link) { try? link.socket.send("status", checkedFields(newest)) }
+        if let link = connection.link.value, canCheck(newest, on: link) {
+            try? link.socket.send("status", checkedFields(newest, on: link))
+        }
         Task { [connection, conflicts] in try? await StatusFlush(connection: connection, conflicts: conflicts).run(writes) }
     }
 
     private func canCheck(_ write: StatusWrite, on link: Link) -> Bool { source.value == link || !conflicts.applies(to: write) }
 
-    private func checkedFields(_ write: StatusWrite) throws -> JSONObject {
+    private func checkedFields(_ write: StatusWrite, on link: Link) throws -> JSONObject {
         try conflicts.beforeSend(write)
-        return write.fields(protocolVersion: connection.protocolVersion)
+        return write.fields(protocolVersion: connection.protocolVersion, settingsSeen: source.value == link ? settingsSeen : 0)
     }
 
-    private func send(_ writes: [StatusWrite], on socket: Socket) async throws {
+    private func send(_ writes: [StatusWrite], on link: Link) async throws {
         guard let newest = writes.last else { return }
         let before = current.value
-        guard let error = try await failure(of: { try await socket.request("status", checkedFields(newest)) }) else {
+        guard let error = try await failure(of: { try await link.socket.request("status", checkedFields(newest, on: link)) })
+        else {
             // The `setting` frame may come later.
             var value = newest.value
             value.expiresAt = newest.expiresIn.map { connection.serverTime + $0.timeInterval }
