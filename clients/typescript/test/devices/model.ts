@@ -9,7 +9,7 @@ export interface Choice {
 /** The last choice on a device that cannot hear the server. */
 export interface Held {
   choice: Choice;
-  /** Whether it is sent in any case. A text that is saved while invisible is not. */
+  /** Whether it is sent in any case. A text or an expiry that is saved while invisible is not. */
   turnsInvisible: boolean;
   /** An earlier `invisible` of the same outage. It is sent if `choice` fails. */
   invisible: Choice | undefined;
@@ -28,7 +28,10 @@ export class Outage {
   /** What the device has seen or written, and what that has expired into. */
   readonly known: Choice[];
 
-  constructor(seen: Choice) {
+  constructor(
+    seen: Choice,
+    private readonly expires: boolean,
+  ) {
     this.known = [seen];
   }
 
@@ -36,7 +39,7 @@ export class Outage {
     const earlier = this.held;
     const isEdit = earlier
       ? earlier.choice.status === 'invisible' && !earlier.turnsInvisible
-      : this.known[0]?.status === 'invisible' && !!choice.text;
+      : this.known[0]?.status === 'invisible' && (!!choice.text || this.expires);
     const turnsInvisible = choice.status === 'invisible' && !isEdit;
     this.held = { choice, turnsInvisible, invisible: earlier?.turnsInvisible ? earlier.choice : earlier?.invisible };
   }

@@ -18,7 +18,7 @@ interface Link {
 
 export class Network {
   state: NetworkState = 'up';
-  /** The number of `status` frames that were forwarded to the server. */
+  /** The number of `status` frames that the server has accepted. It rejects some from a deaf device. */
   writes = 0;
   readonly #links = new Set<Link>();
   readonly #unanswered = new Set<object>();
@@ -91,6 +91,7 @@ export class Network {
     upstream.on('message', (data: Buffer) => {
       const frame = JSON.parse(String(data)) as Frame;
       if (frame.type === 'welcome') this.#session = frame.session ?? this.#session;
+      if (frame.type === 'ok' && writes.has(frame.id)) this.writes++;
       this.#unanswered.delete(writes.get(frame.id) ?? {});
       if (isIn('up')) onFrame(String(data));
     });
@@ -103,7 +104,6 @@ export class Network {
         if (!isIn('up', 'deaf')) return;
         const frame = JSON.parse(text) as Frame;
         if (frame.type === 'status') {
-          this.writes++;
           writes.set(frame.id, frame);
           this.#unanswered.add(frame);
         }

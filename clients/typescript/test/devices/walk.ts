@@ -165,10 +165,10 @@ export class Walk {
     if (expiresAt < Date.now() + HOUR_MS) page.menu.edit({ clearAfter: 'never' });
     page.menu.save(picked);
     outage?.hold(choice);
-    if (network.writes > writes || !outage) this.#onChosen(choice, device);
     // The device cannot tell whether the server has received it.
     if (network.state !== 'cut') outage?.known.push(choice);
     await this.#settle();
+    if (network.writes > writes || !outage) this.#onChosen(choice, device);
   }
 
   #onChosen(choice: Choice, origin?: Device): void {
@@ -177,8 +177,8 @@ export class Walk {
   }
 
   #lose(device: Device): Outage {
-    const { status = '', text } = device.page.menu.state.mine ?? {};
-    const outage = this.#outages.get(device) ?? new Outage({ status, text });
+    const { status = '', text, expiresAt } = device.page.menu.state.mine ?? {};
+    const outage = this.#outages.get(device) ?? new Outage({ status, text }, !!expiresAt);
     this.#outages.set(device, outage);
     return outage;
   }
