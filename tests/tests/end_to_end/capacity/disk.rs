@@ -114,6 +114,14 @@ async fn full_disks_reject_growth_restart_and_lose_nothing() {
             until_warning(cluster.node(at), "disk_full", true).await;
         }
         cluster.await_formed(FORMING_MAX).await;
+        // A node warns of its own disk before its report has reached the leaders.
+        let mut probes = 0;
+        eventually("Alice's leader knows of the full disks", async || {
+            probes += 1;
+            let reply = connected.alice.put_bare(&format!("/v1/users/me/contacts/probe{probes}")).await;
+            (reply.status != 204).then(|| assert!(reply.problem(503, "unavailable").contains("disk space")))
+        })
+        .await;
         connected.must_keep_working().await;
         connected.must_resume().await;
         connected.alice.put_bare("/v1/users/me/contacts/carol").await.problem(503, "unavailable");
