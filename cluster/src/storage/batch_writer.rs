@@ -4,6 +4,7 @@
 
 use super::{
     batch_clock::BatchClock,
+    batch_spacing::BatchSpacing,
     checkpoint_row::CheckpointRow,
     delete_pacer::DeletePacer,
     disk::{Batch, Disk},
@@ -18,7 +19,7 @@ use super::{
 use crate::{
     base::{
         injected::{self, InjectedClusterBug},
-        limits::{BATCH_SPACING_MS, PURGE_AT_STOP_MS, VALUE_MAX_BYTES},
+        limits::{PURGE_AT_STOP_MS, VALUE_MAX_BYTES},
     },
     protocol::wire::StoredLogId,
 };
@@ -92,15 +93,18 @@ impl BatchWriter {
 
     pub(super) fn run(&mut self, queue: &WorkQueue, clock: &BatchClock) -> io::Result<()> {
         let mut next = Instant::now();
+        let mut spacing = BatchSpacing::new(next);
         while let Some(taken) = queue.logs.take(self.bulk_turn(), next) {
             if taken.defers_bulk && taken.work.log.is_empty() {
                 continue;
             }
-            next = Instant::now() + Duration::from_millis(BATCH_SPACING_MS);
+            let (began, appends) = (Instant::now(), taken.work.log.len());
+            let has_bulk = !taken.defers_bulk && (taken.bulk.is_some() || self.has_deletions());
             clock.begin();
             let mut pending = self.collect(taken)?;
             self.write(&mut pending, clock)?;
             clock.end();
+            next = spacing.record(began, Instant::now(), appends, has_bulk);
             pending.acknowledge();
         }
         // No commit waits anymore, and a compaction after the stop would copy the rows that are left.

@@ -4,6 +4,7 @@
 //! but the stored forms of its data.
 
 mod batch_clock;
+mod batch_spacing;
 pub(crate) mod batch_writer;
 mod checkpoint_row;
 mod checkpointer;
