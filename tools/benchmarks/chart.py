@@ -17,7 +17,7 @@ COLORS = {"Rollcall": "#2563eb", "Centrifugo": "#d97706", "Redis": "#6b7280"}
 WIDTH, HEIGHT, MARGIN, LEFT, TOP, BOTTOM, GAP = 900, 370, 16, 56, 90, 320, 24
 # A median with its unit, and with its range if there were several rounds.
 CELL = r"([\d,.]+) ms(?: \(([\d,.]+) to ([\d,.]+), n=\d+\))?"
-ROW = rf"\| p99 latency, (\w+, \d+ nodes?), (\d+) changes/s \| {CELL} \| (\w+): {CELL} \|"
+ROW = rf"\| (p50|p99) latency, (\w+, \d+ nodes?), (\d+) changes/s \| {CELL} \| (Centrifugo|Redis): {CELL} \|"
 
 
 class Result(NamedTuple):
@@ -54,9 +54,9 @@ def text(x: float, y: float, content: str, anchor: str = "start", weight: str = 
     return f'<text x="{x:.0f}" y="{y:.0f}" text-anchor="{anchor}" font-weight="{weight}">{content}</text>'
 
 
-def line(points: Sequence[tuple[float, float]], color: str, width: float = 2) -> str:
+def line(points: Sequence[tuple[float, float]], color: str, width: float = 2, dashes: str = "none") -> str:
     path = " ".join(f"{x:.1f},{y:.1f}" for x, y in points)
-    return f'<polyline points="{path}" fill="none" stroke="{color}" stroke-width="{width}"/>'
+    return f'<polyline points="{path}" fill="none" stroke="{color}" stroke-width="{width}" stroke-dasharray="{dashes}"/>'
 
 
 def frame(title: str, legend: dict[str, str], body: Iterator[str]) -> Iterator[str]:
@@ -73,32 +73,34 @@ def frame(title: str, legend: dict[str, str], body: Iterator[str]) -> Iterator[s
 
 
 def load_panels(output: str) -> Iterator[str]:
-    panels: dict[str, dict[str, dict[int, Result]]] = {}
-    for title, rate, *cells in re.findall(ROW, output):
+    panels: dict[str, dict[tuple[str, str], dict[int, Result]]] = {}
+    for percentile, title, rate, *cells in re.findall(ROW, output):
         for system, cell in (("Rollcall", cells[:3]), (cells[3], cells[4:])):
-            panels.setdefault(title, {}).setdefault(system, {})[int(rate)] = Result.parse(cell)
+            panels.setdefault(title, {}).setdefault((system, percentile), {})[int(rate)] = Result.parse(cell)
     if not panels:
         sys.exit("the input has no latency beside a reference: install one, and run `just compare deliveries`")
     results = [result for panel in panels.values() for series in panel.values() for result in series.values()]
     axis, width = Axis.covering([ms for result in results for ms in result]), (WIDTH - MARGIN - LEFT) / len(panels)
     yield from axis.grid()
     for n, (title, panel) in enumerate(panels.items()):
-        left, rates = LEFT + n * width, sorted(panel["Rollcall"])
+        left, rates = LEFT + n * width, sorted(panel["Rollcall", "p50"])
         xs = {rate: left + (width - GAP) * (at + 0.5) / len(rates) for at, rate in enumerate(rates)}
         yield line([(left + width - GAP / 2, TOP - 2), (left + width - GAP / 2, BOTTOM + 2)], "white", GAP)
         yield text(left + (width - GAP) / 2, TOP - 12, title.capitalize(), "middle", "bold")
         yield text(left + (width - GAP) / 2, BOTTOM + 38, "changes/s", "middle")
         yield from (text(x, BOTTOM + 20, f"{rate:,}", "middle") for rate, x in xs.items())
-        for at, (system, series) in enumerate(panel.items()):
+        for (system, percentile), series in panel.items():
             # Side by side, so that overlapping ranges stay visible.
-            points = [(xs[rate] + 5 * (at - 1), result) for rate, result in sorted(series.items())]
-            yield line([(x, axis.y(result.median)) for x, result in points], COLORS[system])
+            offset, dashes = 5 * (list(COLORS).index(system) - 1), "5 4" if percentile == "p99" else "none"
+            points = [(xs[rate] + offset, result) for rate, result in sorted(series.items())]
+            yield line([(x, axis.y(result.median)) for x, result in points], COLORS[system], dashes=dashes)
             for x, result in points:
                 yield line([(x, axis.y(result.lowest)), (x, axis.y(result.highest))], COLORS[system], 1)
                 yield f'<circle cx="{x:.1f}" cy="{axis.y(result.median):.1f}" r="3" fill="{COLORS[system]}"/>'
 
 
-TIMELINE = {"p99": "#2563eb", "p50": "#93c5fd", "a merge ends": "#d97706", "logs are purged": "#6b7280"}
+PROBE = "longest probe fsync"
+TIMELINE = {"p99": "#2563eb", "p50": "#93c5fd", PROBE: "#fca5a5", "a merge ends": "#d97706", "logs are purged": "#6b7280"}
 
 
 def timeline(table: str) -> Iterator[str]:
@@ -106,7 +108,7 @@ def timeline(table: str) -> Iterator[str]:
         {name: float(value) for name, value in row.items()}
         for row in csv.DictReader(table.splitlines(), dialect="excel-tab")
     ]
-    axis = Axis.covering([row[name] for row in rows for name in ("p50_ms", "p99_ms")])
+    axis = Axis.covering([row[name] for row in rows for name in ("p50_ms", "p99_ms", "probe_max_ms")])
     seconds = int(rows[-1]["seconds"])
 
     def x(at: float) -> float:
@@ -115,6 +117,8 @@ def timeline(table: str) -> Iterator[str]:
     yield from axis.grid()
     yield from (text(x(at), BOTTOM + 20, str(at // 60), "middle") for at in range(0, seconds + 1, 120))
     yield text(x(seconds / 2), BOTTOM + 38, "minutes", "middle")
+    for row in rows:
+        yield line([(x(row["seconds"]), BOTTOM), (x(row["seconds"]), axis.y(row["probe_max_ms"]))], TIMELINE[PROBE], 5)
     for name in ("p50", "p99"):
         yield line([(x(row["seconds"]), axis.y(row[f"{name}_ms"])) for row in rows], TIMELINE[name])
     for column, name, y in (
@@ -128,7 +132,7 @@ def timeline(table: str) -> Iterator[str]:
 def main() -> None:
     match sys.argv[1:]:
         case ["load", file]:
-            title = "p99 delivery latency in ms: median and range, on a logarithmic scale. Lower is better"
+            title = "Delivery latency in ms, p50 solid and p99 dashed: median and range of the runs, on a logarithmic scale"
             print("\n".join(frame(title, COLORS, load_panels(Path(file).read_text()))))
         case ["timeline", file]:
             title = "Delivery latency in ms, in windows of 10 s, on a logarithmic scale"

@@ -47,6 +47,13 @@ impl ClusterPlan {
         self
     }
 
+    /// Runs this binary instead of the one under test.
+    #[must_use]
+    pub fn program(mut self, program: PathBuf) -> Self {
+        self.launch.program = Some(program);
+        self
+    }
+
     /// Assigns these places to the first nodes, in order. Later nodes get ordinary places on the host.
     #[must_use]
     pub fn on(mut self, places: Vec<NodeHost>) -> Self {

@@ -28,7 +28,10 @@ struct Options {
     /// The `rollcall` binary to measure
     #[arg(long, global = true, value_name = "FILE", default_value_os_t = program_beside_tool())]
     program: PathBuf,
-    /// The binary whose `bench` generates the load, if not the measured one. Use it to compare two builds under the same load
+    /// Another `rollcall` binary, which is measured in turns with it, under the same load
+    #[arg(long, value_name = "FILE")]
+    baseline: Option<PathBuf>,
+    /// The binary whose `bench` generates the load, if not the measured one
     #[arg(long, value_name = "FILE")]
     load: Option<PathBuf>,
     /// A friend graph with two names per line, such as the graphs of snap.stanford.edu; otherwise a ring
@@ -47,15 +50,18 @@ struct Options {
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     /// How long each measurement takes
-    #[arg(long, default_value_t = 10)]
+    #[arg(long, default_value_t = 20)]
     seconds: u64,
+    /// How long `deliveries` and `room-updates` send at each rate before they measure it
+    #[arg(long, default_value_t = 3)]
+    warm_up_seconds: u64,
     /// How long servers rest after a start or a load, before they are measured
     #[arg(long, default_value_t = 10)]
     settle_seconds: u64,
     /// Nodes of `deliveries` and `room-updates`, one cluster for each [default: 1,3]
     #[arg(long, value_delimiter = ',')]
     delivery_nodes: Option<Vec<usize>>,
-    /// Changes per second of `deliveries`, one measurement for each [default: 50,300,1000]
+    /// Changes per second of `deliveries`, one measurement for each [default: 300,1000]
     #[arg(long, value_delimiter = ',', value_parser = value_parser!(u32).range(1..))]
     delivery_rates: Option<Vec<u32>>,
     /// The same for `room-updates` [default: 200,2000]
@@ -101,6 +107,7 @@ async fn main() -> ExitCode {
     let Options {
         scenarios,
         program,
+        baseline,
         load,
         graph,
         ring_users,
@@ -108,6 +115,7 @@ async fn main() -> ExitCode {
         connect_nodes,
         rounds,
         seconds,
+        warm_up_seconds,
         settle_seconds,
         delivery_nodes,
         delivery_rates,
@@ -120,6 +128,12 @@ async fn main() -> ExitCode {
         scale,
         command,
     } = Options::parse();
+    if baseline.is_some() && (scenarios.is_empty() || !scenarios.iter().all(|scenario| scenario.takes_baseline())) {
+        eprintln!(
+            "--baseline requires some of these scenarios, and no other: writes idle deliveries room-updates saturation"
+        );
+        return ExitCode::from(2);
+    }
     use_program(&program);
     match command {
         Some(Command::Rooms(scenario)) => return rooms::run(scenario).await,
@@ -132,6 +146,8 @@ async fn main() -> ExitCode {
     let mut plan =
         Plan { rounds, time: Duration::from_secs(seconds), kills, alone, connect_nodes, scale, ..Plan::of(crowd) };
     plan.settling = Duration::from_secs(settle_seconds);
+    plan.warm_up = Duration::from_secs(warm_up_seconds);
+    plan.baseline = baseline.map(|file| fs::canonicalize(file).expect("the binary of --baseline"));
     plan.delivery_nodes = delivery_nodes.unwrap_or(plan.delivery_nodes);
     plan.room_rates = room_rates.unwrap_or(plan.room_rates);
     plan.delivery_rates = delivery_rates.unwrap_or(plan.delivery_rates);

@@ -3,7 +3,12 @@
 
 use crate::comparison::{FriendGraph, Plan, ScalePlan, Scenario, compare};
 use clap::{Parser as _, ValueEnum as _};
-use std::time::Duration;
+use rollcall_tests::program;
+use std::{
+    fs::{self, Permissions},
+    os::unix::fs::PermissionsExt as _,
+    time::Duration,
+};
 
 #[tokio::test]
 async fn the_comparison_measures_every_row() {
@@ -12,6 +17,7 @@ async fn the_comparison_measures_every_row() {
     let plan = Plan {
         rounds: 1,
         time: Duration::from_secs(1),
+        warm_up: Duration::from_millis(200),
         alone: true,
         delivery_nodes: vec![1],
         delivery_rates: vec![50],
@@ -50,6 +56,26 @@ async fn the_comparison_measures_every_row() {
         assert_eq!(row.reference(), None, "{what}");
     }
     assert!(table.rows.len() > 20, "{printed}");
+}
+
+#[tokio::test]
+async fn a_baseline_runs_its_own_binary_and_gets_its_own_rows() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let (wrapper, mark) = (folder.path().join("rollcall"), folder.path().join("started"));
+    let script = format!("#!/bin/sh\ntouch '{}'\nexec '{}' \"$@\"\n", mark.display(), program().display());
+    fs::write(&wrapper, script).expect("a file");
+    fs::set_permissions(&wrapper, Permissions::from_mode(0o700)).expect("a file");
+    let plan = Plan {
+        rounds: 1,
+        time: Duration::from_secs(1),
+        settling: Duration::ZERO,
+        baseline: Some(wrapper),
+        ..Plan::of(FriendGraph::ring(12, 4))
+    };
+    let table = compare(&plan, &[Scenario::Saturation]).await;
+    let row = table.rows.iter().find(|row| row.figure.beside == "baseline").expect("a row of the baseline");
+    assert!(row.value() > Some(0.0) && row.reference() > Some(0.0), "{table}");
+    assert!(mark.exists());
 }
 
 /// Runs a large scenario with few users. Checks that every result is reached, whatever its target.
@@ -108,7 +134,15 @@ async fn the_gateway_scenario_loses_only_the_users_of_a_dead_gateway() {
         scale(Scenario::Gateways, &format!("{sizes} --phases changes,gateway-death,node-death,quorum-loss")).await;
     assert_positive(
         &results,
-        &["have their snapshot", "deliveries", "latency p99", "10 s window", "have resumed", "all watches are stale"],
+        &[
+            "have their snapshot",
+            "deliveries",
+            "latency p99",
+            "10 s window",
+            "sync of the probe",
+            "have resumed",
+            "all watches are stale",
+        ],
     );
     for (what, count) in [
         ("opening: watches", 240.0 * 44.0),

@@ -3,7 +3,7 @@
 //! At Rollcall a connection is authenticated, opens a session on disk, and watches all friends. At Redis it subscribes to their channels.
 
 use super::{
-    Plan,
+    Build, Plan,
     deliveries::workload::Workload,
     nodes::Nodes,
     references::redis::Redis,
@@ -22,7 +22,7 @@ async fn memory_in_use(plan: &Plan, table: &mut Table) {
     for (watches, visibility, flags) in
         [("contacts", "contacts", &[][..]), ("explicit watches", "everyone", &["--explicit-watches"])]
     {
-        let node = Nodes::start_with(1, plan, &[("presence.visibility", visibility)]).await;
+        let node = Nodes::start_with(Build::Measured, 1, plan, &[("presence.visibility", visibility)]).await;
         let done = node.bench(&[&args, flags].concat()).await;
         for (when, phase) in [("before changes", "changing statuses"), ("after changes", "disconnecting")] {
             let what = format!("memory per connected user, {watches}, {when} at {rate}/s");

@@ -1,7 +1,7 @@
 //! Durable changes on three nodes, beside etcd with three members: how many a second, and what one costs.
 
 use super::{
-    Plan,
+    Build, Plan,
     disk::syncs_per_s,
     nodes::{LONG_SESSION_TTL_MS, Nodes},
     pace::drive,
@@ -26,11 +26,32 @@ fn latency(percentile: &str, connections: usize) -> Metric {
 
 /// Changes as fast as they are answered, each to a random one of the stored users.
 pub(super) async fn writes(plan: &Plan, table: &mut Table) {
+    for build in plan.builds() {
+        writes_of(build, plan, table).await;
+    }
+    let syncs = Metric { what: "fsync rate of the disk".into(), unit: "/s", beside: "" };
+    table.ours(&syncs, syncs_per_s(plan.time.min(Duration::from_secs(2))));
+    if plan.alone {
+        return;
+    }
+    let Some(etcd) = Etcd::start().await else { return };
+    etcd.preload(*plan.connections.last().expect("a number"), plan.stored_users).await;
+    for connections in &plan.connections {
+        let putters = etcd.connect(*connections, plan.stored_users).await;
+        let begun = Instant::now();
+        let times = drive(putters, 0, plan.time).await;
+        table.theirs(&per_s(*connections), times.count() / begun.elapsed().as_secs_f64());
+        table.theirs(&latency("p50", *connections), times.percentile_ms(50.0));
+        table.theirs(&latency("p99", *connections), times.percentile_ms(99.0));
+    }
+}
+
+async fn writes_of(build: Build<'_>, plan: &Plan, table: &mut Table) {
     let duration = format!("{}s", plan.time.as_secs());
     let history = plan.full_history.map(|entries| entries.to_string());
     let mut settings = vec![("presence.session_ttl_ms", LONG_SESSION_TTL_MS)];
     settings.extend(history.as_deref().map(|entries| ("limits.history_entries", entries)));
-    let nodes = Nodes::start_with(3, plan, &settings).await;
+    let nodes = Nodes::start_with(build, 3, plan, &settings).await;
     let (users, preloading) = (plan.stored_users.to_string(), *plan.connections.last().expect("a number"));
     nodes.bench(&["--load", "sessions", "--users", &users, "--keep", "--connections", &preloading.to_string()]).await;
     let write = async |connections: usize| {
@@ -48,29 +69,13 @@ pub(super) async fn writes(plan: &Plan, table: &mut Table) {
         let done = write(*connections).await;
         let what = format!("disk reads per 1,000 writes and node, {connections} connections");
         let reads = (nodes.disk_reads().await - reads) as f64 / 3.0;
-        table.ours(&Metric { what, unit: "", beside: "" }, 1_000.0 * reads / done.figure("/answered/count"));
+        table.add(build, &Metric { what, unit: "", beside: "" }, 1_000.0 * reads / done.figure("/answered/count"));
         let what = format!("elections and leadership transfers, {connections} connections");
-        table.ours(&Metric { what, unit: "", beside: "" }, (nodes.terms().await - terms) as f64);
-        table.ours(&per_s(*connections), done.figure("/answered/per_s"));
-        table.ours(&latency("p50", *connections), done.figure("/answered/p50_ms"));
-        table.ours(&latency("p99", *connections), done.figure("/answered/p99_ms"));
+        table.add(build, &Metric { what, unit: "", beside: "" }, (nodes.terms().await - terms) as f64);
+        table.add(build, &per_s(*connections), done.figure("/answered/per_s"));
+        table.add(build, &latency("p50", *connections), done.figure("/answered/p50_ms"));
+        table.add(build, &latency("p99", *connections), done.figure("/answered/p99_ms"));
         assert!(done.figure("/refused") == 0.0, "writes were rejected");
-    }
-    drop(nodes);
-    let syncs = Metric { what: "fsync rate of the disk".into(), unit: "/s", beside: "" };
-    table.ours(&syncs, syncs_per_s(plan.time.min(Duration::from_secs(2))));
-    if plan.alone {
-        return;
-    }
-    let Some(etcd) = Etcd::start().await else { return };
-    etcd.preload(preloading, plan.stored_users).await;
-    for connections in &plan.connections {
-        let putters = etcd.connect(*connections, plan.stored_users).await;
-        let begun = Instant::now();
-        let times = drive(putters, 0, plan.time).await;
-        table.theirs(&per_s(*connections), times.count() / begun.elapsed().as_secs_f64());
-        table.theirs(&latency("p50", *connections), times.percentile_ms(50.0));
-        table.theirs(&latency("p99", *connections), times.percentile_ms(99.0));
     }
 }
 
@@ -108,13 +113,13 @@ pub(super) async fn changes(plan: &Plan, table: &mut Table) {
 pub(super) async fn idle(plan: &Plan, table: &mut Table) {
     let share = Metric { what: "CPU usage of an idle node".into(), unit: "% of a core", beside: "etcd" };
     let memory = Metric { what: "memory of an empty node".into(), unit: "MiB", beside: "" };
-    let nodes = Nodes::start(3, plan).await;
-    let each = idling(plan.time, || nodes.used()).await / 3.0;
-    table.ours(&share, each);
-    drop(nodes);
-    let node = Nodes::start(1, plan).await;
-    table.ours(&memory, node.memory_kib() as f64 / 1_024.0);
-    drop(node);
+    for build in plan.builds() {
+        let nodes = Nodes::start_with(build, 3, plan, &[]).await;
+        table.add(build, &share, idling(plan.time, || nodes.used()).await / 3.0);
+        drop(nodes);
+        let node = Nodes::start_with(build, 1, plan, &[]).await;
+        table.add(build, &memory, node.memory_kib() as f64 / 1_024.0);
+    }
     if plan.alone {
         return;
     }

@@ -17,7 +17,10 @@ mod table;
 
 use clap::ValueEnum;
 use rollcall_tests::program;
-use std::{path::PathBuf, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 pub(crate) use friend_graph::FriendGraph;
 pub(crate) use scale::ScalePlan;
@@ -79,6 +82,18 @@ impl Scenario {
                 | Self::StormGenerator
         )
     }
+
+    /// Whether it also measures [`Plan::baseline`].
+    pub(crate) fn takes_baseline(self) -> bool {
+        matches!(self, Self::Writes | Self::Idle | Self::Deliveries | Self::RoomUpdates | Self::Saturation)
+    }
+}
+
+/// Which binary the nodes run.
+#[derive(Debug, Clone, Copy)]
+enum Build<'a> {
+    Measured,
+    Baseline(&'a Path),
 }
 
 /// How much is measured.
@@ -87,6 +102,10 @@ pub(crate) struct Plan {
     pub(crate) rounds: usize,
     /// How long each measurement takes.
     pub(crate) time: Duration,
+    /// How long the open-loop generator sends at a rate before that is measured.
+    pub(crate) warm_up: Duration,
+    /// A second binary, which is measured like a reference.
+    pub(crate) baseline: Option<PathBuf>,
     /// The program whose `bench` is the load. It may be a later build than the one that is measured.
     pub(crate) load: PathBuf,
     /// Whether the references are left out.
@@ -125,10 +144,12 @@ impl Plan {
         Self {
             load: program().to_owned(),
             rounds: 3,
-            time: Duration::from_secs(10),
+            time: Duration::from_secs(20),
+            warm_up: Duration::from_secs(3),
+            baseline: None,
             alone: false,
             delivery_nodes: vec![1, 3],
-            delivery_rates: vec![50, 300, 1_000],
+            delivery_rates: vec![300, 1_000],
             room_rates: vec![200, 2_000],
             crowd,
             connect_nodes: 1,
@@ -141,6 +162,10 @@ impl Plan {
             settling: Duration::from_secs(10),
             scale: ScalePlan::default(),
         }
+    }
+
+    fn builds(&self) -> impl Iterator<Item = Build<'_>> {
+        std::iter::once(Build::Measured).chain(self.baseline.as_deref().map(Build::Baseline))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Rollcall's nodes, and `rollcall bench` as the load on them.
 
-use super::Plan;
+use super::{Build, Plan};
 use rollcall_tests::{ProcessCluster, StatusAnswer, cpu_time, resident_kib};
 use serde_json::Value;
 use std::{
@@ -49,12 +49,15 @@ pub(super) struct Benched {
 impl Nodes {
     /// Starts a cluster and lets it come to rest.
     pub(super) async fn start(count: usize, plan: &Plan) -> Self {
-        Self::start_with(count, plan, &[]).await
+        Self::start_with(Build::Measured, count, plan, &[]).await
     }
 
-    /// Like [`start`](Self::start), with these settings changed.
-    pub(super) async fn start_with(count: usize, plan: &Plan, settings: &[(&str, &str)]) -> Self {
-        let usual = ProcessCluster::plan(count).set("cluster.partitions", plan.scale.partitions);
+    /// Like [`start`](Self::start), for either build, and with these settings changed.
+    pub(super) async fn start_with(build: Build<'_>, count: usize, plan: &Plan, settings: &[(&str, &str)]) -> Self {
+        let mut usual = ProcessCluster::plan(count).set("cluster.partitions", plan.scale.partitions);
+        if let Build::Baseline(program) = build {
+            usual = usual.program(program.to_owned());
+        }
         let cluster = settings.iter().fold(usual, |cluster, (name, value)| cluster.set(name, value)).start().await;
         sleep(plan.settling).await;
         Self { cluster, load: plan.load.clone() }

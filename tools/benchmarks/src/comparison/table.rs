@@ -1,6 +1,6 @@
 //! The results table: Rollcall beside a reference from the same run.
 
-use super::scale::Results;
+use super::{Build, scale::Results};
 use std::fmt;
 
 /// One row's heading.
@@ -33,6 +33,14 @@ impl Table {
     pub(crate) fn ours(&mut self, figure: &Metric, value: f64) {
         eprintln!("  {}: {} {}", figure.what, rounded(value), figure.unit);
         self.row(figure).ours.push(value);
+    }
+
+    /// Adds a value of either build of Rollcall.
+    pub(super) fn add(&mut self, build: Build<'_>, figure: &Metric, value: f64) {
+        match build {
+            Build::Measured => self.ours(figure, value),
+            Build::Baseline(_) => self.theirs_as(figure, "baseline", value),
+        }
     }
 
     /// Adds a value of the reference.

@@ -44,18 +44,21 @@ pub(super) async fn rooms(plan: &Plan, table: &mut Table) {
 /// The scenario `saturation`. Its load is closed-loop, so it has no meaningful latency.
 pub(super) async fn saturation(plan: &Plan, table: &mut Table) {
     let (graph, duration) = (plan.crowd.file.path().display().to_string(), format!("{}s", plan.time.as_secs()));
-    let node = Nodes::start(1, plan).await;
-    let done = node.bench(&["--graph", &graph, "--changes-per-s", "0", "--duration", &duration]).await;
     let throughput = Metric { what: "delivery throughput, saturated".into(), unit: "/s", beside: "" };
-    table.ours(&throughput, done.figure("/notifications/per_s"));
+    for build in plan.builds() {
+        let node = Nodes::start_with(build, 1, plan, &[]).await;
+        let done = node.bench(&["--graph", &graph, "--changes-per-s", "0", "--duration", &duration]).await;
+        table.add(build, &throughput, done.figure("/notifications/per_s"));
+    }
 }
 
 impl Case<'_> {
     async fn run(&self, table: &mut Table) {
-        let nodes = Nodes::start(self.nodes, self.plan).await;
-        let generator = Generator::new(rollcall::connect(&Endpoints::of(&nodes.cluster), self.workload).await);
-        self.measure(generator, &nodes.processes(), |metric, value| table.ours(metric, value)).await;
-        drop(nodes);
+        for build in self.plan.builds() {
+            let nodes = Nodes::start_with(build, self.nodes, self.plan, &[]).await;
+            let generator = Generator::new(rollcall::connect(&Endpoints::of(&nodes.cluster), self.workload).await);
+            self.measure(generator, &nodes.processes(), |metric, value| table.add(build, metric, value)).await;
+        }
         if self.plan.alone {
             return;
         }
@@ -80,6 +83,7 @@ impl Case<'_> {
         let used = || processes.iter().copied().map(cpu_time).sum::<Duration>();
         sleep(self.plan.settling).await;
         for per_s in self.rates {
+            generator.run(self.workload, *per_s, self.plan.warm_up).await;
             let before = used();
             let (latencies, expected) = generator.run(self.workload, *per_s, self.plan.time).await;
             let memory_kib: u64 = processes.iter().copied().map(resident_kib).sum();

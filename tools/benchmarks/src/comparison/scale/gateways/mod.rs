@@ -2,6 +2,7 @@
 
 mod client;
 mod quorum;
+mod sync_probe;
 mod timeline;
 mod transitions;
 
