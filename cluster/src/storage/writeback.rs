@@ -6,6 +6,8 @@
 //! - A flush has no such hook, so a thread watches the file meanwhile.
 //!
 //! Durability does not depend on these syncs, because fjall still makes its own.
+//!
+//! The filter also yields the CPU. Otherwise each thread on a commit's path could wait for the rest of a merge's time slice.
 
 use crate::base::limits::{BYTES_PER_SYNC, WRITEBACK_LINGER_MS, WRITEBACK_POLL_MS};
 use fjall::compaction::filter::{CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict};
@@ -28,6 +30,10 @@ pub(super) const SYNC_TABLE: SyncFile = if cfg!(target_os = "linux") { File::syn
 
 /// From this many memtables that wait for their flush, a merge does not wait for the disk. At four, fjall stops all writes.
 const URGENT_MEMTABLES: usize = 3;
+/// A merge yields the CPU after this many bytes of rows: about 0.1 ms of work, where a time slice has several milliseconds.
+const BYTES_PER_YIELD: u64 = 8 * 1_024;
+/// The share of its time that a merge may spend yielding, so that it takes at most four times as long on a saturated machine.
+const YIELDED_SHARE_MAX: f64 = 0.75;
 
 #[derive(Default)]
 struct Flushes {
@@ -83,15 +89,33 @@ impl Shared {
     }
 }
 
-/// Keeps every row of a merge, and syncs its output on the way. It is its own factory.
+/// Keeps every row of a merge, syncs its output and yields the CPU on the way. It is its own factory.
 struct MergePacer {
     shared: AssertUnwindSafe<Arc<Shared>>,
     unchecked_bytes: u64,
+    unyielded_bytes: u64,
+    began: Instant,
+    yielded: Duration,
 }
 
 impl MergePacer {
     fn new(shared: &Arc<Shared>) -> Self {
-        Self { shared: AssertUnwindSafe(Arc::clone(shared)), unchecked_bytes: 0 }
+        let shared = AssertUnwindSafe(Arc::clone(shared));
+        Self { shared, unchecked_bytes: 0, unyielded_bytes: 0, began: Instant::now(), yielded: Duration::ZERO }
+    }
+
+    /// Lets other threads run first, unless a flush waits for the merge.
+    fn yield_after(&mut self, bytes: u64) {
+        self.unyielded_bytes += bytes;
+        if self.unyielded_bytes < BYTES_PER_YIELD {
+            return;
+        }
+        self.unyielded_bytes = 0;
+        let (now, is_awaited) = (Instant::now(), self.shared.flushes.lock().waiting_memtables > 0);
+        if !is_awaited && self.yielded <= (now - self.began).mul_f64(YIELDED_SHARE_MAX) {
+            std::thread::yield_now();
+            self.yielded += now.elapsed();
+        }
     }
 }
 
@@ -107,7 +131,9 @@ impl Factory for MergePacer {
 
 impl CompactionFilter for MergePacer {
     fn filter_item(&mut self, item: ItemAccessor<'_>, _: &Context) -> CompactionFilterResult {
-        self.unchecked_bytes += (item.key().len() + item.value()?.len()) as u64;
+        let bytes = (item.key().len() + item.value()?.len()) as u64;
+        self.yield_after(bytes);
+        self.unchecked_bytes += bytes;
         // A table grows less than its rows, so it is checked several times for each sync.
         if self.unchecked_bytes >= BYTES_PER_SYNC / 4 {
             self.unchecked_bytes = 0;
@@ -230,6 +256,21 @@ mod tests {
             assert!(Instant::now() < deadline, "no merge has synced its table");
             std::thread::sleep(Duration::from_millis(10));
         }
+    }
+
+    #[test]
+    fn a_merge_yields_unless_a_flush_waits_or_it_has_yielded_for_too_long() {
+        let writeback = Writeback::start(File::sync_data).unwrap();
+        let yields = |bytes, waiting_memtables, yielded| {
+            writeback.set_waiting_memtables(waiting_memtables);
+            let mut merge = MergePacer { yielded, ..MergePacer::new(&writeback.shared) };
+            merge.yield_after(bytes);
+            merge.yielded > yielded
+        };
+        assert!(yields(BYTES_PER_YIELD, 0, Duration::ZERO));
+        assert!(!yields(BYTES_PER_YIELD - 1, 0, Duration::ZERO));
+        assert!(!yields(BYTES_PER_YIELD, 1, Duration::ZERO));
+        assert!(!yields(BYTES_PER_YIELD, 0, Duration::from_secs(3_600)));
     }
 
     #[test]
