@@ -48,13 +48,22 @@ impl Writer {
     }
 }
 
-/// A fast disk that allows 70 syncs in each period of 100 ms.
-fn throttled_disk() -> impl FnMut(Duration) -> Duration {
+/// A fast disk that allows 700 syncs per second, accounted in periods of `period_ms`.
+fn disk_with_quota(period_ms: u32) -> impl FnMut(Duration) -> Duration {
     let (mut period, mut used) = (0, 0);
     move |at| {
-        let current = at.as_millis() as u32 / 100;
+        let current = at.as_millis() as u32 / period_ms;
         (period, used) = (current, if current == period { used + 1 } else { 1 });
-        if used > 70 { MS * 100 * (period + 1) - at + FAST_SYNC } else { FAST_SYNC }
+        if used > period_ms * 7 / 10 { MS * period_ms * (period + 1) - at + FAST_SYNC } else { FAST_SYNC }
+    }
+}
+
+/// The same with a token bucket of one second, which blocks for 100 ms when it is empty.
+fn disk_with_bucket() -> impl FnMut(Duration) -> Duration {
+    let (mut tokens, mut last) = (700.0_f64, Duration::ZERO);
+    move |at| {
+        (tokens, last) = ((tokens + 700.0 * (at - last).as_secs_f64()).min(700.0) - 1.0, at);
+        if tokens < 0.0 { MS * 100 } else { FAST_SYNC }
     }
 }
 
@@ -83,22 +92,28 @@ fn the_spacing_ends_with_the_load_even_if_the_disk_has_stalled_meanwhile() {
 
 #[test]
 fn a_throttled_disk_rarely_stalls() {
-    let outcome = Writer::new().run(1_000, 120, throttled_disk());
-    assert!(outcome.percentile(99) <= MS * 3, "{:?}", outcome.percentile(99));
+    let disks: [Box<dyn FnMut(Duration) -> Duration>; 3] =
+        [Box::new(disk_with_quota(100)), Box::new(disk_with_quota(1_000)), Box::new(disk_with_bucket())];
+    for (n, disk) in disks.into_iter().enumerate() {
+        let p99 = Writer::new().run(1_000, 300, disk).percentile(99);
+        assert!(p99 <= MS * 3, "disk {n}: {p99:?}");
+    }
 }
 
 #[test]
-fn the_spacing_ends_after_the_throttling() {
+fn the_spacing_ends_after_the_throttling_and_after_an_outage() {
     let mut writer = Writer::new();
-    writer.run(1_000, 300, throttled_disk());
-    writer.run(1_000, 31, |_| FAST_SYNC);
+    writer.run(1_000, 60, disk_with_quota(100));
+    writer.run(1_000, 40, |_| FAST_SYNC);
+    writer.run(1, 1, |_| MS * 20_000);
+    writer.run(1_000, 40, |_| FAST_SYNC);
     assert_eq!(writer.run(1_000, 1, |_| FAST_SYNC).percentile(99), FAST_SYNC);
 }
 
 #[test]
-fn occasional_stalls_do_not_prolong_the_spacing() {
-    let outcome = Writer::new().run(1_000, 60, |at| if at.as_millis() % 2_000 < 3 { STALL * 2 } else { FAST_SYNC });
-    assert_eq!(outcome.percentile(90), FAST_SYNC);
+fn occasional_stalls_do_not_space_batches() {
+    let outcome = Writer::new().run(1_000, 120, |at| if at.as_millis() % 10_000 < 3 { STALL * 4 } else { FAST_SYNC });
+    assert_eq!(outcome.percentile(99), FAST_SYNC);
 }
 
 #[test]
