@@ -104,14 +104,15 @@ impl MergePacer {
         Self { shared, unchecked_bytes: 0, unyielded_bytes: 0, began: Instant::now(), yielded: Duration::ZERO }
     }
 
-    /// Lets other threads run first, unless a flush waits for the merge.
+    /// Lets other threads run first, unless flushes queue behind the merge. One may only be that which has started the merge, because
+    /// the count is updated with each checkpoint.
     fn yield_after(&mut self, bytes: u64) {
         self.unyielded_bytes += bytes;
         if self.unyielded_bytes < BYTES_PER_YIELD {
             return;
         }
         self.unyielded_bytes = 0;
-        let (now, is_awaited) = (Instant::now(), self.shared.flushes.lock().waiting_memtables > 0);
+        let (now, is_awaited) = (Instant::now(), self.shared.flushes.lock().waiting_memtables > 1);
         if !is_awaited && self.yielded <= (now - self.began).mul_f64(YIELDED_SHARE_MAX) {
             std::thread::yield_now();
             self.yielded += now.elapsed();
@@ -259,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_merge_yields_unless_a_flush_waits_or_it_has_yielded_for_too_long() {
+    fn a_merge_yields_unless_flushes_queue_or_it_has_yielded_for_too_long() {
         let writeback = Writeback::start(File::sync_data).unwrap();
         let yields = |bytes, waiting_memtables, yielded| {
             writeback.set_waiting_memtables(waiting_memtables);
@@ -267,9 +268,9 @@ mod tests {
             merge.yield_after(bytes);
             merge.yielded > yielded
         };
-        assert!(yields(BYTES_PER_YIELD, 0, Duration::ZERO));
+        assert!(yields(BYTES_PER_YIELD, 1, Duration::ZERO));
         assert!(!yields(BYTES_PER_YIELD - 1, 0, Duration::ZERO));
-        assert!(!yields(BYTES_PER_YIELD, 1, Duration::ZERO));
+        assert!(!yields(BYTES_PER_YIELD, 2, Duration::ZERO));
         assert!(!yields(BYTES_PER_YIELD, 0, Duration::from_secs(3_600)));
     }
 
