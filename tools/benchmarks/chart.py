@@ -108,6 +108,11 @@ def timeline(table: str) -> Iterator[str]:
         {name: float(value) for name, value in row.items()}
         for row in csv.DictReader(table.splitlines(), dialect="excel-tab")
     ]
+    if not rows or "probe_max_ms" not in rows[0]:
+        sys.exit("the input has no windows with an fsync probe: run `just compare gateways --timeline FILE`")
+    for row in rows:
+        # A shorter sync would only stretch the axis.
+        row["probe_max_ms"] = max(row["probe_max_ms"], 1)
     axis = Axis.covering([row[name] for row in rows for name in ("p50_ms", "p99_ms", "probe_max_ms")])
     seconds = int(rows[-1]["seconds"])
 

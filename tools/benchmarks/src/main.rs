@@ -29,7 +29,7 @@ struct Options {
     #[arg(long, global = true, value_name = "FILE", default_value_os_t = program_beside_tool())]
     program: PathBuf,
     /// Another `rollcall` binary, which is measured in turns with it, under the same load
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = |file: &str| fs::canonicalize(file))]
     baseline: Option<PathBuf>,
     /// The binary whose `bench` generates the load, if not the measured one
     #[arg(long, value_name = "FILE")]
@@ -147,7 +147,7 @@ async fn main() -> ExitCode {
         Plan { rounds, time: Duration::from_secs(seconds), kills, alone, connect_nodes, scale, ..Plan::of(crowd) };
     plan.settling = Duration::from_secs(settle_seconds);
     plan.warm_up = Duration::from_secs(warm_up_seconds);
-    plan.baseline = baseline.map(|file| fs::canonicalize(file).expect("the binary of --baseline"));
+    plan.baseline = baseline;
     plan.delivery_nodes = delivery_nodes.unwrap_or(plan.delivery_nodes);
     plan.room_rates = room_rates.unwrap_or(plan.room_rates);
     plan.delivery_rates = delivery_rates.unwrap_or(plan.delivery_rates);

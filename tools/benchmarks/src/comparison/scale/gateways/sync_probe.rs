@@ -1,4 +1,4 @@
-//! Syncs a file of its own beside the nodes' data, to tell stalls of the disk or the machine from those of the server.
+//! Syncs a file of its own beside the nodes' data, to show when the file system or the machine stalls for every process.
 
 use super::super::sockets::lock;
 use std::{
@@ -10,7 +10,7 @@ use std::{
 };
 
 /// The pause between two syncs. A stall appears shorter by up to this much.
-const INTERVAL: Duration = Duration::from_millis(10);
+pub(super) const INTERVAL: Duration = Duration::from_millis(10);
 
 /// A thread that syncs until this is dropped.
 pub(super) struct SyncProbe {
@@ -30,20 +30,21 @@ impl SyncProbe {
         let longest = Arc::<Mutex<Duration>>::default();
         let shared = Arc::downgrade(&longest);
         thread::spawn(move || {
+            let mut due = Instant::now();
             while let Some(longest) = shared.upgrade() {
-                let began = Instant::now();
                 sync().expect("a disk");
-                let took = began.elapsed();
+                let took = due.elapsed();
                 let mut longest = lock(&longest);
                 *longest = took.max(*longest);
                 drop(longest);
+                due = Instant::now() + INTERVAL;
                 thread::sleep(INTERVAL);
             }
         });
         Self { longest }
     }
 
-    /// The longest sync that has ended since the previous call.
+    /// The longest sync that has ended since the previous call. Like a change's latency, it counts from when it was due.
     pub(super) fn take_longest(&self) -> Duration {
         std::mem::take(&mut lock(&self.longest))
     }

@@ -5,7 +5,7 @@ use super::{
         cluster::ScaleCluster,
         results::{Results, Target},
     },
-    sync_probe::SyncProbe,
+    sync_probe::{INTERVAL, SyncProbe},
 };
 use hdrhistogram::Histogram;
 use std::{collections::BTreeSet, fmt::Write as _, fs, time::Duration};
@@ -13,8 +13,6 @@ use std::{collections::BTreeSet, fmt::Write as _, fs, time::Duration};
 pub(super) const WINDOW: Duration = Duration::from_secs(10);
 /// A window with a higher p99 latency needs an explanation.
 const SLOW_P99_MS: f64 = 30.0;
-/// A sync of the probe that takes this long is a stall. One that delays deliveries by [`SLOW_P99_MS`] does not appear much shorter.
-const STALL_MS: f64 = 20.0;
 
 /// Whether openraft begins a purge with this log line. It also logs those that have nothing to remove.
 fn is_purge(line: &str) -> bool {
@@ -97,8 +95,13 @@ impl Timeline {
         let slow = self.p99s_ms.iter().zip(&self.longest_syncs_ms).filter(|(p99, _)| **p99 > SLOW_P99_MS);
         let what = format!("{name}: windows with a p99 latency over {SLOW_P99_MS} ms");
         results.add(&what, Some(slow.clone().count() as f64), "", Target::None);
-        let unexplained = slow.filter(|(_, sync)| **sync < STALL_MS).count();
-        results.add(format!("{what}, and no stall of the probe"), Some(unexplained as f64), "", Target::AtMost(0.0));
+        let unexplained = slow.filter(|(p99, sync)| **sync + INTERVAL.as_secs_f64() * 1e3 < **p99).count();
+        results.add(
+            format!("{what}, and no such stall of the probe"),
+            Some(unexplained as f64),
+            "",
+            Target::AtMost(0.0),
+        );
         let fewest = |count: fn(&Housekeeping) -> usize| self.nodes.iter().map(count).min().map(|count| count as f64);
         results.add(format!("{name}: fewest merges of a node"), fewest(|node| node.merges), "", Target::None);
         results.add(format!("{name}: fewest purges of a node"), fewest(|node| node.purges), "", Target::None);
