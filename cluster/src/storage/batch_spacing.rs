@@ -16,8 +16,8 @@ const STALL: Duration = Duration::from_millis(10);
 const TIME_PER_STALL: u32 = 200;
 /// Stalls of this total length are tolerated at once, because every disk has a few.
 const STALL_BURST: Duration = Duration::from_millis(150);
-/// A longer stall counts as this long, so that one outage of the disk does not space batches for minutes.
-const STALL_COUNTED_MAX: Duration = Duration::from_millis(200);
+/// A longer stall counts as this long, so that one outage of the disk does not space batches for hours. Quotas are given per second.
+const STALL_COUNTED_MAX: Duration = Duration::from_secs(1);
 
 /// The recent load and stalls of the WAL.
 #[derive(Debug)]

@@ -92,11 +92,13 @@ fn the_spacing_ends_with_the_load_even_if_the_disk_has_stalled_meanwhile() {
 
 #[test]
 fn a_throttled_disk_rarely_stalls() {
-    let disks: [Box<dyn FnMut(Duration) -> Duration>; 3] =
-        [Box::new(disk_with_quota(100)), Box::new(disk_with_quota(1_000)), Box::new(disk_with_bucket())];
-    for (n, disk) in disks.into_iter().enumerate() {
-        let p99 = Writer::new().run(1_000, 300, disk).percentile(99);
-        assert!(p99 <= MS * 3, "disk {n}: {p99:?}");
+    for per_s in [1_000, 2_000] {
+        let disks: [Box<dyn FnMut(Duration) -> Duration>; 3] =
+            [Box::new(disk_with_quota(100)), Box::new(disk_with_quota(1_000)), Box::new(disk_with_bucket())];
+        for (n, disk) in disks.into_iter().enumerate() {
+            let p99 = Writer::new().run(per_s, 300, disk).percentile(99);
+            assert!(p99 <= MS * 3, "disk {n} at {per_s}/s: {p99:?}");
+        }
     }
 }
 
@@ -106,7 +108,7 @@ fn the_spacing_ends_after_the_throttling_and_after_an_outage() {
     writer.run(1_000, 60, disk_with_quota(100));
     writer.run(1_000, 40, |_| FAST_SYNC);
     writer.run(1, 1, |_| MS * 20_000);
-    writer.run(1_000, 40, |_| FAST_SYNC);
+    writer.run(1_000, 200, |_| FAST_SYNC);
     assert_eq!(writer.run(1_000, 1, |_| FAST_SYNC).percentile(99), FAST_SYNC);
 }
 

@@ -104,8 +104,8 @@ impl MergePacer {
         Self { shared, unchecked_bytes: 0, unyielded_bytes: 0, began: Instant::now(), yielded: Duration::ZERO }
     }
 
-    /// Lets other threads run first, unless flushes queue behind the merge. One may only be that which has started the merge, because
-    /// the count is updated with each checkpoint.
+    /// Lets other threads run first, unless two flushes wait for the merge. Until the next checkpoint, the count still includes the
+    /// flush that started the merge.
     fn yield_after(&mut self, bytes: u64) {
         self.unyielded_bytes += bytes;
         if self.unyielded_bytes < BYTES_PER_YIELD {
