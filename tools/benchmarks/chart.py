@@ -56,7 +56,9 @@ def text(x: float, y: float, content: str, anchor: str = "start", weight: str = 
 
 def line(points: Sequence[tuple[float, float]], color: str, width: float = 2, dashes: str = "none") -> str:
     path = " ".join(f"{x:.1f},{y:.1f}" for x, y in points)
-    return f'<polyline points="{path}" fill="none" stroke="{color}" stroke-width="{width}" stroke-dasharray="{dashes}"/>'
+    return (
+        f'<polyline points="{path}" fill="none" stroke="{color}" stroke-width="{width}" stroke-dasharray="{dashes}"/>'
+    )
 
 
 def frame(title: str, legend: dict[str, str], body: Iterator[str]) -> Iterator[str]:
@@ -100,7 +102,13 @@ def load_panels(output: str) -> Iterator[str]:
 
 
 PROBE = "longest probe fsync"
-TIMELINE = {"p99": "#2563eb", "p50": "#93c5fd", PROBE: "#fca5a5", "a merge ends": "#d97706", "logs are purged": "#6b7280"}
+TIMELINE = {
+    "p99": "#2563eb",
+    "p50": "#93c5fd",
+    PROBE: "#fca5a5",
+    "a merge ends": "#d97706",
+    "logs are purged": "#6b7280",
+}
 
 
 def timeline(table: str) -> Iterator[str]:
@@ -137,7 +145,9 @@ def timeline(table: str) -> Iterator[str]:
 def main() -> None:
     match sys.argv[1:]:
         case ["load", file]:
-            title = "Delivery latency in ms, p50 solid and p99 dashed: median and range of the runs, on a logarithmic scale"
+            title = (
+                "Delivery latency in ms, p50 solid and p99 dashed: median and range of the runs, on a logarithmic scale"
+            )
             print("\n".join(frame(title, COLORS, load_panels(Path(file).read_text()))))
         case ["timeline", file]:
             title = "Delivery latency in ms, in windows of 10 s, on a logarithmic scale"
