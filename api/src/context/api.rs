@@ -215,6 +215,11 @@ impl Api {
         &self.0.streams
     }
 
+    /// Sets the function that is called repeatedly while a socket writer is behind. Only the first one counts.
+    pub fn on_backlog(&self, listener: impl Fn() + Send + Sync + 'static) {
+        self.0.socket_writers.listener.0.get_or_init(|| Box::new(listener));
+    }
+
     /// The tasks that write to WebSockets.
     pub(crate) fn socket_writers(&self) -> &SocketWriters {
         &self.0.socket_writers

@@ -4,7 +4,10 @@
 //! [behind](crate::base::backlog).
 
 use std::{
-    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -12,13 +15,28 @@ use std::{
 /// one wants clients to receive fewer frames, whatever the load.
 const SKIPPED_INTERVAL_MAX: Duration = Duration::from_millis(20);
 
+/// Is called again and again while any socket writer of the node is behind.
+#[derive(Clone, Default)]
+pub(crate) struct BacklogListener(pub(crate) Arc<OnceLock<Box<dyn Fn() + Send + Sync>>>);
+
+impl std::fmt::Debug for BacklogListener {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str("BacklogListener")
+    }
+}
+
 /// Whether one socket writer is behind.
 #[derive(Debug, Default)]
 pub(crate) struct Backpressure {
     is_behind: AtomicBool,
+    listener: BacklogListener,
 }
 
 impl Backpressure {
+    pub(super) fn new(listener: BacklogListener) -> Self {
+        Self { is_behind: AtomicBool::new(false), listener }
+    }
+
     /// Whether a connection that has sent a frame waits for `flush_interval` before the next one.
     pub(crate) fn should_pause(&self, flush_interval: Duration) -> bool {
         flush_interval > SKIPPED_INTERVAL_MAX || self.is_behind.load(Relaxed)
@@ -26,5 +44,8 @@ impl Backpressure {
 
     pub(super) fn set_behind(&self, is_behind: bool) {
         self.is_behind.store(is_behind, Relaxed);
+        if is_behind && let Some(listener) = self.listener.0.get() {
+            listener();
+        }
     }
 }

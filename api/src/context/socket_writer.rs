@@ -7,7 +7,7 @@
 //! While a writer is behind, more changes accumulate on each connection and go out in one frame. Its connections then also
 //! [pause](super::backpressure) after each frame.
 
-use super::backpressure::Backpressure;
+use super::backpressure::{BacklogListener, Backpressure};
 use crate::base::backlog::BacklogDetector;
 use parking_lot::Mutex;
 use std::{
@@ -42,6 +42,7 @@ pub(crate) struct SocketWriters {
     runtime: Option<Handle>,
     all: OnceLock<Vec<SocketWriter>>,
     next: AtomicUsize,
+    pub(super) listener: BacklogListener,
 }
 
 #[derive(Debug)]
@@ -54,7 +55,8 @@ impl SocketWriters {
     /// The writers will run in the current runtime, if there is one, and not in that of the connections. There they yield to the tasks
     /// that publish changes, and so fill larger frames under load.
     pub(crate) fn new() -> Self {
-        Self { runtime: Handle::try_current().ok(), all: OnceLock::new(), next: AtomicUsize::new(0) }
+        let (all, next, listener) = Default::default();
+        Self { runtime: Handle::try_current().ok(), all, next, listener }
     }
 
     /// The queue of the writer that is assigned to a new connection. Call it within a Tokio runtime.
@@ -62,7 +64,8 @@ impl SocketWriters {
         let all = self.all.get_or_init(|| {
             let runtime = self.runtime.clone().unwrap_or_else(Handle::current);
             let begin = |_| {
-                let queue = Arc::<WriteQueue>::default();
+                let backpressure = Arc::new(Backpressure::new(self.listener.clone()));
+                let queue = Arc::new(WriteQueue { backpressure, ..WriteQueue::default() });
                 SocketWriter { task: runtime.spawn(queue.clone().run()), queue }
             };
             (0..runtime.metrics().num_workers()).map(begin).collect()
@@ -202,5 +205,19 @@ mod tests {
         assert!(pauses_after(Duration::ZERO).await, "one short delay does not end it");
         sleep(Duration::from_secs(1)).await;
         assert!(!pauses_after(Duration::ZERO).await);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_listener_is_called_only_while_a_writer_is_behind() {
+        let (writers, calls) = (SocketWriters::new(), Arc::new(AtomicUsize::new(0)));
+        let counter = calls.clone();
+        writers.listener.0.get_or_init(|| Box::new(move || _ = counter.fetch_add(1, Relaxed)));
+        let queue = writers.queue();
+        for (delay, is_called) in [(Duration::ZERO, false), (Duration::from_millis(20), true)] {
+            queue.push(Arc::new(Idle));
+            advance(delay).await;
+            sleep(Duration::from_millis(1)).await;
+            assert_eq!(calls.load(Relaxed) > 0, is_called);
+        }
     }
 }

@@ -364,6 +364,11 @@ impl Cluster {
         self.advice.clone()
     }
 
+    /// Spaces the WAL's batches for a moment, which saves CPU time. Call it repeatedly while work waits for the CPU.
+    pub fn report_cpu_shortage(&self) {
+        self.writer.report_cpu_shortage();
+    }
+
     /// How many batches the store's writer has written since the start.
     #[must_use]
     pub fn batches_written(&self) -> u64 {

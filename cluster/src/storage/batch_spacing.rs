@@ -39,8 +39,9 @@ impl BatchSpacing {
 
     /// Records a batch, and returns the earliest start of the next one.
     ///
-    /// A pause also follows a batch that started with bulk work. Such work is due again at once, and would keep the disk busy.
-    pub(super) fn record(&mut self, began: Instant, ended: Instant, appends: usize, has_bulk: bool) -> Instant {
+    /// `must_pause` is set after a batch that started with bulk work, which is due again at once and would keep the disk busy, and while
+    /// the node is short of CPU time.
+    pub(super) fn record(&mut self, began: Instant, ended: Instant, appends: usize, must_pause: bool) -> Instant {
         let (took, elapsed) = (ended - began, ended - self.last_end);
         self.last_end = ended;
         self.load *= (-elapsed.div_duration_f64(LOAD_WINDOW)).exp();
@@ -49,7 +50,7 @@ impl BatchSpacing {
         if took > STALL && !self.is_spaced {
             self.stalled += took.min(STALL_COUNTED_MAX);
         }
-        self.is_spaced = has_bulk || self.load > LOAD_MAX || self.stalled > STALL_BURST;
+        self.is_spaced = must_pause || self.load > LOAD_MAX || self.stalled > STALL_BURST;
         if self.is_spaced { began + Duration::from_millis(BATCH_SPACING_MS) } else { began }
     }
 }

@@ -104,7 +104,7 @@ impl BatchWriter {
             let mut pending = self.collect(taken)?;
             self.write(&mut pending, clock)?;
             clock.end();
-            next = spacing.record(began, Instant::now(), appends, has_bulk);
+            next = spacing.record(began, Instant::now(), appends, has_bulk || clock.is_short_of_cpu());
             pending.acknowledge();
         }
         // No commit waits anymore, and a compaction after the stop would copy the rows that are left.

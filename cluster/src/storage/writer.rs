@@ -147,6 +147,10 @@ impl Writer {
         self.log_clock.busy_ms().max(self.state_clock.busy_ms())
     }
 
+    pub(crate) fn report_cpu_shortage(&self) {
+        self.log_clock.report_cpu_shortage();
+    }
+
     /// How long the syncs of the logs take.
     pub(crate) fn sync_times(&self) -> &SyncTimes {
         &self.log_clock.syncs

@@ -195,6 +195,8 @@ pub(super) async fn start_from(
     let service = core.service().with_webhooks(webhooks.clone()).with_certificates(in_use.clone());
     let api = api(&settings, sockets_max, service, &core.keys, certificates.clone());
     core.set_stats_sources(&api, webhooks.clone());
+    let cluster = Arc::downgrade(core.cluster());
+    api.on_backlog(move || cluster.upgrade().iter().for_each(|cluster| cluster.report_cpu_shortage()));
     let (stopping, stopped) = watch::channel(false);
     let serving = serve_in(&clients, &core, &api, listener, ops, stopped);
     let config = source.file().map(ToOwned::to_owned);
