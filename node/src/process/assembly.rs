@@ -148,10 +148,11 @@ impl AssembledNode {
 fn spawn_tasks(node: &Arc<Node>, reporter: &Arc<Reporter>, on_fatal: &OnFatal) -> Vec<JoinHandle<()>> {
     let home_sync = &node.sync;
     let (peers, partitions) = (node.homes.peers(), node.homes.partitions().to_vec());
-    let [of_rooms, for_grace, for_losses, for_lag, for_health] = std::array::from_fn(|_| node.clone());
+    let [of_rooms, for_users, for_grace, for_losses, for_lag, for_health] = std::array::from_fn(|_| node.clone());
     let mut tasks = vec![
         spawn_critical("advancing timers", on_fatal, tick(node.clone(), home_sync.clone())),
         spawn_supervised("maintaining rooms", move || maintain_rooms(of_rooms.clone())),
+        spawn_supervised("updating room members", move || for_users.rooms.clone().follow_users()),
         spawn_supervised("reading tracked users", move || for_grace.rooms.clone().refresh_tracked_users()),
         spawn_critical("sharing grace pauses", on_fatal, grace_pauses::run(node.clone())),
         spawn_supervised("tracking lost nodes", move || for_losses.rooms.clone().track_node_losses()),

@@ -182,7 +182,9 @@ impl LiveConnection {
             self.session = None; // it lives as long as the lease, unless the gateway closes the stream
             stream.hold_members_if_disconnected(self.user(), self.at.number);
         }
-        self.node.rooms.leave_all_rooms(self.user(), self.at.number, matches!(ending, Disconnect::Lost { .. }));
+        // The end of a socket's session is yet to be committed. Members that left before it would reveal that the user is not invisible.
+        let follows_session = self.session.is_some() || matches!(ending, Disconnect::Lost { .. });
+        self.node.rooms.leave_all_rooms(self.user(), self.at.number, follows_session);
         let user = self.user().clone();
         let closing = matches!(ending, Disconnect::Closed).then(|| self.node.registry.closing());
         self.node.registry.forget(self.at.number);

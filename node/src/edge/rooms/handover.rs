@@ -15,7 +15,7 @@ use futures::future::join_all;
 use rollcall_cluster::spawn_boxed;
 use rollcall_presence::{GatewayId, NodeInstance, PartitionId, RoomId, UserId, gateway::Lease};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
-use tokio::time::timeout;
+use tokio::{sync::OwnedMutexGuard, time::timeout};
 
 impl Rooms {
     /// Notifies the other nodes if a resumed session has joined or left a room. If the message is lost, the old member expires with its
@@ -40,7 +40,19 @@ impl Rooms {
 
     /// Removes a member whose session has ended or moved, and reports that to the room's home at once.
     pub(super) async fn discard_member(self: &Arc<Self>, room: &Arc<LocalRoom>, number: u64) {
-        let _changing = room.lock_member(number).await;
+        match room.lock_member(number).await {
+            Some(changing) => self.discard_locked_member(room, number, changing).await,
+            None => self.registry.rooms().leave(number, &room.id),
+        }
+    }
+
+    /// The same under the member's lock.
+    pub(super) async fn discard_locked_member(
+        self: &Arc<Self>,
+        room: &Arc<LocalRoom>,
+        number: u64,
+        _changing: OwnedMutexGuard<()>,
+    ) {
         self.registry.rooms().leave(number, &room.id);
         match room.remove(number) {
             Departure::Listed(session) => self.report_left(room, session).await,

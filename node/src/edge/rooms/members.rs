@@ -202,9 +202,14 @@ impl Rooms {
     }
 
     /// Replaces the state of a member.
-    pub(crate) async fn set_room_state(&self, number: u64, id: &RoomId, state: Meta) -> Result<(), ServiceError> {
+    pub(crate) async fn set_room_state(
+        self: &Arc<Self>,
+        number: u64,
+        id: &RoomId,
+        state: Meta,
+    ) -> Result<(), ServiceError> {
         let room = self.registry.rooms().get(id).ok_or(ServiceError::NotInRoom)?;
-        let _changing = room.lock_member(number).await.ok_or(ServiceError::NotInRoom)?;
+        let changing = room.lock_member(number).await.ok_or(ServiceError::NotInRoom)?;
         let local = room.local(number);
         let Some((mut wanted, entry)) = local.and_then(|local| local.entry.clone().map(|entry| (local, entry))) else {
             return Err(ServiceError::NotInRoom);
@@ -215,6 +220,8 @@ impl Rooms {
         Box::pin(self.sync.check_not_removed(id, &wanted)).await?;
         let taken = self.report_as(id, number, Some(&wanted), wanted.session.as_ref(), None).await?;
         taken.room.set_entry(number, entry);
+        // A change of the user that has arrived meanwhile must not wait for a gap between state updates.
+        self.update_locked_member(taken.room, number, changing);
         Ok(())
     }
 
@@ -365,13 +372,14 @@ impl Rooms {
         }
     }
 
-    /// The rooms of a connection that has ended: its members stay for the grace period if it was lost, and leave now otherwise.
-    pub(crate) fn leave_all_rooms(self: &Arc<Self>, user: &UserId, number: u64, is_lost: bool) {
+    /// Takes a connection that has ended out of its rooms. With `follows_session`, its members stay until their session ends, or for the
+    /// grace period. Otherwise they leave now.
+    pub(crate) fn leave_all_rooms(self: &Arc<Self>, user: &UserId, number: u64, follows_session: bool) {
         let rooms = self.registry.rooms().take_connection(number);
         if rooms.is_empty() {
             return;
         }
-        if is_lost {
+        if follows_session {
             rooms.iter().for_each(|room| room.mark_lost(number, Loss::Since(self.clock.monotonic_ms())));
             self.registry.tracked.mark_changed(user);
         } else if let Ok(runtime) = tokio::runtime::Handle::try_current() {

@@ -427,7 +427,10 @@ impl LocalRoom {
         let mut state = self.state.lock();
         match state.locals.get_mut(&number) {
             Some(local) if local.entry.is_some() => {
-                (local.outbox, local.loss, local.is_marked) = (None, Some(loss), false);
+                (local.outbox, local.is_marked) = (None, false);
+                if !matches!(local.loss, Some(Loss::Revoked)) {
+                    local.loss = Some(loss);
+                }
             }
             _ => drop(state.remove(number)),
         }

@@ -7,6 +7,7 @@ use std::{
     collections::{BTreeSet, HashMap, HashSet},
     sync::Arc,
 };
+use tokio::sync::Notify;
 
 /// A member: its room, and the number of its connection.
 type MemberKey = (RoomId, u64);
@@ -23,6 +24,8 @@ pub(crate) struct TrackedUsers {
     partitions: Vec<Mutex<HashMap<UserId, TrackedUser>>>,
     /// Users whose members may differ from their snapshots.
     changed: Mutex<BTreeSet<UserId>>,
+    /// Signals that a snapshot has replaced a different one.
+    replaced: Notify,
     /// Users whose homes have sent a change since the last round of reads. They may have orphans here.
     updated: Mutex<HashSet<UserId>>,
 }
@@ -38,7 +41,7 @@ pub(crate) struct Tracking {
 impl TrackedUsers {
     pub(crate) fn new(partitions: u16) -> Arc<Self> {
         let partitions = (0..partitions.max(1)).map(|_| Mutex::default()).collect();
-        Arc::new(Self { partitions, changed: Mutex::default(), updated: Mutex::default() })
+        Arc::new(Self { partitions, changed: Mutex::default(), replaced: Notify::new(), updated: Mutex::default() })
     }
 
     fn of(&self, user: &UserId) -> &Mutex<HashMap<UserId, TrackedUser>> {
@@ -55,9 +58,17 @@ impl TrackedUsers {
         if let Some(tracked) = self.of(user).lock().get_mut(user).filter(|tracked| revision >= tracked.revision) {
             if tracked.snapshot.as_ref() != Some(&snapshot) {
                 self.mark_changed(user);
+                if tracked.snapshot.is_some() {
+                    self.replaced.notify_one();
+                }
             }
             (tracked.snapshot, tracked.revision) = (Some(snapshot), revision);
         }
+    }
+
+    /// Waits until a snapshot has replaced a different one.
+    pub(crate) async fn until_replaced(&self) {
+        self.replaced.notified().await;
     }
 
     pub(crate) fn get(&self, user: &UserId) -> Option<UserSnapshot> {

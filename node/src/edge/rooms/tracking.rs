@@ -1,4 +1,7 @@
 //! Applies changes of users to their members: invisibility, device privacy, removals, ended sessions and deletion.
+//!
+//! A sign-off and invisibility both reach rooms on this path, after their commit. A faster path for either would let a contact in the
+//! same room tell them apart.
 
 use super::{members::Rooms, read_rounds::ReadRounds, room::LocalRoom};
 use crate::{base::limits::GRACE_CHECK_MS, edge::gateways::majority::lease, routing::homes::Homes, wire::room::Orphan};
@@ -10,7 +13,10 @@ use std::{
     sync::Arc,
     time::Duration,
 };
-use tokio::{sync::Mutex, task::JoinHandle};
+use tokio::{
+    sync::{Mutex, OwnedMutexGuard},
+    task::JoinHandle,
+};
 
 /// Users to read, each with its orphans in the rooms that this node is the home of.
 type DueUsers = BTreeMap<UserId, Vec<Orphan>>;
@@ -47,7 +53,15 @@ impl RoundFindings {
 type Reads = BTreeMap<PartitionId, JoinHandle<()>>;
 
 impl Rooms {
-    /// Updates the members whose users have changed. Call it on every tick.
+    /// Updates members as soon as their users change. Never returns.
+    pub(crate) async fn follow_users(self: Arc<Self>) {
+        loop {
+            self.registry.tracked.until_replaced().await;
+            self.update_members();
+        }
+    }
+
+    /// Updates the members whose users have changed. Call it on every tick too, which retries those that were busy or have failed.
     pub(crate) fn update_members(self: &Arc<Self>) {
         for (id, number) in self.registry.tracked.take_changed() {
             if let Some(room) = self.registry.rooms().get(&id) {
@@ -58,10 +72,19 @@ impl Rooms {
 
     fn update_member(self: &Arc<Self>, room: Arc<LocalRoom>, number: u64) {
         let Some(local) = room.local(number) else { return };
-        // While another change is in progress, leave the member to the next tick.
-        let Ok(changing) = local.changing.try_lock_owned() else {
-            return self.registry.tracked.mark_changed(&local.user);
-        };
+        match local.changing.try_lock_owned() {
+            Ok(changing) => self.update_locked_member(room, number, changing),
+            Err(_) => self.registry.tracked.mark_changed(&local.user),
+        }
+    }
+
+    /// Brings a member in line with the snapshot of its user. `changing` is the member's lock.
+    pub(super) fn update_locked_member(
+        self: &Arc<Self>,
+        room: Arc<LocalRoom>,
+        number: u64,
+        changing: OwnedMutexGuard<()>,
+    ) {
         let Some(local) = room.local(number).filter(|local| local.entry.is_some()) else { return };
         let Some(user) = self.registry.tracked.get(&local.user) else { return };
         if local.session.as_ref().is_some_and(|session| user.removal(&session.id, &room.id).is_some()) {
@@ -74,22 +97,23 @@ impl Rooms {
             return;
         }
         let wanted = local.clone().shown_as(&user);
-        match &wanted {
-            Some(wanted) if (wanted.is_hidden, &wanted.device) == (local.is_hidden, &local.device) => return,
-            None if local.loss.is_none() => return, // its connection is about to be closed
-            _ => {}
+        if wanted.as_ref().is_some_and(|it| (it.is_hidden, &it.device) == (local.is_hidden, &local.device)) {
+            return;
         }
         let this = self.clone();
         spawn_boxed(async move {
             let is_obsolete = match wanted {
                 // The home rejects the member if a newer connection of the session has joined or left the room.
-                Some(wanted) => this.republish(&room.id, number, wanted).await == Err(ServiceError::UnknownSession),
-                None => true,
+                Some(wanted) => {
+                    let republished = this.republish(&room.id, number, wanted).await;
+                    republished == Err(ServiceError::UnknownSession) && local.loss.is_some()
+                }
+                None => true, // its session has ended
             };
-            drop(changing);
-            if is_obsolete && local.loss.is_some() {
-                this.discard_member(&room, number).await;
+            if is_obsolete {
+                this.discard_locked_member(&room, number, changing).await;
             } else {
+                drop(changing);
                 this.registry.tracked.mark_changed(&local.user); // in case it has failed
             }
         });

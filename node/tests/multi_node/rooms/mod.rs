@@ -5,3 +5,4 @@ mod grace;
 mod members;
 mod rejoins;
 mod removals;
+mod sign_off;
