@@ -271,6 +271,7 @@ impl Mirror {
 
     fn remove(&mut self, member: &MemberId) {
         let Some(held) = self.members.remove(member) else { return };
+        self.last = None; // it may hold the member's state
         self.gone.push_back(GoneMember { member: member.clone(), joined: held.joined, left: self.revision });
         if self.gone.len() > ROOM_GONE_KEPT
             && let Some(oldest) = self.gone.pop_front()
@@ -428,6 +429,15 @@ mod tests {
             (vec!["c".into()], vec!["a".into()]),
             "b came and went meanwhile"
         );
+    }
+
+    #[test]
+    fn the_state_of_a_member_that_has_left_is_not_kept() {
+        let mut mirror = mirror(&["a"]);
+        let state = Arc::downgrade(&mirror.list()[0]);
+        assert_eq!(sent_revision(&mut mirror, 0).0, ["a"]);
+        mirror.update(update(2, &[], &["a"]));
+        assert_eq!(state.strong_count(), 0);
     }
 
     #[test]

@@ -467,9 +467,14 @@ impl HomeRoom {
             total,
         };
         (self.version, self.sent_total, self.sent_at, self.is_total_dirty) = (version, total, now, false);
-        self.recent.push_back(update.clone());
-        if self.recent.len() > ROOM_UPDATES_KEPT {
-            self.recent.pop_front();
+        if self.members.is_empty() {
+            // Observers can keep the room for long, and its empty list is smaller than any update.
+            self.recent = VecDeque::new();
+        } else {
+            self.recent.push_back(update.clone());
+            if self.recent.len() > ROOM_UPDATES_KEPT {
+                self.recent.pop_front();
+            }
         }
         Some(update)
     }

@@ -477,3 +477,20 @@ fn a_state_update_from_a_node_that_has_missed_a_removal_permits_no_rejoin() {
         assert_eq!(home.send(RoomRequest::Rejoin(report("n1", 2), None)) == RoomReply::Unconfirmed, is_removed);
     }
 }
+
+#[test]
+fn a_room_without_members_keeps_no_states() {
+    let (mut home, _) = with_two();
+    let before_alice = home.sent[0].1.after;
+    home.report("n1", MemberChange::Leaves(session("alice", 1)), 0);
+    let missed = |home: &mut Home| {
+        let rooms = vec![crate::wire::room::KnownRoom { room: room(), known: Some(before_alice) }];
+        let RoomReply::Missed(mut missed) = home.send(RoomRequest::CatchUp { instance: node("n1"), rooms }) else {
+            panic!("the home is not ready");
+        };
+        missed.remove(0)
+    };
+    assert!(matches!(missed(&mut home), RoomDelta::Updates(updates) if updates.len() == 3));
+    home.report("n2", MemberChange::Leaves(session("bob", 1)), 0);
+    assert!(matches!(missed(&mut home), RoomDelta::Snapshot(list) if list.members.is_empty()));
+}
