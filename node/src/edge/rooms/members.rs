@@ -122,19 +122,19 @@ impl Rooms {
         wanted.joined_at = joined_at.unwrap_or_else(|| self.clock.unix_ms());
         let user = &of.outbox.viewer().user;
         let removals = if join == Join::Plain { None } else { Some(*self.in_flight(&id).read().await) };
-        // An observer needs nothing from its user's home, except the removals that a gateway's rejoin must not undo.
-        let session = of.session.filter(|it| entry.is_some() || join == Join::Recreate || it.id.gateway().is_some());
-        if let Some(session) = session.filter(|_| entry.is_some()) {
+        if let Some(session) = of.session {
             self.check_not_replaced(user, of.session).await?;
             wanted._tracking = Some(Arc::new(self.registry.tracked.add(user, (id.clone(), of.number))));
             let snapshot = self.read_for_join(user, session, &id, join).await?;
-            wanted = wanted.shown_as(&snapshot).ok_or(ServiceError::UnknownSession)?;
-        } else if let Some(session) = session {
-            self.read_for_join(user, session, &id, join).await?;
+            if entry.is_some() {
+                wanted = wanted.shown_as(&snapshot).ok_or(ServiceError::UnknownSession)?;
+            }
         }
         wanted.entry = entry;
         let in_flight = if join == Join::Plain { None } else { Some(self.in_flight(&id).read().await) };
-        if let Some(session) = session.filter(|_| join == Join::Recreate && in_flight.as_deref() != removals.as_ref()) {
+        if let Some(session) =
+            of.session.filter(|_| join == Join::Recreate && in_flight.as_deref() != removals.as_ref())
+        {
             self.read_for_join(user, session, &id, join).await?; // a removal has overtaken the first read
         }
         let taken = self.report_as(&id, of.number, Some(&wanted), of.session, Some(join)).await?;
@@ -146,8 +146,8 @@ impl Rooms {
         let list = room.upsert(of.number, wanted, membership);
         of.outbox.forget_removed(&id);
         self.registry.rooms().enter(of.number, room, of.observes);
-        if !of.observes {
-            self.registry.tracked.mark_changed(user); // the user may have turned invisible while the request was in flight
+        if of.session.is_some() {
+            self.registry.tracked.mark_changed(user); // the user may have changed while the request was in flight
         }
         self.announce_moved_session(&id, of.session);
         Ok(list)

@@ -50,7 +50,7 @@ pub(crate) struct LocalMember {
     /// When the connection joined. It is the `since` of an invisible member, which has no membership.
     pub(crate) joined_at: UnixMs,
     pub(crate) loss: Option<Loss>,
-    /// `None` if it only watches.
+    /// `None` for a connection without a session.
     pub(crate) _tracking: Option<Arc<Tracking>>,
     /// Held while the member changes, which waits for the room's home. Two concurrent changes would overwrite each other.
     pub(crate) changing: Arc<tokio::sync::Mutex<()>>,

@@ -1,4 +1,4 @@
-//! The users who have room members on this node, each with the latest snapshot from its home.
+//! The users whose sessions are in rooms on this node, or observe them, each with the latest snapshot from its home.
 
 use crate::wire::user_state::UserSnapshot;
 use parking_lot::Mutex;

@@ -85,15 +85,20 @@ impl Rooms {
         number: u64,
         changing: OwnedMutexGuard<()>,
     ) {
-        let Some(local) = room.local(number).filter(|local| local.entry.is_some()) else { return };
+        let Some(local) = room.local(number) else { return };
         let Some(user) = self.registry.tracked.get(&local.user) else { return };
-        if local.session.as_ref().is_some_and(|session| user.removal(&session.id, &room.id).is_some()) {
+        // An observer's session is not in the room, but its removals count.
+        let session = local.session.clone().or_else(|| self.registry.session(number));
+        if session.is_some_and(|session| user.removal(&session.id, &room.id).is_some()) {
             let this = self.clone();
             spawn_boxed(async move {
                 // The removal must not be acknowledged before the room's home knows of it.
                 let _in_flight = (changing, this.in_flight(&room.id).read().await);
                 this.expel(&room, number).await;
             });
+            return;
+        }
+        if local.entry.is_none() {
             return;
         }
         let wanted = local.clone().shown_as(&user);

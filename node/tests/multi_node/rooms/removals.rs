@@ -56,6 +56,23 @@ async fn a_node_that_returns_does_not_list_a_removed_member_and_notifies_its_cli
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_node_that_returns_removes_an_observer_with_a_session() {
+    let (stage, room) = stage(LONG_GRACE_MS, 1).await;
+    let alice = Stage::user_at(0, 0);
+    let mut client = Client::connect(&stage, 2, &alice).await;
+    client.connection.observe_room(room.clone(), false).await.unwrap();
+    lose_node_2(&stage);
+    stage.service(0).remove_from_room(&room, &alice).await.unwrap();
+    return_node_2(&stage);
+    until_removed(&mut client).await;
+    assert_eq!(client.connection.rooms(), []);
+    client.connection.observe_room(room.clone(), false).await.unwrap();
+    sleep(Duration::from_secs(5)).await; // the clock is paused
+    assert_eq!(client.connection.rooms(), [room], "a plain join stays");
+    stage.end().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_node_that_returns_withholds_its_members_until_the_home_of_their_users_responds() {
     let (stage, room) = stage(LONG_GRACE_MS, 1).await;
     let alice = Stage::user_at(0, 0);
