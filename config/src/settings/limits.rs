@@ -47,10 +47,10 @@ section! {
         /// Maximum listed members per room. A room can also have up to one million counted members.
         room_members: u32 = limits::ROOM_MEMBERS_MAX, Constraint::Integer { min: 1, max: 10_000, unit: "" },
             "Every listed member receives all the others, so the cost of a room grows quadratically";
-        /// Maximum rooms per connection, without those that it joins with `observe`.
+        /// Maximum rooms per connection, without those that it observes.
         rooms: u32 = limits::ROOMS_MAX, Constraint::Integer { min: 1, max: 10_000, unit: "" },
             "After a reconnect, the client rejoins each room";
-        /// Maximum rooms that a connection joins with `observe`.
+        /// Maximum rooms that a connection observes: with `observe`, or without a session.
         observed_rooms: u32 = limits::OBSERVED_ROOMS_MAX, Constraint::Integer { min: 1, max: 10_000, unit: "" },
             "A few screens of a list. The connection receives every change in each of them";
         /// Maximum history entries per user.

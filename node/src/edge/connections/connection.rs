@@ -230,7 +230,6 @@ impl LiveConnection {
         room: RoomId,
         entry: Option<RoomEntry>,
         join: Join,
-        observes: bool,
     ) -> Result<RoomList, ServiceError> {
         if !self.rooms().contains(&room) {
             self.node.admit_growth(self.is_restoring())?;
@@ -240,10 +239,8 @@ impl LiveConnection {
         }
         let device = self.device.clone().unwrap_or_else(Device::unknown);
         let (number, outbox, session) = (self.at.number, &self.outbox, self.session.as_ref());
-        self.node
-            .rooms
-            .join_room(JoiningConnection { number, outbox, session, device: &device, observes }, room, entry, join)
-            .await
+        let joining = JoiningConnection { number, outbox, session, device: &device };
+        self.node.rooms.join_room(joining, room, entry, join).await
     }
 }
 
@@ -433,20 +430,20 @@ impl Connection for LiveConnection {
     }
 
     fn join_room(&mut self, room: RoomId, entry: Option<RoomEntry>) -> ServiceFuture<'_, RoomList> {
-        Box::pin(async move { self.enter_room(room, entry, Join::Plain, false).await })
+        Box::pin(async move { self.enter_room(room, entry, Join::Plain).await })
     }
 
     fn rejoin_room(&mut self, room: RoomId, entry: Option<RoomEntry>) -> ServiceFuture<'_, RoomList> {
-        Box::pin(async move { self.enter_room(room, entry, Join::Resume, false).await })
+        Box::pin(async move { self.enter_room(room, entry, Join::Resume).await })
     }
 
     fn recreate_member(&mut self, room: RoomId, entry: Option<RoomEntry>) -> ServiceFuture<'_, RoomList> {
-        Box::pin(async move { self.enter_room(room, entry, Join::Recreate, false).await })
+        Box::pin(async move { self.enter_room(room, entry, Join::Recreate).await })
     }
 
     fn observe_room(&mut self, room: RoomId, recreates: bool) -> ServiceFuture<'_, RoomList> {
         let join = if recreates { Join::Recreate } else { Join::Plain };
-        Box::pin(async move { self.enter_room(room, None, join, true).await })
+        Box::pin(async move { self.enter_room(room, None, join).await })
     }
 
     fn set_room_state(&self, room: &RoomId, state: Meta) -> BoxFuture<'static, Result<(), ServiceError>> {

@@ -36,11 +36,9 @@ use tokio::{
 pub(crate) struct JoiningConnection<'a> {
     pub(crate) number: u64,
     pub(crate) outbox: &'a Arc<Outbox>,
-    /// `None` for a connection without a session, which can only watch.
+    /// `None` for a connection without a session, which can only observe.
     pub(crate) session: Option<&'a HeldSession>,
     pub(crate) device: &'a Device,
-    /// Whether it has sent `observe`.
-    pub(crate) observes: bool,
 }
 
 /// How a connection joins a room.
@@ -95,7 +93,7 @@ impl Rooms {
         &self.in_flight[usize::from(self.registry.rooms().partition_of(id).0)]
     }
 
-    /// Adds a connection to a room, or changes its membership. Returns the member list for the client.
+    /// Adds a connection to a room, or changes its membership. Without an `entry`, it observes. Returns the member list for the client.
     pub(crate) async fn join_room(
         &self,
         of: JoiningConnection<'_>,
@@ -110,11 +108,12 @@ impl Rooms {
         let joined_at = known.as_ref().filter(|local| local.entry.is_some()).map(|local| local.joined_at);
         let changing = known.map(|local| local.changing).unwrap_or_default();
         let _changing = changing.lock().await;
-        let (max, what) = match of.observes {
+        let observes = entry.is_none();
+        let (max, what) = match observes {
             true => (self.observed_max, "observed rooms per connection"),
             false => (self.rooms_max, "rooms per connection"),
         };
-        if self.registry.rooms().count_without(of.number, &id, of.observes) >= max as usize {
+        if self.registry.rooms().count_without(of.number, &id, observes) >= max as usize {
             return Err(ServiceError::LimitExceeded { what, max: u64::from(max) });
         }
         let mut wanted = LocalMember::new(of.outbox.clone(), of.session.cloned(), of.device.clone());
@@ -126,7 +125,7 @@ impl Rooms {
             self.check_not_replaced(user, of.session).await?;
             wanted._tracking = Some(Arc::new(self.registry.tracked.add(user, (id.clone(), of.number))));
             let snapshot = self.read_for_join(user, session, &id, join).await?;
-            if entry.is_some() {
+            if !observes {
                 wanted = wanted.shown_as(&snapshot).ok_or(ServiceError::UnknownSession)?;
             }
         }
@@ -140,12 +139,12 @@ impl Rooms {
         let taken = self.report_as(&id, of.number, Some(&wanted), of.session, Some(join)).await?;
         let AcceptedReport { room, membership, reporting: _reporting } = taken;
         // The report has ended the membership of an observer's session.
-        if let Some(session) = wanted.session.take_if(|_| of.observes) {
+        if let Some(session) = wanted.session.take_if(|_| observes) {
             room.remove_session(&session);
         }
         let list = room.upsert(of.number, wanted, membership);
         of.outbox.forget_removed(&id);
-        self.registry.rooms().enter(of.number, room, of.observes);
+        self.registry.rooms().enter(of.number, room, observes);
         if of.session.is_some() {
             self.registry.tracked.mark_changed(user); // the user may have changed while the request was in flight
         }

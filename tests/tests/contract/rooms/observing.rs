@@ -95,6 +95,19 @@ async fn observed_rooms_have_their_own_limit() {
 }
 
 #[tokio::test]
+async fn a_connection_without_a_session_has_the_limit_of_observed_rooms() {
+    let [alice] = members(open(), ["alice"]);
+    let mut socket = alice.socket("session=false").await;
+    let room = |number: usize| format!("{}-{number}", room_of(&alice));
+    for number in 0..4 {
+        socket.join(&room(number), json!({})).await;
+    }
+    for frame in [observe(&room(4)), json!({"type": "join", "room": room(4)})] {
+        assert_eq!(socket.ask(frame).await["code"], "limit_exceeded");
+    }
+}
+
+#[tokio::test]
 async fn a_query_names_the_first_20_distinct_users() {
     let [hidden, counted, observer, twice] = members(server(), ["hidden", "counted", "observer", "twice"]);
     let room = room_of(&hidden);
