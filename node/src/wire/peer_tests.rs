@@ -503,6 +503,11 @@ fn rejoins_keep_their_bytes() {
     check(RoomRequest::Rejoin(report, None), "0e026e310201720900080000");
     check(RoomRequest::Evict(room(), user("a")), "0f01720161");
     check(RoomRequest::Incomplete, "11");
+    let held = HeldSession { id: session.clone(), attachment: 2 };
+    check(
+        RoomRequest::Leave { instance: instance.clone(), room: room(), order: 9, session: held },
+        "14026e3102017209017302",
+    );
     check(RoomReply::Unconfirmed, "0b");
     check(RoomReply::Evicted(leader_term.clone()), "0c026e31020304");
     let page = RoomAnnouncement { instance, leader_term, is_first: true, is_last: false, rooms: Vec::new() };

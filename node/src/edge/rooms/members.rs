@@ -14,7 +14,7 @@ use crate::{
         announcement::HeldSession,
         call::{self, Call, ReportResult},
         request::HomeError,
-        room::{Membership, RoomReply},
+        room::{Membership, PROTOCOL_WITH_ROOM_LEAVE, RoomReply, RoomRequest},
         user_state::UserSnapshot,
     },
 };
@@ -24,7 +24,7 @@ use rollcall_api::{
     service::ServiceError,
 };
 use rollcall_cluster::spawn_boxed;
-use rollcall_presence::{Device, Intent, Meta, RoomId, UserId};
+use rollcall_presence::{Device, Intent, Meta, PartitionId, RoomId, UserId};
 use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::{RwLock, RwLockReadGuard},
@@ -246,15 +246,26 @@ impl Rooms {
         match (departure, session) {
             (Departure::Listed(held), _) => self.report_left_as(&rooms.open(id), held, session).await,
             (Departure::Counted, _) => self.report_count(id).await,
-            // An earlier connection may have left the session in the room, perhaps on another node.
-            (Departure::Absent, Some(session)) => {
-                let room = rooms.open(id);
-                room.remove_session(session);
-                self.report_left_as(&room, session.clone(), Some(session)).await;
-                self.announce_moved_session(id, Some(session));
-            }
+            (Departure::Absent, Some(session)) => self.end_earlier_membership(id, session).await,
             _ => {}
         }
+    }
+
+    /// Ends the membership that an earlier connection of `session` may have, perhaps on another node. The room may be one that the client
+    /// must not read, so the cost does not depend on its size.
+    async fn end_earlier_membership(self: &Arc<Self>, id: &RoomId, session: &HeldSession) {
+        let rooms = self.registry.rooms();
+        if rooms.get(id).is_some_and(|room| room.remove_session(session)) {
+            self.report_count(id).await;
+        }
+        if self.homes.peers().protocol_version() >= PROTOCOL_WITH_ROOM_LEAVE {
+            let (instance, order) = (self.registry.instance().clone(), rooms.next_order());
+            let leave = RoomRequest::Leave { instance, room: id.clone(), order, session: session.clone() };
+            self.send_leave(rooms.partition_of(id), move || leave.clone()).await;
+        } else {
+            self.report_left_as(&rooms.open(id), session.clone(), Some(session)).await;
+        }
+        self.announce_moved_session(id, Some(session));
     }
 
     /// Reports to a room's home how many members are only counted here. If it does not respond, the next check of the room repeats it.
@@ -285,15 +296,20 @@ impl Rooms {
         session: HeldSession,
         client: Option<&HeldSession>,
     ) {
-        let stream = fenced_stream(client);
-        let (this, room) = (self.clone(), room.clone());
-        let order = self.registry.rooms().next_order();
+        let (partition, room, stream) = (room.partition, room.clone(), fenced_stream(client));
+        let (instance, order) = (self.registry.instance().clone(), self.registry.rooms().next_order());
+        let report = move || call::room_report(room.leaving(&instance, order, session.clone()), stream.clone()).request;
+        self.send_leave(partition, report).await;
+    }
+
+    /// Sends a `request` to the home of a partition until it is acknowledged.
+    async fn send_leave(self: &Arc<Self>, partition: PartitionId, request: impl Fn() -> RoomRequest + Send + 'static) {
+        let this = self.clone();
         let sending = async move {
             loop {
                 let reply = {
-                    let _reporting = this.registry.rooms().reporting(room.partition).await;
-                    let report = room.leaving(this.registry.instance(), order, session.clone());
-                    this.homes.request_room(room.partition, call::room_report(report, stream.clone()).request).await
+                    let _reporting = this.registry.rooms().reporting(partition).await;
+                    this.homes.request_room(partition, request()).await
                 };
                 match reply {
                     Ok(RoomReply::NotReady) => tokio::time::sleep(Duration::from_millis(HOME_POLL_MS)).await,

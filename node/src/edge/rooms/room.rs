@@ -411,15 +411,13 @@ impl LocalRoom {
         }
     }
 
-    /// Takes out what a lost connection of this session has left here, but nothing of a newer one.
-    pub(crate) fn remove_session(&self, session: &HeldSession) {
+    /// Takes out what a lost connection of this session has left here, but nothing of a newer one. Returns whether that was a counted
+    /// member.
+    pub(crate) fn remove_session(&self, session: &HeldSession) -> bool {
         let mut state = self.state.lock();
         let held = |number: &u64| Some(state.locals.get(number)?.session.as_ref()?.attachment);
-        if let Some(number) =
-            state.by_session.get(&session.id).copied().filter(|it| held(it) <= Some(session.attachment))
-        {
-            state.remove(number);
-        }
+        let number = state.by_session.get(&session.id).copied().filter(|it| held(it) <= Some(session.attachment));
+        number.and_then(|number| state.remove(number)).is_some_and(|local| local.is_counted())
     }
 
     /// The connection is lost. A member stays for the grace period, so that its client can reconnect; others are gone at once.

@@ -10,6 +10,7 @@ mod invisible;
 mod occupancy;
 mod origin;
 mod partition_rooms;
+mod recent_leaves;
 mod recorder;
 pub(crate) mod recording;
 mod room;

@@ -1,11 +1,13 @@
 //! All rooms of one partition in one leader term of their home. It is pure.
 
 mod announcements;
+mod leaves;
 
 use super::{
     gateways::RoomGateways,
     occupancy::{Completeness, OccupancyTracker},
     origin::ReportOrigin,
+    recent_leaves::RecentLeaves,
     room::{HomeRoom, JoinRejection},
 };
 use crate::{
@@ -84,6 +86,7 @@ pub(crate) struct PartitionRooms {
     waits_until: u64,
     /// When the nodes are next reminded to announce.
     remind_at: Option<u64>,
+    recent_leaves: RecentLeaves,
     /// Rooms with a total that was not sent yet.
     unsent: BTreeSet<RoomId>,
     checked_at: u64,
@@ -108,6 +111,7 @@ impl PartitionRooms {
             all_announced: false,
             waits_until,
             remind_at: None,
+            recent_leaves: RecentLeaves::default(),
             unsent,
             checked_at: 0,
             has_abandoned: false,
@@ -251,6 +255,7 @@ impl PartitionRooms {
         self.rooms.entry(id.clone()).or_insert_with(|| {
             let mut room = HomeRoom::new(id.clone(), version);
             room.set_named(self.occupancy.as_ref().is_some_and(|(_, tracker)| tracker.is_named(id)));
+            self.recent_leaves.replay(id, &mut room);
             room
         })
     }
@@ -291,6 +296,9 @@ impl PartitionRooms {
                 self.stream_report(report, &stream, now, max, updates)
             }
             RoomRequest::Update(report, stream) => self.update(report, stream, now, max, updates),
+            RoomRequest::Leave { instance, room, order, session } => {
+                self.leave(ReportOrigin { instance: &instance, order, announcement: 0 }, room, session, now, updates)
+            }
             RoomRequest::Missing(members) => {
                 let is_missing = |(id, session)| self.rooms.get(&id).is_none_or(|room| !room.has_session(&session));
                 RoomReply::Missing(members.into_iter().map(is_missing).collect())
@@ -401,16 +409,9 @@ impl PartitionRooms {
             }
             return self.report(report, now, max, updates);
         }
-        // A node drops a member before it reports the leave, so nothing else would end this one.
-        if leaves && let Some(room) = self.rooms.get_mut(&report.room) {
+        if leaves {
             let from = ReportOrigin { instance: &report.instance, order: report.order, announcement: 0 };
-            if self.gateways.may_rejoin(stream) && room.abandon(stream, now.monotonic_ms) {
-                self.has_abandoned = true;
-            } else {
-                self.gateways.await_resuming();
-                room.leave(from, stream);
-                self.publish_changes(&report.room, now, updates);
-            }
+            self.leave_replaced(from, &report.room, stream, now, updates);
         }
         RoomReply::Outdated
     }

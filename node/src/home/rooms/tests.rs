@@ -494,3 +494,17 @@ fn a_room_without_members_keeps_no_states() {
     home.report("n2", MemberChange::Leaves(session("bob", 1)), 0);
     assert!(matches!(missed(&mut home), RoomDelta::Snapshot(list) if list.members.is_empty()));
 }
+
+#[test]
+fn a_leave_before_the_room_exists_rejects_the_late_join_of_an_earlier_connection() {
+    let mut home = Home::new(1, &["n1"]);
+    home.announce("n1", Vec::new(), Vec::new());
+    home.send(RoomRequest::Forget { instance: node("n1"), rooms: vec![room()] });
+    let leave = RoomRequest::Leave { instance: node("n2"), room: room(), order: 1, session: session("alice", 2) };
+    assert_eq!(home.send(leave), RoomReply::Done);
+    let (user, device) = (UserId::new("alice").unwrap(), Device::new("web").unwrap());
+    let late = JoiningSession { session: session("alice", 1), user, device, state: Meta::empty(), not_before: 0 };
+    assert_eq!(home.report("n1", MemberChange::Joins(late), 0), RoomReply::Outdated);
+    home.enter("n2", session("alice", 2));
+    assert_eq!(home.users(), ["alice"]);
+}
