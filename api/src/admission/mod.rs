@@ -3,6 +3,7 @@
 //! A connection passes two stages under [one deadline](limits::DEADLINE_MS). `handshakes` holds it before its token is checked. The
 //! service then passes it through the [`gate`], which knows its priority and its partition.
 
+mod buckets;
 pub mod bulk;
 pub mod gate;
 pub(crate) mod handshakes;
