@@ -3,13 +3,23 @@
 //! Memory is bounded: full buckets are dropped. If [`BUCKETS_MAX`] are in use, all are dropped, which gives every client a full bucket.
 
 use governor::{
-    DefaultKeyedRateLimiter, Quota, RateLimiter,
+    Quota, RateLimiter,
     clock::{Clock, DefaultClock},
+    middleware::NoOpMiddleware,
+    nanos::Nanos,
+    state::{
+        StateStore,
+        keyed::{DashMapStateStore, ShrinkableKeyedStateStore},
+    },
 };
 use parking_lot::RwLock;
 use std::{
+    convert::Infallible,
     num::NonZeroU32,
-    sync::atomic::{AtomicU32, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering},
+    },
     time::Duration,
 };
 
@@ -26,10 +36,57 @@ pub(super) fn quota(per_s: u32, burst: u32) -> Option<Quota> {
     Some(Quota::per_second(NonZeroU32::new(per_s)?).allow_burst(NonZeroU32::new(burst)?))
 }
 
+/// For each key, the time at which its bucket is full again. `governor` cannot overdraw a bucket, so its limiter shares these times.
+#[derive(Clone, Default)]
+struct FullTimes(Arc<DashMapStateStore<u64>>);
+
+impl StateStore for FullTimes {
+    type Key = u64;
+
+    fn measure_and_replace<T, F, E>(&self, key: &u64, replace: F) -> Result<T, E>
+    where
+        F: Fn(Option<Nanos>) -> Result<(T, Nanos), E>,
+    {
+        self.0.measure_and_replace(key, replace)
+    }
+}
+
+impl ShrinkableKeyedStateStore<u64> for FullTimes {
+    fn retain_recent(&self, drop_below: Nanos) {
+        self.0.retain_recent(drop_below);
+    }
+
+    fn shrink_to_fit(&self) {
+        self.0.shrink_to_fit();
+    }
+
+    fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+/// The buckets under one quota.
+struct Limited {
+    quota: Quota,
+    limiter: RateLimiter<u64, FullTimes, DefaultClock, NoOpMiddleware>,
+    full_at: FullTimes,
+}
+
+impl Limited {
+    fn new(quota: Quota) -> Self {
+        let full_at = FullTimes::default();
+        Self { quota, limiter: RateLimiter::new(quota, full_at.clone(), DefaultClock::default()), full_at }
+    }
+}
+
 /// The buckets of one kind.
 pub(super) struct Buckets {
     /// `None` if there is no limit.
-    of: RwLock<Option<(Quota, DefaultKeyedRateLimiter<u64>)>>,
+    of: RwLock<Option<Limited>>,
     charges: AtomicU32,
     /// The number of buckets after the last sweep.
     left: AtomicU32,
@@ -46,8 +103,8 @@ impl Buckets {
     /// A different quota starts with full buckets.
     pub(super) fn set_quota(&self, quota: Option<Quota>) {
         let mut of = self.of.write();
-        if of.as_ref().map(|(current, _)| *current) != quota {
-            *of = quota.map(|quota| (quota, RateLimiter::dashmap(quota)));
+        if of.as_ref().map(|of| of.quota) != quota {
+            *of = quota.map(Limited::new);
         }
     }
 
@@ -58,7 +115,7 @@ impl Buckets {
     pub(super) fn charge(&self, key: u64, count: usize) -> Result<(), Duration> {
         let Some(count) = NonZeroU32::new(u32::try_from(count).unwrap_or(u32::MAX)) else { return Ok(()) };
         let checked = match &*self.of.read() {
-            Some((quota, of)) => of.check_key_n(&key, count.min(quota.burst_size())),
+            Some(of) => of.limiter.check_key_n(&key, count.min(of.quota.burst_size())),
             None => return Ok(()),
         };
         if self.charges.fetch_add(1, Ordering::Relaxed) % SWEEP_CHECK_INTERVAL == SWEEP_CHECK_INTERVAL - 1 {
@@ -71,21 +128,21 @@ impl Buckets {
         }
     }
 
-    /// Takes `count` tokens from the bucket of `key`, or all of them if there are fewer.
-    pub(super) fn take(&self, key: u64, count: usize) {
-        let (mut owed, mut part) = (count, count);
-        while owed > 0 && part > 0 {
-            match self.charge(key, part.min(owed)) {
-                Ok(()) => owed -= part.min(owed),
-                Err(_) => part /= 2,
-            }
+    /// Takes `count` tokens from the bucket of `key`, even if it has fewer. Charges then fail until the refill has made up for that.
+    pub(super) fn overdraw(&self, key: u64, count: usize) {
+        // Whether or not this succeeds, the bucket is not full afterward, so its time is in the future and can be postponed.
+        let owed = if self.charge(key, count.min(1)).is_ok() { count.saturating_sub(1) } else { count };
+        if let Some(of) = self.of.read().as_ref().filter(|_| owed > 0) {
+            let refill = of.quota.replenish_interval() * u32::try_from(owed).unwrap_or(u32::MAX);
+            let postpone = |at: Option<Nanos>| Ok::<_, Infallible>(((), at.unwrap_or_default() + refill));
+            let Ok(()) = of.full_at.measure_and_replace(&key, postpone);
         }
     }
 
     /// Drops full buckets once they may be half of all. If too many are left, drops all.
     fn sweep(&self) {
         let guard = self.of.read();
-        let Some((_, of)) = &*guard else { return };
+        let Some(Limited { limiter: of, .. }) = &*guard else { return };
         let floor = SWEEP_MIN.max(self.left.load(Ordering::Relaxed) as usize * 2).min(self.max);
         if of.len() < floor {
             return;
@@ -96,8 +153,8 @@ impl Buckets {
         drop(guard);
         if left >= self.max {
             tracing::warn!(buckets = left, "too many active users or addresses; resetting all rate limit buckets");
-            if let Some((quota, of)) = &mut *self.of.write() {
-                *of = RateLimiter::dashmap(*quota);
+            if let Some(of) = &mut *self.of.write() {
+                *of = Limited::new(of.quota);
             }
         }
         self.left.store(u32::try_from(left).unwrap_or(u32::MAX), Ordering::Relaxed);
@@ -115,8 +172,23 @@ mod tests {
         for key in 0..10 * MAX as u64 {
             // No bucket is full again during the test.
             buckets.charge(key, 1_000).unwrap();
-            assert!(buckets.of.read().as_ref().unwrap().1.len() <= MAX + SWEEP_CHECK_INTERVAL as usize);
+            assert!(buckets.of.read().as_ref().unwrap().limiter.len() <= MAX + SWEEP_CHECK_INTERVAL as usize);
         }
+    }
+
+    #[test]
+    fn an_overdrawn_bucket_rejects_charges_until_every_token_is_refilled() {
+        const HOUR: Duration = Duration::from_secs(3_600);
+        let ten = NonZeroU32::new(10).unwrap();
+        let buckets = Buckets::new(Some(Quota::per_hour(NonZeroU32::MIN).allow_burst(ten)), BUCKETS_MAX);
+        let wait_hours = || buckets.charge(1, 1).err().map(|wait| wait.div_duration_f64(HOUR).ceil());
+        buckets.overdraw(1, 9);
+        assert_eq!(wait_hours(), None);
+        buckets.overdraw(1, 30);
+        assert_eq!(wait_hours(), Some(31.0));
+        buckets.overdraw(1, 5);
+        assert_eq!(wait_hours(), Some(36.0));
+        assert_eq!(buckets.charge(1, 0), Ok(()));
     }
 
     #[test]
@@ -135,7 +207,7 @@ mod tests {
         for key in 0..20 * SWEEP_MIN as u64 {
             let _ = buckets.charge(key, 1);
         }
-        let kept = buckets.of.read().as_ref().unwrap().1.len();
+        let kept = buckets.of.read().as_ref().unwrap().limiter.len();
         assert!(kept <= 2 * SWEEP_MIN + SWEEP_CHECK_INTERVAL as usize, "{kept}");
     }
 }

@@ -51,6 +51,8 @@ const SERVICE_REQUESTS: Limit =
 pub(crate) struct Cost {
     /// The number of users that it looks up.
     pub(crate) ids: usize,
+    /// Whether it blocks or unblocks those users instead.
+    pub(crate) blocks: bool,
     /// Whether it also looks up all contacts of the user.
     pub(crate) contacts: bool,
     /// Whether it causes a durable write.
@@ -78,6 +80,8 @@ pub(crate) struct RateLimits {
     requests: Buckets,
     writes: Buckets,
     ids: Buckets,
+    /// The ids in changes of blocks. They have the quota of `ids`, but no read can keep a user from blocking.
+    blocked_ids: Buckets,
     rejections: Buckets,
     address_requests: Buckets,
     /// The bucket of each subject in `limits.service_requests_per_s`.
@@ -100,6 +104,7 @@ impl RateLimits {
             requests: unlimited(),
             writes: unlimited(),
             ids: unlimited(),
+            blocked_ids: unlimited(),
             rejections: unlimited(),
             address_requests: unlimited(),
             services: RwLock::default(),
@@ -120,6 +125,7 @@ impl RateLimits {
         self.requests.set_quota(quota(limits.user_requests_per_s, limits.user_requests_burst));
         self.writes.set_quota(quota(writes_per_s, limits.user_writes_burst));
         self.ids.set_quota(quota(limits.user_ids_per_s, limits.user_ids_burst));
+        self.blocked_ids.set_quota(quota(limits.user_ids_per_s, limits.user_ids_burst));
         self.rejections.set_quota(quota(limits.address_refusals_per_s, limits.address_refusals_burst));
         self.address_requests.set_quota(quota(limits.address_requests_per_s, limits.address_requests_burst));
         let mut services = self.services.write();
@@ -165,7 +171,7 @@ impl RateLimits {
         for (buckets, count, limit) in [
             (&self.requests, 1, USER_REQUESTS),
             (&self.writes, usize::from(cost.write), USER_WRITES),
-            (&self.ids, cost.ids + contacts, USER_IDS),
+            (if cost.blocks { &self.blocked_ids } else { &self.ids }, cost.ids + contacts, USER_IDS),
         ] {
             buckets.charge(key, count).map_err(|after| self.reject(user, limit, after))?;
         }
@@ -173,7 +179,7 @@ impl RateLimits {
     }
 
     /// Records that a user now watches `count` contacts. Contacts that were not charged when the connection opened are charged now,
-    /// as far as the bucket allows. The user's next connection is charged for all of them before it opens.
+    /// like results. The user's next connection is charged for all of them before it opens.
     pub(crate) fn charge_contacts(&self, identity: &Identity, count: usize) {
         if identity.service || identity.admin {
             return;
@@ -186,13 +192,14 @@ impl RateLimits {
             }
             if count >= REMEMBERED_MIN { contacts.insert(key, count) } else { contacts.remove(&key) }
         };
-        self.ids.take(key, count.saturating_sub(charged.unwrap_or(0)));
+        self.ids.overdraw(key, count.saturating_sub(charged.unwrap_or(0)));
     }
 
-    /// Charges for `count` users or entries in a response. It is too late to reject that; the next request is rejected instead.
+    /// Charges for `count` users or entries in a response. It is too late to reject that, so later requests that count ids are rejected
+    /// until it is paid for.
     pub(crate) fn charge_results(&self, identity: &Identity, count: usize) {
         if !identity.service && !identity.admin {
-            self.ids.take(self.names.hash_one(&*identity.user), count);
+            self.ids.overdraw(self.names.hash_one(&*identity.user), count);
         }
     }
 

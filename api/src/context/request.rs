@@ -167,7 +167,7 @@ impl Call {
         Ok(())
     }
 
-    /// Charges for `count` users or entries that were read. The next call is rejected if that was too much.
+    /// Charges for `count` users or entries that were read. If that was too much, later calls that count ids are rejected for a while.
     pub(crate) fn charge_results(&self, count: usize) {
         self.api.rates().charge_results(&self.identity, count);
         self.api.callers().count_ids(&self.identity, count);

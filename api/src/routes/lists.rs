@@ -2,7 +2,7 @@
 
 use super::cursor;
 use crate::{
-    admission::bulk::Work,
+    admission::{bulk::Work, rates::Cost},
     context::{
         api::Api,
         request::{Call, HandlerResult, Permission, json, no_content, unexpected},
@@ -79,7 +79,8 @@ async fn admit_write(list: ListKind, api: Api, request: Request) -> Result<Call,
 
 async fn write(call: &Call, user: &UserId, changes: ListChanges, work: Work) -> Result<CommandReply, Problem> {
     let key = call.key()?;
-    call.charge_write(changes.add.len() + changes.remove.len())?;
+    let ids = changes.add.len() + changes.remove.len();
+    call.charge_all(Cost { blocks: changes.list == ListKind::Blocks, ..Cost::write(ids) })?;
     Ok(call.bulk(work, call.service().write(call.caller(), user, Intent::ChangeList(changes), key)).await?)
 }
 

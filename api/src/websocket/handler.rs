@@ -282,7 +282,9 @@ impl ConnectionHandler {
     fn charge(&mut self, cost: Cost) -> Result<(), Problem> {
         let charged = self.client.api.rates().user(&self.client.identity, cost);
         if let Err(limited) = &charged {
-            let rest = Duration::from_millis(limited.after_ms.unwrap_or(0)).clamp(THROTTLE_MIN, THROTTLE_MAX);
+            // The status frames behind this one must not wait until an overdraft of ids is paid for.
+            let max = if cost.ids > 0 || cost.contacts { THROTTLE_MIN } else { THROTTLE_MAX };
+            let rest = Duration::from_millis(limited.after_ms.unwrap_or(0)).clamp(THROTTLE_MIN, max);
             self.rest = Some(Box::pin(sleep(rest)));
         }
         charged

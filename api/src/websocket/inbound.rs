@@ -73,9 +73,10 @@ impl ClientRequest {
             Self::Watch(users) => Cost::ids(users.len()),
             Self::WatchContacts(part) => Cost { contacts: !part.more, ..Cost::default() },
             Self::Activity(..) | Self::Write(..) => Cost::write(0),
-            Self::Join(..) | Self::Leave(_) | Self::Follow(_) => Cost::ids(1),
+            Self::Join(..) | Self::Follow(_) => Cost::ids(1),
             Self::TrackContacts
             | Self::Unwatch(_)
+            | Self::Leave(_)
             | Self::Unfollow(_)
             | Self::Token(_)
             | Self::State(..)

@@ -59,6 +59,24 @@ async fn a_query_is_charged_per_user_id() {
 }
 
 #[tokio::test]
+async fn a_list_that_overdraws_the_limit_of_ids_delays_only_reads() {
+    let [alice] = server().people(["alice"]);
+    let contacts: Vec<String> = (0..10 * IDS).map(|n| format!("c{n}")).collect();
+    let path = format!("/v1/users/{}/contacts", alice.id);
+    let _ = server().service().post(&path, json!({"add": contacts})).await.must(200);
+    let mut socket = alice.connect("watch=none").await;
+    let _ = alice.get(&format!("{path}?limit=1000")).await.must(200);
+    let rejected = socket.ask(json!({"type": "watch", "users": ["x"]})).await;
+    assert!(rejected["after_ms"].as_u64() > Some(IDS as u64 * 1_000), "more than a burst is owed: {rejected}");
+    alice.get(&path).await.problem(429, "rate_limited");
+    socket.must(json!({"type": "status", "status": "away"})).await;
+    socket.must(json!({"type": "leave", "room": "lobby"})).await;
+    let blocks = "/v1/users/me/blocks";
+    let _ = alice.post(blocks, json!({"add": contacts[..IDS]})).await.must(200);
+    alice.post(blocks, json!({"add": contacts[IDS..2 * IDS]})).await.problem(429, "rate_limited");
+}
+
+#[tokio::test]
 async fn durable_writes_have_their_own_rate_limit_and_other_requests_continue() {
     let server = Server::launch().set("limits.user_writes_per_s", 1).set("limits.user_writes_burst", 5).start();
     let [alice, bob] = server.people(["alice", "bob"]);
