@@ -7,7 +7,6 @@ use super::own_status::OwnManualStatus;
 use crate::{
     base::limits::DELIVERY_MAX,
     edge::{
-        rooms::room::LocalRoom,
         rosters::watches::GroupWatches,
         watches::{
             contact_changes::{ContactChange, LazyContacts},
@@ -57,10 +56,16 @@ pub(crate) struct OutboxState {
     conflated: u64,
 }
 
+/// A room, as the outboxes of its connections see it.
+pub(crate) trait RoomDeliveries: std::fmt::Debug + Send + Sync {
+    /// Takes what the connection with this number has to be sent.
+    fn delivery(&self, number: u64) -> Option<Delivery>;
+}
+
 /// A room or a roster that may have updates for the client. The updates are computed when the socket is ready to send.
 #[derive(Debug)]
 pub(crate) enum Turn {
-    Room(Arc<LocalRoom>),
+    Room(Arc<dyn RoomDeliveries>),
     Roster(GroupId),
 }
 

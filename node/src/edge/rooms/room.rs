@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     base::limits::{ROOM_THROTTLE_MS, ROOM_UNTHROTTLED_MAX},
-    edge::connections::outbox::{Outbox, Turn},
+    edge::connections::outbox::{Outbox, RoomDeliveries, Turn},
     wire::{
         announcement::HeldSession,
         leader_term::LeaderTerm,
@@ -434,23 +434,6 @@ impl LocalRoom {
         }
     }
 
-    /// What the connection has to be sent.
-    pub(crate) fn delivery(&self, number: u64) -> Option<Delivery> {
-        let mut state = self.state.lock();
-        let revision = state.mirror.revision();
-        let local = state.locals.get_mut(&number)?;
-        local.is_marked = false;
-        let sent_revision = std::mem::replace(&mut local.sent_revision, revision);
-        if !std::mem::take(&mut local.needs_list) {
-            match state.mirror.missed_since(sent_revision) {
-                Missed::Nothing => return None,
-                Missed::Changes(changes) => return Some(Delivery::RoomChanges(changes)),
-                Missed::Everything => {}
-            }
-        }
-        Some(Delivery::RoomList(Box::new(state.list(&self.id, number))))
-    }
-
     /// Applies an update from the home.
     pub(super) fn update(self: &Arc<Self>, update: RoomUpdate) {
         let mut state = self.state.lock();
@@ -529,6 +512,24 @@ impl LocalRoom {
             expired: expired.map(|(number, _)| *number).collect(),
             withheld: state.locals.values().filter(|local| local.is_withheld).map(|local| local.user.clone()).collect(),
         }
+    }
+}
+
+impl RoomDeliveries for LocalRoom {
+    fn delivery(&self, number: u64) -> Option<Delivery> {
+        let mut state = self.state.lock();
+        let revision = state.mirror.revision();
+        let local = state.locals.get_mut(&number)?;
+        local.is_marked = false;
+        let sent_revision = std::mem::replace(&mut local.sent_revision, revision);
+        if !std::mem::take(&mut local.needs_list) {
+            match state.mirror.missed_since(sent_revision) {
+                Missed::Nothing => return None,
+                Missed::Changes(changes) => return Some(Delivery::RoomChanges(changes)),
+                Missed::Everything => {}
+            }
+        }
+        Some(Delivery::RoomList(Box::new(state.list(&self.id, number))))
     }
 }
 
