@@ -3,6 +3,7 @@
 pub mod connections;
 pub(crate) mod gateways;
 pub(crate) mod node;
+pub(crate) mod outboxes;
 pub(crate) mod reads;
 pub(crate) mod rooms;
 pub(crate) mod rosters;

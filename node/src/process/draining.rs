@@ -6,7 +6,7 @@ use crate::{
     base::limits::{
         DRAIN_BATCH, DRAIN_BATCH_MS, DRAIN_WAIT_MS, ISOLATED_AFTER_MS, RECONNECT_JITTER_MS, STOP_DRAIN_MS, TICK_MS,
     },
-    edge::{connections::outbox::Outbox, node::Node},
+    edge::{node::Node, outboxes::outbox::Outbox},
     routing::peers::PeerNodes,
 };
 use rollcall_api::service::GoodbyeReason;

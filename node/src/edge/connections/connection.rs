@@ -3,10 +3,7 @@
 //! If the client closes the connection, this node ends the session. Otherwise the home does, after the grace period. A connection that is
 //! dropped without `close` counts as lost at that moment.
 
-use super::{
-    dnd_frames::DndFrames,
-    outbox::{Outbox, OutboxItem, Turn},
-};
+use super::dnd_frames::DndFrames;
 use crate::{
     base::{
         injected_bugs::{self, InjectedBug},
@@ -15,12 +12,16 @@ use crate::{
     edge::{
         gateways::link::StreamLink,
         node::Node,
+        outboxes::{
+            contact_changes::ContactChange,
+            outbox::{Outbox, OutboxItem, Turn},
+            slot::WatchReason,
+        },
         rooms::{
             group_guard::GroupGuard,
             members::{Join, JoiningConnection},
         },
         rosters::following::{ConnectionGroups, change_group_scope, load_group_watches},
-        watches::{contact_changes::ContactChange, slot::WatchReason},
     },
     wire::{
         announcement::HeldSession,

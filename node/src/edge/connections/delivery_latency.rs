@@ -3,7 +3,7 @@
 //! A probe follows one change to one connection that was already watching. It ends when that connection takes the change, or a newer one
 //! that has replaced it. All other deliveries pay for one atomic read.
 
-use super::outbox::Outbox;
+use crate::edge::outboxes::outbox::Outbox;
 use parking_lot::Mutex;
 use rollcall_api::{LatencyHistogram, wire::EncodedPresence};
 use rollcall_presence::{UnixMs, UserId};

@@ -10,10 +10,5 @@ pub(crate) mod lost;
 mod mass_drops;
 pub(crate) mod moved;
 pub(crate) mod opening;
-pub(crate) mod outbox;
-#[cfg(test)]
-pub(crate) mod outbox_tests;
-mod own_status;
-mod own_user;
 pub(crate) mod registry;
 pub(crate) mod surplus;

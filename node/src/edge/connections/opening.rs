@@ -1,11 +1,12 @@
 //! Opens a connection: admits it, and opens or resumes its session at the user's home.
 
-use super::{connection::LiveConnection, outbox::Outbox};
+use super::connection::LiveConnection;
 use crate::{
     base::{limits::RETRY_AFTER_MS, token},
     edge::{
         gateways::link::{REPLACED, StreamLink},
         node::Node,
+        outboxes::outbox::Outbox,
     },
     wire::{
         call,

@@ -1,11 +1,13 @@
 //! All connections of this node by number, and the delivery of updates from homes to them.
 
-use super::{delivery_counts::DeliveryCounts, delivery_latency::DeliveryLatency, outbox::Outbox};
+use super::{delivery_counts::DeliveryCounts, delivery_latency::DeliveryLatency};
 use crate::{
     base::limits::{RETRY_AFTER_MS, is_oversized},
     edge::{
+        outboxes::{
+            contact_changes::ContactChange, latest::KnownDecisions, outbox::Outbox, slot::Decision, subject::Subjects,
+        },
         rooms::{room::Loss, table::LocalRooms, tracked_users::TrackedUsers},
-        watches::{contact_changes::ContactChange, latest::KnownDecisions, slot::Decision, subject::Subjects},
     },
     wire::{
         announcement::HeldSession,
@@ -555,17 +557,10 @@ impl ConnectionRegistry {
     }
 }
 
-impl Outbox {
-    /// Whether the connection is about to close.
-    fn is_leaving(&self) -> bool {
-        self.inner.lock().goodbye.is_some()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::edge::connections::outbox_tests::user;
+    use crate::edge::outboxes::outbox_tests::user;
     use rollcall_presence::{NodeName, Viewer};
 
     #[test]

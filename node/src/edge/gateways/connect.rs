@@ -12,10 +12,7 @@ use crate::{
         limits::{EPOCH_CONFIRMED_MS, EPOCH_WRITE_MS, HOME_POLL_MS, HOME_WAIT_MS},
         token,
     },
-    edge::{
-        connections::{connection::LiveConnection, outbox::Outbox},
-        node::Node,
-    },
+    edge::{connections::connection::LiveConnection, node::Node, outboxes::outbox::Outbox},
     wire::{call, stats::GatewayReport},
 };
 use futures::future::BoxFuture;

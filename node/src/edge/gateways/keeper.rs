@@ -8,9 +8,9 @@ use super::{
 };
 use crate::{
     base::limits::{EPOCH_CONFIRMED_MS, HOME_POLL_MS, STREAMS_PER_PAGE},
-    edge::connections::{
-        connection::LiveConnection,
-        outbox::{Outbox, OutboxItem},
+    edge::{
+        connections::connection::LiveConnection,
+        outboxes::outbox::{Outbox, OutboxItem},
     },
     wire::{call, request::HomeError},
 };

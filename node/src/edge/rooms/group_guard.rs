@@ -4,7 +4,7 @@
 
 use crate::{
     base::limits::ROOMS_CHECK_MS,
-    edge::{connections::outbox::Outbox, node::Node},
+    edge::{node::Node, outboxes::outbox::Outbox},
 };
 use futures::future::join_all;
 use rollcall_cluster::spawn_boxed;

@@ -1,13 +1,12 @@
 //! Adds connections to rooms and removes them.
 
-use super::fence;
-use super::room::{Departure, LocalMember, LocalRoom, Loss};
+use super::{
+    fence,
+    room::{Departure, LocalMember, LocalRoom, Loss},
+};
 use crate::{
     base::limits::{HOME_POLL_MS, HOME_WAIT_MS, RETRY_AFTER_MS},
-    edge::{
-        connections::{outbox::Outbox, registry::ConnectionRegistry},
-        sync::HomeSync,
-    },
+    edge::{connections::registry::ConnectionRegistry, outboxes::outbox::Outbox, sync::HomeSync},
     routing::homes::Homes,
     time::{clock::Clock, grace_clock::GraceClock},
     wire::{

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     base::limits::{ROOM_THROTTLE_MS, ROOM_UNTHROTTLED_MAX},
-    edge::connections::outbox::{Outbox, RoomDeliveries, Turn},
+    edge::outboxes::outbox::{Outbox, RoomDeliveries, Turn},
     wire::{
         announcement::HeldSession,
         leader_term::LeaderTerm,

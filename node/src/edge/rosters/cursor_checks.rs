@@ -1,8 +1,8 @@
 //! Confirms that waiting polls have missed nothing, with one request for all partitions of a node.
 
-use super::member::Times;
 use crate::{
     base::limits::{FEED_CHECK_DEADLINE_MS, FEED_CHECK_TICKS_WITHOUT_GROUPS, FEED_WAIT_MS},
+    edge::outboxes::group_member::Times,
     routing::homes::Homes,
     time::clock::Clock,
     wire::{

@@ -5,13 +5,15 @@
 
 use super::{
     feed::{Feed, Progress},
-    member::{Lease, Member, Times},
     roster::Roster,
     tracked::{Role, TrackedUser},
 };
 use crate::{
     base::limits::{CHANGES_WAIT_MS, FEED_WAIT_MS, ROSTER_EMPTY_MS},
-    edge::connections::outbox::Outbox,
+    edge::outboxes::{
+        group_member::{Lease, Member, Times},
+        outbox::Outbox,
+    },
     time::clock::Clock,
     wire::member_feed::{FeedJob, FeedReply, FeedRequest, JobResult, MemberChange},
 };

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     base::limits::{HOME_WAIT_MS, RETRY_AFTER_MS},
-    edge::connections::outbox::Outbox,
+    edge::outboxes::outbox::Outbox,
     time::clock::Clock,
     wire::request::CheckedUser,
 };

@@ -7,13 +7,10 @@ pub(crate) mod cursor_checks;
 pub(crate) mod directory;
 mod feed;
 pub(crate) mod following;
-pub(crate) mod member;
 mod member_scan;
 pub(crate) mod membership;
-mod outbox_groups;
 pub(crate) mod polling;
 mod roster;
 #[cfg(test)]
 mod tests;
 mod tracked;
-pub(crate) mod watches;

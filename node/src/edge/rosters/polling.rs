@@ -6,10 +6,10 @@
 use super::{
     cursor_checks::{CursorChecks, WaitingPoll},
     directory::GroupDirectory,
-    member::Times,
 };
 use crate::{
     base::limits::{FEED_LONG_WAIT_MS, FEED_WAIT_MS, HOME_ATTEMPT_MS, HOME_POLL_MS},
+    edge::outboxes::group_member::Times,
     routing::homes::Homes,
     time::clock::Clock,
     wire::{

@@ -3,13 +3,15 @@
 //! A follower holds only a position in a short log of earlier states. What it has to be sent is computed when its socket is ready, so a
 //! slow reader gets the sum of what it missed.
 
-use super::member::Member;
 use crate::{
     base::{
         injected_bugs::{self, InjectedBug},
         limits::{ROOM_THROTTLE_MS, ROOM_UNTHROTTLED_MAX, ROSTER_LOG_MAX},
     },
-    edge::connections::outbox::{Outbox, Turn},
+    edge::outboxes::{
+        group_member::Member,
+        outbox::{Outbox, Turn},
+    },
 };
 use parking_lot::Mutex;
 use rollcall_api::{

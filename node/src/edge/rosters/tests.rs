@@ -1,14 +1,13 @@
 //! What a connection is sent through groups, for given responses of a home.
 
-use super::{directory::GroupDirectory, member::Times, roster::Roster};
+use super::{directory::GroupDirectory, roster::Roster};
 use crate::{
     base::limits::{GROUP_LEASE_MS, HOME_LOST_MS, ROOM_THROTTLE_MS, ROSTER_EMPTY_MS, ROSTER_LOG_MAX},
-    edge::{
-        connections::{
-            outbox::{Outbox, OutboxItem, Turn},
-            outbox_tests::{Watch, presence, user},
-        },
-        watches::slot::Decision,
+    edge::outboxes::{
+        group_member::Times,
+        outbox::{Outbox, OutboxItem, Turn},
+        outbox_tests::{Watch, presence, user},
+        slot::Decision,
     },
     time::clock::Clock,
     wire::{

@@ -1,7 +1,9 @@
 //! A user that connections of this node need from the member feed: because it is their own, or because they watch it.
 
-use super::member::{Lease, Member, OwnMember};
-use crate::edge::connections::outbox::Outbox;
+use crate::edge::outboxes::{
+    group_member::{Lease, Member, OwnMember},
+    outbox::Outbox,
+};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// Why a connection needs a user.

@@ -16,8 +16,8 @@ use crate::{
         limits::{CONNECTION_FIXES_CONCURRENCY, ENTRIES_PER_PAGE, SUBJECTS_PER_REQUEST},
     },
     edge::{
-        connections::{outbox::Outbox, registry::PartitionConnections},
-        watches::{slot::Decision, subject::Subject},
+        connections::registry::PartitionConnections,
+        outboxes::{outbox::Outbox, slot::Decision, subject::Subject},
     },
     wire::{
         announcement::{AnnouncementPage, ConnectionCorrection, ConnectionEntry, ConnectionFix},

@@ -4,7 +4,7 @@ use crate::{
     base::limits::{ENTRIES_PER_PAGE, RESUMED_SUBJECTS_PER_PAGE},
     edge::{
         connections::registry::{ConnectionRegistry, PartitionConnections, RegisteredConnection},
-        watches::subject::Subject,
+        outboxes::subject::Subject,
     },
     wire::{
         announcement::{AnnouncementPage, ConnectionEntry, ContactsDigest, SubjectEntry},

@@ -5,7 +5,7 @@
 
 use crate::{
     base::limits::{STALE_STEPS_PER_FRAME, STALE_STEPS_PER_PRESENCE, STALE_STEPS_PER_TICK},
-    edge::connections::{outbox::Outbox, registry::ConnectionRegistry},
+    edge::{connections::registry::ConnectionRegistry, outboxes::outbox::Outbox},
 };
 use parking_lot::Mutex;
 use rollcall_cluster::off_worker;

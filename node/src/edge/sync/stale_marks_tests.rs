@@ -2,12 +2,13 @@
 
 use super::StaleMarks;
 use crate::edge::{
-    connections::{
+    connections::registry::{ConnectionLimits, ConnectionRegistry},
+    outboxes::{
+        latest::KnownDecisions,
         outbox::Outbox,
         outbox_tests::{Watch, allowed_at, presence, user},
-        registry::{ConnectionLimits, ConnectionRegistry},
+        subject::Subjects,
     },
-    watches::{latest::KnownDecisions, subject::Subjects},
 };
 use parking_lot::Mutex;
 use rollcall_api::service::Delivery;

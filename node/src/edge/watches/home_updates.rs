@@ -1,8 +1,10 @@
 //! Applies the response to an announcement to the watched users of a partition.
 
-use super::{latest::KnownDecisions, subject::Subject};
 use crate::{
-    edge::connections::registry::ConnectionRegistry,
+    edge::{
+        connections::registry::ConnectionRegistry,
+        outboxes::{latest::KnownDecisions, subject::Subject},
+    },
     wire::{
         announcement::{Corrections, SubjectEntry},
         resume::PageChanges,

@@ -4,13 +4,14 @@
 use crate::{
     base::limits::{GRANT_RENEWALS_MAX, SUBJECTS_PER_REQUEST},
     edge::{
-        connections::{outbox::Outbox, registry::ConnectionRegistry},
-        watches::{
+        connections::registry::ConnectionRegistry,
+        outboxes::{
             latest::KnownDecisions,
+            outbox::Outbox,
             slot::{Decision, WatchReason},
             subject::{PREFETCHED_LOOKUPS, Subject},
-            teardown::Teardown,
         },
+        watches::teardown::Teardown,
     },
     routing::homes::Homes,
     wire::{

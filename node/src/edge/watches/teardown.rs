@@ -2,7 +2,7 @@
 
 use crate::{
     base::limits::{UNWATCH_BACKLOG_MAX, UNWATCHES_PER_TICK},
-    edge::connections::outbox::Outbox,
+    edge::outboxes::outbox::Outbox,
 };
 use std::{collections::VecDeque, sync::Arc};
 

@@ -1,7 +1,9 @@
 //! The watches of one connection that the subjects' contacts do not permit, and whether a shared group does.
 
-use super::member::{Lease, Member, OwnMember};
-use crate::edge::watches::latest::{NOTHING_SENT, WatcherProgress};
+use super::{
+    group_member::{Lease, Member, OwnMember},
+    latest::{NOTHING_SENT, WatcherProgress},
+};
 use rollcall_api::{service::GroupScope, wire::EncodedPresence};
 use rollcall_presence::{PublicPresence, UserId, Viewer};
 use std::{collections::BTreeMap, sync::Arc};
@@ -29,7 +31,7 @@ pub(super) struct GroupWatch {
     /// `None` until the home has responded.
     pub(super) member: Option<Arc<Member>>,
     /// The lease of the watched user's partition.
-    pub(super) lease: Option<Arc<Lease>>,
+    pub(crate) lease: Option<Arc<Lease>>,
     /// Whether the view ended without that lease, so that its renewal must have the watch evaluated again.
     pub(super) awaits_lease: bool,
     /// The last presence that a group permitted, until a denial is confirmed.
@@ -128,7 +130,7 @@ impl GroupWatches {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::edge::connections::outbox_tests::{Watch, allowed_at, presence, user};
+    use crate::edge::outboxes::outbox_tests::{Watch, allowed_at, presence, user};
 
     #[test]
     fn a_claimed_version_withholds_older_ones_until_the_home_disproves_it() {

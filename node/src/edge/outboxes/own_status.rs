@@ -49,7 +49,7 @@ impl OwnManualStatus {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::edge::connections::{
+    use crate::edge::outboxes::{
         outbox::{Outbox, OutboxItem},
         outbox_tests::user,
     };

@@ -25,12 +25,12 @@ pub(crate) struct Member {
     /// Sorted.
     pub(crate) groups: Arc<[GroupId]>,
     /// The fingerprints of the blocked users, sorted.
-    pub(super) blocks: Box<[u64]>,
+    pub(crate) blocks: Box<[u64]>,
     fingerprint: u64,
 }
 
 impl Member {
-    pub(super) fn new(MemberState { presence, groups, blocks }: MemberState) -> Arc<Self> {
+    pub(crate) fn new(MemberState { presence, groups, blocks }: MemberState) -> Arc<Self> {
         Arc::new(Self {
             is_online: presence.status != Status::Offline,
             fingerprint: fingerprint(&presence.user),
@@ -40,11 +40,11 @@ impl Member {
         })
     }
 
-    pub(super) fn user(&self) -> &UserId {
+    pub(crate) fn user(&self) -> &UserId {
         &self.presence.user
     }
 
-    pub(super) fn to_stale(&self) -> Arc<Self> {
+    pub(crate) fn to_stale(&self) -> Arc<Self> {
         Arc::new(Self { presence: Arc::new(self.presence.with_stale(true)), ..self.clone() })
     }
 
@@ -62,16 +62,16 @@ impl Member {
         self.groups.binary_search(group).is_ok()
     }
 
-    pub(super) fn has_same_presence(&self, other: &Self) -> bool {
+    pub(crate) fn has_same_presence(&self, other: &Self) -> bool {
         (self.presence.version, self.presence.stale) == (other.presence.version, other.presence.stale)
     }
 
-    pub(super) fn blocks(&self, other: &Self) -> bool {
+    pub(crate) fn blocks(&self, other: &Self) -> bool {
         self.blocks.binary_search(&other.fingerprint).is_ok()
     }
 
     /// Whether `viewer` may see this user, given that they share a group. `own` is the viewer's state.
-    pub(super) fn is_visible_in_group(&self, viewer: &Viewer, own: &Self) -> bool {
+    pub(crate) fn is_visible_in_group(&self, viewer: &Viewer, own: &Self) -> bool {
         self.allows_member(viewer, own) && viewer_allows(self.user(), viewer, own.blocks(self))
     }
 
@@ -114,22 +114,22 @@ pub(crate) struct Lease {
 }
 
 impl Lease {
-    pub(super) fn new(clock: Arc<dyn Clock>) -> Arc<Self> {
+    pub(crate) fn new(clock: Arc<dyn Clock>) -> Arc<Self> {
         Arc::new(Self { clock, began: Mutex::default() })
     }
 
-    pub(super) fn remaining_ms(&self) -> u64 {
+    pub(crate) fn remaining_ms(&self) -> u64 {
         let began = self.began.lock();
         began.map_or(0, |began| began.lease_left_ms(&*self.clock))
     }
 
-    pub(super) fn is_valid(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         self.remaining_ms() > 0 || injected_bugs::is_active(InjectedBug::GroupLeaseIgnored)
     }
 
     /// Renews the lease from the time at which a poll was `sent`. Returns `true` if it had run out, so that a connection may have withheld
     /// changes.
-    pub(super) fn renew(&self, sent: Times) -> bool {
+    pub(crate) fn renew(&self, sent: Times) -> bool {
         let mut began = self.began.lock();
         // A long poll was sent before the checks that have renewed the lease since.
         let latest = began.filter(|began| began.monotonic > sent.monotonic).unwrap_or(sent);
@@ -147,7 +147,7 @@ impl fmt::Debug for Lease {
 #[derive(Debug, Clone)]
 pub(crate) struct OwnMember {
     pub(crate) member: Arc<Member>,
-    pub(super) lease: Arc<Lease>,
+    pub(crate) lease: Arc<Lease>,
 }
 
 impl OwnMember {

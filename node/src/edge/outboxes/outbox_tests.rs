@@ -1,16 +1,13 @@
 //! What a connection is sent, and what it is not.
 
-use super::outbox::{Outbox, OutboxItem};
-use crate::{
-    base::limits::DELIVERY_MAX,
-    edge::watches::{
-        contact_changes::ContactChange,
-        latest::KnownDecisions,
-        slot::{Decision, WatchReason},
-        subject::Subjects,
-    },
-    wire::request::CheckedUser,
+use super::{
+    contact_changes::ContactChange,
+    latest::KnownDecisions,
+    outbox::{Outbox, OutboxItem},
+    slot::{Decision, WatchReason},
+    subject::Subjects,
 };
+use crate::{base::limits::DELIVERY_MAX, wire::request::CheckedUser};
 use rollcall_api::service::{Delivery, GoodbyeReason};
 use rollcall_presence::{PublicPresence, RoomId, Status, UserId, Viewer};
 use std::{

@@ -1,14 +1,11 @@
 //! What a connection is sent about its own user: changes of the contacts, which it watches, and of the manual status.
 
-use super::outbox::{Outbox, OutboxState};
-use crate::{
-    base::limits::CONTACT_CHANGES_MAX,
-    edge::watches::{
-        contact_changes::{ContactChange, ContactsState},
-        slot::{BLOCK_UNCONFIRMED, CONTACT, VIEWER_ALLOWS},
-    },
-    wire::request::CheckedUser,
+use super::{
+    contact_changes::{ContactChange, ContactsState},
+    outbox::{Outbox, OutboxState},
+    slot::{BLOCK_UNCONFIRMED, CONTACT, VIEWER_ALLOWS},
 };
+use crate::{base::limits::CONTACT_CHANGES_MAX, wire::request::CheckedUser};
 use rollcall_api::service::GoodbyeReason;
 use rollcall_presence::{StatusSetting, UserId, dnd::DndRules};
 use std::collections::{BTreeSet, HashSet};

@@ -3,24 +3,19 @@
 //! An outbox stores no presences. A pending user is only marked, and its state is read from the subject when the socket is ready to send.
 //! A slow client therefore costs no more memory than a fast one, and always gets the latest state.
 
-use super::own_status::OwnManualStatus;
-use crate::{
-    base::limits::DELIVERY_MAX,
-    edge::{
-        rosters::watches::GroupWatches,
-        watches::{
-            contact_changes::{ContactChange, LazyContacts},
-            latest::WatcherProgress,
-            slot::{
-                ALWAYS, CONTACT, DIRTY, Decision, EXPLICIT, LIVE, SENT_STALE, SUBJECT_ALLOWS, UNCONFIRMED, WatchReason,
-                WatchSlot,
-            },
-            slot_table::{SlotRevisions, SlotTable},
-            subject::{Subject, Subjects},
-        },
+use super::{
+    contact_changes::{ContactChange, LazyContacts},
+    group_watches::GroupWatches,
+    latest::WatcherProgress,
+    own_status::OwnManualStatus,
+    slot::{
+        ALWAYS, CONTACT, DIRTY, Decision, EXPLICIT, LIVE, SENT_STALE, SUBJECT_ALLOWS, UNCONFIRMED, WatchReason,
+        WatchSlot,
     },
-    wire::request::CheckedUser,
+    slot_table::{SlotRevisions, SlotTable},
+    subject::{Subject, Subjects},
 };
+use crate::{base::limits::DELIVERY_MAX, wire::request::CheckedUser};
 use parking_lot::Mutex;
 use rollcall_api::{
     service::{Delivery, GoodbyeReason},
@@ -239,6 +234,11 @@ impl Outbox {
             inner.goodbye = Some((reason, after_ms));
         }
         inner.wake();
+    }
+
+    /// Whether the connection is about to close.
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.inner.lock().goodbye.is_some()
     }
 
     /// Marks the watches whose partition's stale flag has changed. Returns how many slots it has scanned, and how many it has marked.

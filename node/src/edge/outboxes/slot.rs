@@ -1,14 +1,12 @@
 //! One watch of a connection: the decisions about it, what was sent, and what the viewer may see now.
 
 use super::{
+    group_watches::{GroupAccess, GroupWatches},
     latest::{NOTHING_SENT, WatcherProgress},
     slot_table::{Slot, tag_of},
     subject::Subject,
 };
-use crate::{
-    base::injected_bugs::{self, InjectedBug},
-    edge::rosters::watches::{GroupAccess, GroupWatches},
-};
+use crate::base::injected_bugs::{self, InjectedBug};
 use rollcall_api::wire::EncodedPresence;
 use rollcall_presence::{PublicPresence, UserId, Viewer};
 use std::sync::Arc;

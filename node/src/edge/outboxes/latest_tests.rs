@@ -1,9 +1,10 @@
 //! What watchers are sent while this node may miss some of the home's decisions about who may see a user.
 
-use super::{latest::KnownDecisions, subject::Subjects};
-use crate::edge::connections::{
+use super::{
+    latest::KnownDecisions,
     outbox::Outbox,
     outbox_tests::{Watch, allowed_at, presence, sent, unblocked, user},
+    subject::Subjects,
 };
 use rollcall_api::service::Delivery;
 use rollcall_presence::Viewer;

@@ -1,12 +1,10 @@
 //! Applies what the member feed reports to the outbox of a connection.
 
 use super::{
-    member::{Lease, Member, OwnMember},
-    watches::UntilKnown,
-};
-use crate::edge::{
-    connections::outbox::{Outbox, OutboxState},
-    watches::slot::WatchSlot,
+    group_member::{Lease, Member, OwnMember},
+    group_watches::UntilKnown,
+    outbox::{Outbox, OutboxState},
+    slot::WatchSlot,
 };
 use rollcall_api::service::GroupScope;
 use rollcall_presence::UserId;
@@ -14,9 +12,9 @@ use std::{collections::BTreeSet, sync::Arc};
 
 /// The users that a connection has begun and ceased to need from the member feed.
 #[derive(Debug, Default)]
-pub(super) struct TrackedChanges {
-    pub(super) added: Vec<UserId>,
-    pub(super) removed: Vec<UserId>,
+pub(crate) struct TrackedChanges {
+    pub(crate) added: Vec<UserId>,
+    pub(crate) removed: Vec<UserId>,
 }
 
 impl OutboxState {
@@ -54,7 +52,7 @@ impl Outbox {
     }
 
     /// The same, assigned by `new` on the first call.
-    pub(super) fn group_id_or(&self, new: impl FnOnce() -> u64) -> u64 {
+    pub(crate) fn group_id_or(&self, new: impl FnOnce() -> u64) -> u64 {
         *self.inner.lock().groups.get_or_insert_default().id.get_or_insert_with(new)
     }
 
@@ -64,7 +62,7 @@ impl Outbox {
     }
 
     /// Applies the viewer's own state, or the renewal of its lease.
-    pub(super) fn set_own_member(&self, own: OwnMember) {
+    pub(crate) fn set_own_member(&self, own: OwnMember) {
         self.inner.lock().set_own_member(own);
     }
 
@@ -100,7 +98,7 @@ impl Outbox {
     }
 
     /// Applies the state of a watched user.
-    pub(super) fn set_member(&self, member: &Arc<Member>, lease: &Arc<Lease>) {
+    pub(crate) fn set_member(&self, member: &Arc<Member>, lease: &Arc<Lease>) {
         let mut inner = self.inner.lock();
         let Some(watch) = inner.groups.as_mut().and_then(|groups| groups.subjects.get_mut(member.user())) else {
             return;
@@ -113,7 +111,7 @@ impl Outbox {
     }
 
     /// Has the watch of `user` evaluated again if it waits for the lease of that user's partition.
-    pub(super) fn confirm_member(&self, user: &UserId) {
+    pub(crate) fn confirm_member(&self, user: &UserId) {
         let mut inner = self.inner.lock();
         let watch = inner.groups.as_mut().and_then(|groups| groups.subjects.get_mut(user));
         if !watch.is_some_and(|watch| std::mem::take(&mut watch.awaits_lease)) {
@@ -125,7 +123,7 @@ impl Outbox {
     }
 
     /// Determines which watched users only a group could make visible, and completes the review.
-    pub(super) fn review_group_watches(&self) -> TrackedChanges {
+    pub(crate) fn review_group_watches(&self) -> TrackedChanges {
         let inner = &mut *self.inner.lock();
         inner.is_review_due = false;
         let Some(groups) = &mut inner.groups else { return TrackedChanges::default() };
@@ -143,7 +141,7 @@ impl Outbox {
     }
 
     /// Forgets everything about groups. Returns the connection's key, and the users that it tracked.
-    pub(super) fn take_group_watches(&self) -> Option<(u64, Vec<UserId>)> {
+    pub(crate) fn take_group_watches(&self) -> Option<(u64, Vec<UserId>)> {
         let groups = self.inner.lock().groups.take()?;
         Some((groups.id?, groups.subjects.into_keys().collect()))
     }

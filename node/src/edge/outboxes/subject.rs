@@ -5,13 +5,13 @@
 
 use super::{
     latest::{KEEP_ENCODED_FROM, KnownDecisions, LatestPresence, Presence, WatcherProgress},
+    outbox::Outbox,
     slot::Decision,
     stale_flag::StaleFlag,
     watchers::Watchers,
 };
 use crate::{
     base::limits::is_oversized,
-    edge::connections::outbox::Outbox,
     wire::{
         request::Permission,
         resume::{BucketDigest, ResumedSubject},
@@ -33,7 +33,7 @@ use std::{
 /// The least number of shards of the table: enough that two threads rarely need the same one.
 const SHARDS_MIN: usize = 64;
 /// Lookups that are prefetched together. Each holds its shard meanwhile, and a core overlaps only about ten cache misses.
-pub(super) const PREFETCHED_LOOKUPS: usize = 12;
+pub(crate) const PREFETCHED_LOOKUPS: usize = 12;
 
 /// A user that connections of this node watch.
 #[derive(Debug)]
@@ -52,7 +52,7 @@ const _: () = assert!(size_of::<Subject>() <= 144);
 
 impl Subject {
     /// Loads subjects and their ids into the CPU's cache. Here the misses overlap, which they cannot do between locks.
-    pub(super) fn prefetch<'a>(subjects: impl Iterator<Item = &'a Arc<Self>> + Clone) {
+    pub(crate) fn prefetch<'a>(subjects: impl Iterator<Item = &'a Arc<Self>> + Clone) {
         for of in subjects.clone() {
             black_box((Arc::strong_count(of), of.latest.is_locked(), of.watchers.is_locked(), of.registration()));
         }
@@ -86,7 +86,7 @@ impl Subject {
         &self.user
     }
 
-    pub(super) fn partition(&self) -> PartitionId {
+    pub(crate) fn partition(&self) -> PartitionId {
         self.stale_flag.partition
     }
 
@@ -113,7 +113,7 @@ impl Subject {
     }
 
     /// A copy of it that is not encoded.
-    pub(super) fn packed(&self) -> Option<PackedPresence> {
+    pub(crate) fn packed(&self) -> Option<PackedPresence> {
         self.state().presence().cloned()
     }
 
@@ -208,7 +208,7 @@ impl Subject {
     }
 
     /// Notes that all of the home's decisions are known: the latest presence is for all watchers that may see the subject.
-    pub(super) fn complete_decisions(&self) {
+    pub(crate) fn complete_decisions(&self) {
         let watchers = self.watchers.lock();
         {
             let mut latest = self.state();
@@ -259,7 +259,7 @@ impl Subject {
 
     /// Like [`decide`](Self::decide), for the response to an announcement. A confirmed one also replaces a decision of the same revision,
     /// because the effective visibility changes without a new revision.
-    pub(super) fn correct(&self, revision: u64, confirmed: bool, allowed: impl Fn(&Outbox) -> Option<bool>) {
+    pub(crate) fn correct(&self, revision: u64, confirmed: bool, allowed: impl Fn(&Outbox) -> Option<bool>) {
         let watchers = self.watchers.lock();
         // Cleared first, so that a permission that a replica gives meanwhile sets it again.
         self.state().is_unverified = !confirmed;
@@ -332,7 +332,7 @@ impl Subjects {
 
     /// Prepares the CPU's cache for adding a watcher to the first [`PREFETCHED_LOOKUPS`] of `users`, with a pass for each link of a lookup.
     /// It skips what is locked, so the order of locks does not matter.
-    pub(super) fn prefetch<'a>(&self, mut users: impl Iterator<Item = &'a UserId> + Clone) {
+    pub(crate) fn prefetch<'a>(&self, mut users: impl Iterator<Item = &'a UserId> + Clone) {
         black_box(users.clone().fold(0, |bits, user| bits | user.as_bytes()[0]));
         let places = [(); PREFETCHED_LOOKUPS].map(|()| users.next().map(|user| self.locate(user)));
         let shards = places.map(|place| place.and_then(|(shard, hash)| Some((shard.try_lock()?, hash))));
