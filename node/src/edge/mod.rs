@@ -2,9 +2,11 @@
 
 pub mod connections;
 pub(crate) mod gateways;
+pub(crate) mod local_rooms;
 pub(crate) mod node;
 pub(crate) mod outboxes;
 pub(crate) mod reads;
+pub(crate) mod registry;
 pub(crate) mod rooms;
 pub(crate) mod rosters;
 pub(crate) mod sync;

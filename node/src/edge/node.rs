@@ -1,13 +1,9 @@
 //! The parts of the client's node, from which connections and requests take the features that they use.
 
 use super::{
-    connections::{
-        admission::Admission,
-        lost::LostConnections,
-        registry::{ConnectionLimits, ConnectionRegistry},
-        surplus::Surplus,
-    },
+    connections::{admission::Admission, lost::LostConnections, surplus::Surplus},
     gateways::table::Gateways,
+    registry::connections::{ConnectionLimits, ConnectionRegistry},
     rooms::members::Rooms,
     rosters::{directory::GroupDirectory, following::Rosters},
     sync::HomeSync,

@@ -3,12 +3,9 @@
 pub(crate) mod admission;
 pub mod connection;
 mod contacts;
-mod delivery_counts;
-mod delivery_latency;
 mod dnd_frames;
 pub(crate) mod lost;
 mod mass_drops;
 pub(crate) mod moved;
 pub(crate) mod opening;
-pub(crate) mod registry;
 pub(crate) mod surplus;

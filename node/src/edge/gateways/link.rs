@@ -3,7 +3,7 @@
 use super::{fence::Fence, majority, partitions::Partitions};
 use crate::{
     base::limits::RETRY_AFTER_MS,
-    edge::{node::Node, rooms::room::LocalRoom},
+    edge::{local_rooms::room::LocalRoom, node::Node},
     wire::{call, request::HomeError},
 };
 use futures::{FutureExt as _, future::BoxFuture};

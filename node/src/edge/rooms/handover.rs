@@ -2,13 +2,13 @@
 //!
 //! A room's home knows counted members only as one number per node, so the previous node must give the session up.
 
-use super::{
-    members::Rooms,
-    room::{Departure, LocalRoom, Loss},
-};
+use super::members::Rooms;
 use crate::{
     base::limits::{DRAIN_BATCH, HOME_ATTEMPT_MS, LEASE_POLL_MS, ROOM_STOPPING_MS},
-    edge::gateways::majority,
+    edge::{
+        gateways::majority,
+        local_rooms::room::{Departure, LocalRoom, Loss},
+    },
     wire::{announcement::HeldSession, call, peer::PeerMessage, room::RoomRequest},
 };
 use futures::future::join_all;

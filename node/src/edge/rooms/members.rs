@@ -1,12 +1,14 @@
 //! Adds connections to rooms and removes them.
 
-use super::{
-    fence,
-    room::{Departure, LocalMember, LocalRoom, Loss},
-};
+use super::fence;
 use crate::{
     base::limits::{HOME_POLL_MS, HOME_WAIT_MS, RETRY_AFTER_MS},
-    edge::{connections::registry::ConnectionRegistry, outboxes::outbox::Outbox, sync::HomeSync},
+    edge::{
+        local_rooms::room::{Departure, LocalMember, LocalRoom, Loss},
+        outboxes::outbox::Outbox,
+        registry::connections::ConnectionRegistry,
+        sync::HomeSync,
+    },
     routing::homes::Homes,
     time::{clock::Clock, grace_clock::GraceClock},
     wire::{

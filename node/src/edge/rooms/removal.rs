@@ -3,12 +3,10 @@
 //! A removal is stored with the user's sessions, for the nodes and gateways that miss it. It then visits each live node once. A rejoin moves
 //! a member between nodes, and could slip past that. Rejoins are therefore rejected first, and each node waits for those in flight.
 
-use super::{
-    members::Rooms,
-    room::{Departure, LocalRoom},
-};
+use super::members::Rooms;
 use crate::{
     base::limits::HOME_WAIT_MS,
+    edge::local_rooms::room::{Departure, LocalRoom},
     routing::peers::PeerError,
     wire::{
         call,

@@ -3,8 +3,13 @@
 //! A sign-off and invisibility both reach rooms on this path, after their commit. A faster path for either would let a contact in the
 //! same room tell them apart.
 
-use super::{members::Rooms, read_rounds::ReadRounds, room::LocalRoom};
-use crate::{base::limits::GRACE_CHECK_MS, edge::gateways::majority::lease, routing::homes::Homes, wire::room::Orphan};
+use super::{members::Rooms, read_rounds::ReadRounds};
+use crate::{
+    base::limits::GRACE_CHECK_MS,
+    edge::{gateways::majority::lease, local_rooms::room::LocalRoom},
+    routing::homes::Homes,
+    wire::room::Orphan,
+};
 use rollcall_api::service::ServiceError;
 use rollcall_cluster::{aligned_sleep, spawn_boxed};
 use rollcall_presence::{GatewayId, NodeInstance, PartitionId, UserId};

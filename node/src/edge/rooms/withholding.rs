@@ -3,10 +3,12 @@
 //! A member that the room's home has dropped is withheld from announcements until its user's home has confirmed that no removal is
 //! stored. A member that was removed stays withheld until the tracking of its user expels it.
 
-use super::room::{LocalMember, ReportedMember};
 use crate::{
     base::limits::{GRACE_USERS_PER_REQUEST, SUPERSEDED_WAIT_MS},
-    edge::sync::driver::HomeSync,
+    edge::{
+        local_rooms::room::{LocalMember, ReportedMember},
+        sync::driver::HomeSync,
+    },
     wire::{room::RoomRequest, user_state::UserSnapshot},
 };
 use futures::future::join_all;

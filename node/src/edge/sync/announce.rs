@@ -7,7 +7,6 @@
 
 use super::{
     driver::{HomeLost, HomeSync},
-    pages::{Resumption, connection_page, subject_pages},
     partition_sync::SyncEvent,
 };
 use crate::{
@@ -16,8 +15,11 @@ use crate::{
         limits::{CONNECTION_FIXES_CONCURRENCY, ENTRIES_PER_PAGE, SUBJECTS_PER_REQUEST},
     },
     edge::{
-        connections::registry::PartitionConnections,
         outboxes::{outbox::Outbox, slot::Decision, subject::Subject},
+        registry::{
+            connections::PartitionConnections,
+            pages::{Resumption, connection_page, subject_pages},
+        },
     },
     wire::{
         announcement::{AnnouncementPage, ConnectionCorrection, ConnectionEntry, ConnectionFix},

@@ -12,7 +12,7 @@ use crate::{
         ANNOUNCE_CONCURRENCY, PAUSE_RECOVERY_MS, PAUSE_THRESHOLD_MS, SYNC_DEADLINE_MS, SYNC_LOCK_WAIT_MS,
         SYNC_PAGE_DEADLINE_MS,
     },
-    edge::{connections::registry::ConnectionRegistry, outboxes::latest::KnownDecisions},
+    edge::{outboxes::latest::KnownDecisions, registry::connections::ConnectionRegistry},
     routing::homes::Homes,
     time::clock::Clock,
     wire::{

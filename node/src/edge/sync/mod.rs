@@ -7,7 +7,6 @@
 mod announce;
 mod comparison;
 pub(crate) mod driver;
-mod pages;
 mod partition_sync;
 mod stale_marks;
 mod tracking;

@@ -5,7 +5,7 @@
 
 use crate::{
     base::limits::{STALE_STEPS_PER_FRAME, STALE_STEPS_PER_PRESENCE, STALE_STEPS_PER_TICK},
-    edge::{connections::registry::ConnectionRegistry, outboxes::outbox::Outbox},
+    edge::{outboxes::outbox::Outbox, registry::connections::ConnectionRegistry},
 };
 use parking_lot::Mutex;
 use rollcall_cluster::off_worker;

@@ -2,13 +2,13 @@
 
 use super::StaleMarks;
 use crate::edge::{
-    connections::registry::{ConnectionLimits, ConnectionRegistry},
     outboxes::{
         latest::KnownDecisions,
         outbox::Outbox,
         outbox_tests::{Watch, allowed_at, presence, user},
         subject::Subjects,
     },
+    registry::connections::{ConnectionLimits, ConnectionRegistry},
 };
 use parking_lot::Mutex;
 use rollcall_api::service::Delivery;

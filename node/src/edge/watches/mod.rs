@@ -2,6 +2,5 @@
 //!
 //! Watches are soft state of this node. The homes decide which viewers may see a user; this node only stores their decisions.
 
-mod home_updates;
 pub(crate) mod subscribe;
 pub(crate) mod teardown;

@@ -4,13 +4,13 @@
 use crate::{
     base::limits::{GRANT_RENEWALS_MAX, SUBJECTS_PER_REQUEST},
     edge::{
-        connections::registry::ConnectionRegistry,
         outboxes::{
             latest::KnownDecisions,
             outbox::Outbox,
             slot::{Decision, WatchReason},
             subject::{PREFETCHED_LOOKUPS, Subject},
         },
+        registry::connections::ConnectionRegistry,
         watches::teardown::Teardown,
     },
     routing::homes::Homes,

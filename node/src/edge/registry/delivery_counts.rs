@@ -62,7 +62,7 @@ impl DeliveryCounts {
     }
 
     /// Counts what is handed to one connection.
-    pub(super) fn count(&self, delivery: &Delivery) {
+    pub(crate) fn count(&self, delivery: &Delivery) {
         let now_ms = self.now_ms.load(Relaxed);
         let user = |user: &UserId, weight: u64| self.users.add(user, [weight], now_ms);
         let presence = |presence: &Arc<EncodedPresence>, weight: u64| user(&presence.user, weight);

@@ -12,7 +12,7 @@ pub(crate) struct NodeLosses {
     /// When the last loss was noticed, while its grace period lasts.
     lost_at: Option<u64>,
     /// When this node last dropped members of each partition that may yet join on another node, while their grace period lasts.
-    pub(super) dropped_at: BTreeMap<PartitionId, u64>,
+    pub(crate) dropped_at: BTreeMap<PartitionId, u64>,
     /// The earliest time at which all grace periods can be over, ms of the monotonic clock.
     until: u64,
     /// Whether all homes have confirmed since then that they are over.

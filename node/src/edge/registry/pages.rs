@@ -1,11 +1,9 @@
 //! Builds what this node's sockets announce to a partition's home: pages of connections and watches.
 
+use super::connections::{ConnectionRegistry, PartitionConnections, RegisteredConnection};
 use crate::{
     base::limits::{ENTRIES_PER_PAGE, RESUMED_SUBJECTS_PER_PAGE},
-    edge::{
-        connections::registry::{ConnectionRegistry, PartitionConnections, RegisteredConnection},
-        outboxes::subject::Subject,
-    },
+    edge::outboxes::subject::Subject,
     wire::{
         announcement::{AnnouncementPage, ConnectionEntry, ContactsDigest, SubjectEntry},
         resume::{ResumePage, ResumePoint},

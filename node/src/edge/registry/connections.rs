@@ -4,10 +4,10 @@ use super::{delivery_counts::DeliveryCounts, delivery_latency::DeliveryLatency};
 use crate::{
     base::limits::{RETRY_AFTER_MS, is_oversized},
     edge::{
+        local_rooms::{room::Loss, table::LocalRooms, tracked_users::TrackedUsers},
         outboxes::{
             contact_changes::ContactChange, latest::KnownDecisions, outbox::Outbox, slot::Decision, subject::Subjects,
         },
-        rooms::{room::Loss, table::LocalRooms, tracked_users::TrackedUsers},
     },
     wire::{
         announcement::HeldSession,

@@ -1,10 +1,8 @@
 //! Applies the response to an announcement to the watched users of a partition.
 
+use super::connections::ConnectionRegistry;
 use crate::{
-    edge::{
-        connections::registry::ConnectionRegistry,
-        outboxes::{latest::KnownDecisions, subject::Subject},
-    },
+    edge::outboxes::{latest::KnownDecisions, subject::Subject},
     wire::{
         announcement::{Corrections, SubjectEntry},
         resume::PageChanges,

@@ -61,7 +61,7 @@ impl DeliveryLatency {
     }
 
     /// Ends the probe of `outbox` if its change is among `presences`.
-    pub(super) fn end(&self, outbox: &Arc<Outbox>, presences: &[Arc<EncodedPresence>], now: impl FnOnce() -> UnixMs) {
+    pub(crate) fn end(&self, outbox: &Arc<Outbox>, presences: &[Arc<EncodedPresence>], now: impl FnOnce() -> UnixMs) {
         let address = Arc::as_ptr(outbox).addr();
         if self.addresses[address % PROBES_MAX].load(Relaxed) != address {
             return;

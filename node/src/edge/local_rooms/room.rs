@@ -55,9 +55,9 @@ pub(crate) struct LocalMember {
     /// Held while the member changes, which waits for the room's home. Two concurrent changes would overwrite each other.
     pub(crate) changing: Arc<tokio::sync::Mutex<()>>,
     /// Whether this node may have missed its removal. Its session cannot rejoin then.
-    pub(super) is_unconfirmed: bool,
+    pub(crate) is_unconfirmed: bool,
     /// Whether announcements leave it out, because it may have been removed.
-    pub(super) is_withheld: bool,
+    pub(crate) is_withheld: bool,
     /// The membership of a listed member.
     membership: Option<Membership>,
     /// The revision of the list up to which the client was sent everything.
@@ -452,11 +452,11 @@ impl LocalRoom {
         state.locals.values_mut().for_each(|local| local.is_unconfirmed = true);
     }
 
-    pub(super) fn set_unconfirmed(&self, number: u64) {
+    pub(crate) fn set_unconfirmed(&self, number: u64) {
         self.state.lock().locals.entry(number).and_modify(|local| local.is_unconfirmed = true);
     }
 
-    pub(super) fn set_withheld(&self, number: u64, is: bool) {
+    pub(crate) fn set_withheld(&self, number: u64, is: bool) {
         self.state.lock().locals.entry(number).and_modify(|local| local.is_withheld = is);
     }
 

@@ -1,0 +1,7 @@
+//! All connections of this node, with their watches and rooms: what it announces to homes, and where their updates are applied.
+
+pub(crate) mod connections;
+mod delivery_counts;
+mod delivery_latency;
+mod home_updates;
+pub(crate) mod pages;
