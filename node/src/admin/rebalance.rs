@@ -4,7 +4,7 @@
 use super::reporter::Reporter;
 use crate::{
     base::limits::{REPORT_DEADLINE_MS, RETRY_AFTER_MS, TICK_MS},
-    edge::{connections::moved::MovedSession, node::Node, rooms::fence},
+    edge::{connections::moved::MovedSession, node::Node, sync::fence},
     wire::{
         announcement::HeldSession,
         peer::{PeerReply, PeerRequest},

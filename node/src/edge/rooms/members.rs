@@ -1,13 +1,12 @@
 //! Adds connections to rooms and removes them.
 
-use super::fence;
 use crate::{
     base::limits::{HOME_POLL_MS, HOME_WAIT_MS, RETRY_AFTER_MS},
     edge::{
         local_rooms::room::{Departure, LocalMember, LocalRoom, Loss},
         outboxes::outbox::Outbox,
         registry::connections::ConnectionRegistry,
-        sync::HomeSync,
+        sync::{HomeSync, fence},
     },
     routing::homes::Homes,
     time::{clock::Clock, grace_clock::GraceClock},

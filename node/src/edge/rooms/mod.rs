@@ -1,7 +1,5 @@
 //! Rooms on the client's node: its own members, its copy of each list, and the queries of backends.
 
-mod announce;
-pub(crate) mod fence;
 pub(crate) mod group_guard;
 mod handover;
 mod maintenance;
@@ -11,4 +9,3 @@ mod read_rounds;
 mod removal;
 mod staleness;
 mod tracking;
-mod withholding;

@@ -3,12 +3,10 @@
 //! A member that the room's home has dropped is withheld from announcements until its user's home has confirmed that no removal is
 //! stored. A member that was removed stays withheld until the tracking of its user expels it.
 
+use super::driver::HomeSync;
 use crate::{
     base::limits::{GRACE_USERS_PER_REQUEST, SUPERSEDED_WAIT_MS},
-    edge::{
-        local_rooms::room::{LocalMember, ReportedMember},
-        sync::driver::HomeSync,
-    },
+    edge::local_rooms::room::{LocalMember, ReportedMember},
     wire::{room::RoomRequest, user_state::UserSnapshot},
 };
 use futures::future::join_all;
@@ -51,7 +49,7 @@ impl HomeSync {
     }
 
     /// Announces the rooms of a partition again if the home of any of these withheld users responds. Until then, their reads stay stale.
-    pub(super) async fn review_withheld(&self, partition: PartitionId, users: BTreeSet<UserId>) {
+    pub(crate) async fn review_withheld(&self, partition: PartitionId, users: BTreeSet<UserId>) {
         if self.read_users(users).await.is_empty() {
             self.registry.rooms().node_losses.lock().dropped_at.insert(partition, self.clock.monotonic_ms());
             drop(self.homes.request_room(partition, RoomRequest::Incomplete).await);
@@ -61,7 +59,7 @@ impl HomeSync {
     }
 
     /// Fails if `member` was removed from `room` while this node was absent, or may have been. A state update would list it again.
-    pub(super) async fn check_not_removed(&self, room: &RoomId, member: &LocalMember) -> Result<(), ServiceError> {
+    pub(crate) async fn check_not_removed(&self, room: &RoomId, member: &LocalMember) -> Result<(), ServiceError> {
         let is_unsure = member.is_withheld || self.may_have_been_absent();
         let Some(session) = member.session.as_ref().filter(|_| is_unsure) else {
             return Ok(());

@@ -1,15 +1,15 @@
 //! Announces this node's rooms to a new home.
 
-use super::fence;
+use super::{
+    driver::{HomeLost, HomeSync},
+    fence,
+};
 use crate::{
     base::{
         injected_bugs::{self, InjectedBug},
         limits::{ENTRIES_PER_PAGE, INVISIBLE_MEMBERS_PER_PAGE},
     },
-    edge::{
-        local_rooms::room::{LocalMember, LocalRoom},
-        sync::driver::{HomeLost, HomeSync},
-    },
+    edge::local_rooms::room::{LocalMember, LocalRoom},
     wire::{
         announcement::HeldSession,
         leader_term::LeaderTerm,
