@@ -4,7 +4,10 @@
 use super::reporter::Reporter;
 use crate::{
     base::limits::{REPORT_DEADLINE_MS, RETRY_AFTER_MS, TICK_MS},
-    edge::{connections::moved::MovedSession, node::Node, sync::fence},
+    edge::{
+        node::{Node, moved::MovedSession},
+        sync::fence,
+    },
     wire::{
         announcement::HeldSession,
         peer::{PeerReply, PeerRequest},

@@ -1,6 +1,7 @@
 //! The client's node: connections, and what each watches, joins and follows. It reaches homes only through `routing`.
 
 pub mod connections;
+pub(crate) mod gateway_link;
 pub(crate) mod gateways;
 pub(crate) mod local_rooms;
 pub(crate) mod node;

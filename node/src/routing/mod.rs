@@ -6,6 +6,7 @@ pub(crate) mod changes;
 mod errors;
 pub(crate) mod homes;
 mod leader_lookup;
+pub(crate) mod majority;
 mod open_rounds;
 pub mod peers;
 mod server;

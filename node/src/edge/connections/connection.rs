@@ -3,24 +3,21 @@
 //! If the client closes the connection, this node ends the session. Otherwise the home does, after the grace period. A connection that is
 //! dropped without `close` counts as lost at that moment.
 
-use super::dnd_frames::DndFrames;
+use super::{dnd_frames::DndFrames, group_guard::GroupGuard};
 use crate::{
     base::{
         injected_bugs::{self, InjectedBug},
         limits::{END_RETRY_MS, RESTORE_PHASE_MS, SNAPSHOT_PHASE_MS, WATCH_WITHOUT_TURN_MAX},
     },
     edge::{
-        gateways::link::StreamLink,
+        gateway_link::link::StreamLink,
         node::Node,
         outboxes::{
             contact_changes::ContactChange,
             outbox::{Outbox, OutboxItem, Turn},
             slot::WatchReason,
         },
-        rooms::{
-            group_guard::GroupGuard,
-            members::{Join, JoiningConnection},
-        },
+        rooms::members::{Join, JoiningConnection},
         rosters::following::{ConnectionGroups, change_group_scope, load_group_watches},
     },
     wire::{

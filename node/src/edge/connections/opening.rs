@@ -4,7 +4,7 @@ use super::connection::LiveConnection;
 use crate::{
     base::{limits::RETRY_AFTER_MS, token},
     edge::{
-        gateways::link::{REPLACED, StreamLink},
+        gateway_link::link::{REPLACED, StreamLink},
         node::Node,
         outboxes::outbox::Outbox,
     },

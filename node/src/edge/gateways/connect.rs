@@ -3,8 +3,6 @@
 use super::{
     grant::{self, Granted},
     keeper::{Keeper, RECONNECT, poll_goodbye},
-    link::{GatewayLink, REPLACED},
-    majority,
 };
 use crate::{
     base::{
@@ -12,7 +10,13 @@ use crate::{
         limits::{EPOCH_CONFIRMED_MS, EPOCH_WRITE_MS, HOME_POLL_MS, HOME_WAIT_MS},
         token,
     },
-    edge::{connections::connection::LiveConnection, node::Node, outboxes::outbox::Outbox},
+    edge::{
+        connections::connection::LiveConnection,
+        gateway_link::link::{GatewayLink, REPLACED},
+        node::Node,
+        outboxes::outbox::Outbox,
+    },
+    routing::majority,
     wire::{call, stats::GatewayReport},
 };
 use futures::future::BoxFuture;

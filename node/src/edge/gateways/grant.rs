@@ -1,16 +1,16 @@
 //! Gets a connection its epoch from a majority of the partitions. Each accepts one claim per epoch, so no two connections get the same.
 
-use super::{
-    link::REPLACED,
-    majority::{self, is_majority},
-};
 use crate::{
     base::limits::{EPOCH_CLAIM_JITTER_MS, EPOCH_CLAIMS_MAX},
     edge::{
         connections::{connection::LiveConnection, opening::ConnectionGuard},
+        gateway_link::link::REPLACED,
         node::Node,
     },
-    routing::homes::Homes,
+    routing::{
+        homes::Homes,
+        majority::{self, is_majority},
+    },
     wire::{
         call,
         request::{HomeError, Open},

@@ -2,14 +2,12 @@
 //!
 //! Each lease has a connection of its own, so announcements, grace periods and replacement work as they do for a socket.
 
-use super::{
-    grant::{Claim, open_lease},
-    link::GatewayLink,
-};
+use super::grant::{Claim, open_lease};
 use crate::{
     base::limits::{EPOCH_CONFIRMED_MS, HOME_POLL_MS, STREAMS_PER_PAGE},
     edge::{
         connections::connection::LiveConnection,
+        gateway_link::link::GatewayLink,
         outboxes::outbox::{Outbox, OutboxItem},
     },
     wire::{call, request::HomeError},

@@ -1,14 +1,16 @@
 //! Opens the streams of a gateway. Each is a connection like that of a socket.
 
-use super::link::{GatewayLink, StreamLink};
-use super::majority;
 use crate::{
     base::{
         injected_bugs::{self, InjectedBug},
         limits::HOME_DEADLINE_MS,
         token,
     },
-    edge::connections::{connection::LiveConnection, opening::ConnectionGuard},
+    edge::{
+        connections::{connection::LiveConnection, opening::ConnectionGuard},
+        gateway_link::link::{GatewayLink, StreamLink},
+    },
+    routing::majority,
     wire::{
         call,
         request::{HomeError, Open},

@@ -2,5 +2,7 @@
 
 pub(crate) mod activity;
 pub(crate) mod change_feed;
+mod member_scan;
+pub(crate) mod membership;
 pub(crate) mod presences;
 pub(crate) mod visibility;

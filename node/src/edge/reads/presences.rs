@@ -5,7 +5,11 @@
 
 use crate::{
     base::limits::{HOME_POLL_MS, HOME_WAIT_MS, PROFILE_READ_CONCURRENCY, SUBJECTS_PER_REQUEST},
-    edge::{connections::admission::Admission, node::Node, outboxes::group_member::Times, watches::subscribe::Watches},
+    edge::{
+        node::{Node, admission::Admission},
+        outboxes::group_member::Times,
+        watches::subscribe::Watches,
+    },
     routing::homes::Homes,
     time::clock::Clock,
     wire::{

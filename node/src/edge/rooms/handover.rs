@@ -5,10 +5,8 @@
 use super::members::Rooms;
 use crate::{
     base::limits::{DRAIN_BATCH, HOME_ATTEMPT_MS, LEASE_POLL_MS, ROOM_STOPPING_MS},
-    edge::{
-        gateways::majority,
-        local_rooms::room::{Departure, LocalRoom, Loss},
-    },
+    edge::local_rooms::room::{Departure, LocalRoom, Loss},
+    routing::majority,
     wire::{announcement::HeldSession, call, peer::PeerMessage, room::RoomRequest},
 };
 use futures::future::join_all;

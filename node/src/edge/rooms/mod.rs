@@ -1,6 +1,5 @@
 //! Rooms on the client's node: its own members, its copy of each list, and the queries of backends.
 
-pub(crate) mod group_guard;
 mod handover;
 mod maintenance;
 pub(crate) mod members;

@@ -35,7 +35,7 @@ impl Rooms {
     }
 
     /// Removes a member against its will, and notifies its client. The caller holds the member's lock.
-    pub(super) async fn expel(self: &Arc<Self>, room: &Arc<LocalRoom>, number: u64) {
+    pub(crate) async fn expel(self: &Arc<Self>, room: &Arc<LocalRoom>, number: u64) {
         let id = &room.id;
         let outbox = room.local(number).and_then(|local| local.outbox);
         self.registry.rooms().leave(number, id);

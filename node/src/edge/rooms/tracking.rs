@@ -6,8 +6,8 @@
 use super::{members::Rooms, read_rounds::ReadRounds};
 use crate::{
     base::limits::GRACE_CHECK_MS,
-    edge::{gateways::majority::lease, local_rooms::room::LocalRoom},
-    routing::homes::Homes,
+    edge::local_rooms::room::LocalRoom,
+    routing::{homes::Homes, majority::lease},
     wire::room::Orphan,
 };
 use rollcall_api::service::ServiceError;

@@ -7,8 +7,6 @@ pub(crate) mod cursor_checks;
 pub(crate) mod directory;
 mod feed;
 pub(crate) mod following;
-mod member_scan;
-pub(crate) mod membership;
 pub(crate) mod polling;
 mod roster;
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Groups and their members.
 
 use super::NodeService;
-use crate::{edge::rosters::membership::Membership, wire::call};
+use crate::{edge::reads::membership::Membership, wire::call};
 use rollcall_api::{
     service::{Caller, GroupPage, GroupScope, GroupService, Page, ServiceFuture, StatusQuery},
     wire::GroupSize,

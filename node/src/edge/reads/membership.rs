@@ -1,9 +1,12 @@
 //! Serves the calls about group membership that take more than one request to a home.
 
-use super::member_scan::{MemberScan, partition_ids, scan_members};
+use super::{
+    member_scan::{MemberScan, partition_ids, scan_members},
+    presences::Reads,
+};
 use crate::{
     base::limits::{MEMBER_PAGE_SCAN_MAX, MEMBER_SCAN_CONCURRENCY, MEMBER_SCAN_STEP, MEMBER_WRITE_CONCURRENCY},
-    edge::{node::Node, reads::presences::Reads},
+    edge::node::Node,
     routing::homes::Homes,
     wire::{call, group_members::ClaimEffect, request::HomeError},
 };

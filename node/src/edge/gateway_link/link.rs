@@ -1,9 +1,10 @@
 //! What the streams of one gateway connection share: its epoch, its entry in the status, and the room members that outlive it.
 
-use super::{fence::Fence, majority, partitions::Partitions};
+use super::{fence::Fence, partitions::Partitions};
 use crate::{
     base::limits::RETRY_AFTER_MS,
     edge::{local_rooms::room::LocalRoom, node::Node},
+    routing::majority,
     wire::{call, request::HomeError},
 };
 use futures::{FutureExt as _, future::BoxFuture};
@@ -25,20 +26,20 @@ pub(crate) struct GatewayLink {
     pub(crate) node: Arc<Node>,
     pub(crate) gateway: GatewayId,
     pub(crate) epoch: u32,
-    pub(super) fence: Fence,
-    pub(super) partitions: Partitions,
+    pub(crate) fence: Fence,
+    pub(crate) partitions: Partitions,
     /// The members of the streams that were open when the connection ended.
     pub(crate) members: Mutex<Vec<(Arc<LocalRoom>, u64)>>,
 }
 
 impl GatewayLink {
-    pub(super) fn new(node: Arc<Node>, gateway: GatewayId, epoch: u32) -> Self {
+    pub(crate) fn new(node: Arc<Node>, gateway: GatewayId, epoch: u32) -> Self {
         let (fence, partitions) =
             (Fence::new(node.homes.clone(), gateway, epoch), Partitions::new(node.homes.partitions().len()));
         Self { node, gateway, epoch, fence, partitions, members: Mutex::default() }
     }
 
-    pub(super) fn require_partition(&self, user: &UserId) -> Result<(), ServiceError> {
+    pub(crate) fn require_partition(&self, user: &UserId) -> Result<(), ServiceError> {
         if self.partitions.get(self.node.homes.partition_of(user)).is_available {
             Ok(())
         } else {
@@ -47,13 +48,13 @@ impl GatewayLink {
     }
 
     /// Checks that this connection may write to the partition of `user`.
-    pub(super) async fn admit_write(&self, user: &UserId) -> Result<(), ServiceError> {
+    pub(crate) async fn admit_write(&self, user: &UserId) -> Result<(), ServiceError> {
         self.require_partition(user)?;
         self.fence.confirm().await
     }
 
     /// Has the partition of `user` checked, if it may be the cause of `error`.
-    pub(super) fn note_failure(&self, user: &UserId, error: &ServiceError) {
+    pub(crate) fn note_failure(&self, user: &UserId, error: &ServiceError) {
         if matches!(error, ServiceError::Unavailable { .. }) {
             self.partitions.failure(self.node.homes.partition_of(user)).notify_one();
         }
@@ -91,7 +92,7 @@ impl Drop for GatewayLink {
 
 /// Ties a connection to its gateway.
 pub(crate) struct StreamLink {
-    pub(super) gateway: Arc<GatewayLink>,
+    pub(crate) gateway: Arc<GatewayLink>,
     number: i64,
 }
 

@@ -37,7 +37,7 @@ impl LostConnections {
     }
 
     /// Remembers a connection for the repeated notice. Returns the first one.
-    pub(super) fn record(&self, connection: LostConnection, cause: Option<Cause>) -> HomeRequest {
+    pub(crate) fn record(&self, connection: LostConnection, cause: Option<Cause>) -> HomeRequest {
         let cause = cause.filter(|_| self.homes.peers().protocol_version() >= PROTOCOL_WITH_CAUSES);
         self.lost.lock().push_back((self.clock.monotonic_ms(), connection.clone(), cause));
         match cause {

@@ -3,10 +3,12 @@
 //! A connection begins a write only within [`EPOCH_CONFIRMED_MS`] of reading its epoch from a majority, and checks again after each
 //! [`EPOCH_WRITE_MS`]. A resume that lacks a partition waits for both before its `welcome`.
 
-use super::majority::{in_each_partition, is_majority};
 use crate::{
     base::limits::{EPOCH_CONFIRMED_MS, EPOCH_WRITE_MS, RETRY_AFTER_MS},
-    routing::homes::Homes,
+    routing::{
+        homes::Homes,
+        majority::{in_each_partition, is_majority},
+    },
     wire::call,
 };
 use futures::{StreamExt as _, future::BoxFuture};
@@ -24,7 +26,7 @@ const UNCONFIRMED: ServiceError = ServiceError::Unavailable {
 };
 
 /// Whether a connection is the newest of its gateway.
-pub(super) struct Fence {
+pub(crate) struct Fence {
     homes: Arc<Homes>,
     gateway: GatewayId,
     epoch: u32,
@@ -38,7 +40,7 @@ impl Fence {
     }
 
     /// Runs a write for as long as the epoch is confirmed. Its partition may be unavailable, and return after a resume.
-    pub(super) async fn guard<T>(&self, mut write: BoxFuture<'_, T>) -> Result<T, ServiceError> {
+    pub(crate) async fn guard<T>(&self, mut write: BoxFuture<'_, T>) -> Result<T, ServiceError> {
         loop {
             self.confirm().await?;
             if let Ok(result) = timeout(Duration::from_millis(EPOCH_WRITE_MS), &mut write).await {
@@ -48,7 +50,7 @@ impl Fence {
     }
 
     /// Checks that a write may begin. Concurrent calls share one read.
-    pub(super) async fn confirm(&self) -> Result<(), ServiceError> {
+    pub(crate) async fn confirm(&self) -> Result<(), ServiceError> {
         let began = Instant::now();
         let valid =
             |last: Option<(Instant, bool)>| last.filter(|(until, _)| began <= *until).map(|(_, is_newest)| is_newest);
@@ -64,7 +66,7 @@ impl Fence {
     }
 
     /// Whether a majority has the connection's epoch now.
-    pub(super) async fn is_newest(&self) -> bool {
+    pub(crate) async fn is_newest(&self) -> bool {
         let homes = &*self.homes;
         let mut reads = in_each_partition(homes, |id| homes.request_partition(id, call::lease(self.gateway)));
         let mut confirmed = 0;

@@ -1,8 +1,8 @@
 //! Reads the leases of a gateway from a majority of the partitions, which includes one that has granted its latest epoch.
 
+use super::homes::Homes;
 use crate::{
     base::limits::LEASE_SEARCH_MS,
-    routing::homes::Homes,
     wire::{call, request::HomeError},
 };
 use futures::{StreamExt as _, stream::FuturesUnordered};
@@ -10,16 +10,16 @@ use rollcall_presence::{GatewayId, PartitionId, gateway::Lease};
 use std::time::Duration;
 use tokio::time::timeout;
 
-pub(super) fn is_majority(homes: &Homes, partitions: usize) -> bool {
+pub(crate) fn is_majority(homes: &Homes, partitions: usize) -> bool {
     2 * partitions > homes.partitions().len()
 }
 
-pub(super) fn in_each_partition<F>(homes: &Homes, request: impl Fn(PartitionId) -> F) -> FuturesUnordered<F> {
+pub(crate) fn in_each_partition<F>(homes: &Homes, request: impl Fn(PartitionId) -> F) -> FuturesUnordered<F> {
     homes.partitions().iter().map(|home| request(home.id())).collect()
 }
 
 /// What `read` finds in a majority of the partitions, or else in all that respond soon. Fails unless a majority responds.
-pub(super) async fn search<T, F>(homes: &Homes, read: impl Fn(PartitionId) -> F) -> Result<Vec<T>, HomeError>
+pub(crate) async fn search<T, F>(homes: &Homes, read: impl Fn(PartitionId) -> F) -> Result<Vec<T>, HomeError>
 where
     F: Future<Output = Result<Option<T>, HomeError>>,
 {

@@ -7,22 +7,22 @@ use tokio::{
 };
 
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct PartitionState {
+pub(crate) struct PartitionState {
     /// Whether the connection holds the lease and knows its streams, and the home responds.
-    pub(super) is_available: bool,
+    pub(crate) is_available: bool,
     /// Whether the lease waits for no `synced`.
-    pub(super) is_synced: bool,
+    pub(crate) is_synced: bool,
     /// When it records a `synced` that it has missed. Its streams get a grace period to join their rooms again.
-    pub(super) rejoin_by: Option<Instant>,
+    pub(crate) rejoin_by: Option<Instant>,
 }
 
 /// What a connection shares with the keepers of its leases.
-pub(super) struct Partitions {
+pub(crate) struct Partitions {
     states: watch::Sender<Vec<PartitionState>>,
     /// Wakes a keeper after a request has failed.
     failures: Vec<Notify>,
     /// Whether the gateway has named all its streams.
-    pub(super) synced: watch::Sender<bool>,
+    pub(crate) synced: watch::Sender<bool>,
 }
 
 impl Partitions {
@@ -34,19 +34,19 @@ impl Partitions {
         }
     }
 
-    pub(super) fn get(&self, id: PartitionId) -> PartitionState {
+    pub(crate) fn get(&self, id: PartitionId) -> PartitionState {
         self.states.borrow()[usize::from(id.0)]
     }
 
-    pub(super) fn update(&self, id: PartitionId, change: impl FnOnce(&mut PartitionState)) {
+    pub(crate) fn update(&self, id: PartitionId, change: impl FnOnce(&mut PartitionState)) {
         self.states.send_modify(|states| change(&mut states[usize::from(id.0)]));
     }
 
-    pub(super) fn failure(&self, id: PartitionId) -> &Notify {
+    pub(crate) fn failure(&self, id: PartitionId) -> &Notify {
         &self.failures[usize::from(id.0)]
     }
 
-    pub(super) async fn until(&self, wanted: impl Fn(&[PartitionState]) -> bool) {
+    pub(crate) async fn until(&self, wanted: impl Fn(&[PartitionState]) -> bool) {
         let _ = self.states.subscribe().wait_for(|states| wanted(states)).await; // `self` holds the sender
     }
 }

@@ -41,11 +41,11 @@ pub(crate) struct MassDrops {
 }
 
 impl MassDrops {
-    pub(super) fn record_drop(&mut self, user: UserId, kind: DropKind, now: u64) {
+    pub(crate) fn record_drop(&mut self, user: UserId, kind: DropKind, now: u64) {
         self.users.insert(user, Dropped { at: now, kind, has_resumed: false });
     }
 
-    pub(super) fn record_resume(&mut self, user: &UserId) {
+    pub(crate) fn record_resume(&mut self, user: &UserId) {
         if let Some(dropped) = self.users.get_mut(user) {
             dropped.has_resumed = true;
         }

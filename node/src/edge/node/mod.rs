@@ -1,8 +1,14 @@
 //! The parts of the client's node, from which connections and requests take the features that they use.
 
+pub(crate) mod admission;
+pub(crate) mod gateways;
+pub(crate) mod lost;
+mod mass_drops;
+pub(crate) mod moved;
+pub(crate) mod surplus;
+
+use self::{admission::Admission, gateways::Gateways, lost::LostConnections, surplus::Surplus};
 use super::{
-    connections::{admission::Admission, lost::LostConnections, surplus::Surplus},
-    gateways::table::Gateways,
     registry::connections::{ConnectionLimits, ConnectionRegistry},
     rooms::members::Rooms,
     rosters::{directory::GroupDirectory, following::Rosters},

@@ -13,21 +13,21 @@ type Key = (GatewayId, u32);
 pub(crate) struct Gateways(Mutex<BTreeMap<Key, GatewayReport>>);
 
 impl Gateways {
-    pub(super) fn insert(&self, key: Key, report: GatewayReport) {
+    pub(crate) fn insert(&self, key: Key, report: GatewayReport) {
         self.0.lock().insert(key, report);
     }
 
-    pub(super) fn remove(&self, key: &Key) {
+    pub(crate) fn remove(&self, key: &Key) {
         self.0.lock().remove(key);
     }
 
-    pub(super) fn count_streams(&self, key: &Key, change: i64) {
+    pub(crate) fn count_streams(&self, key: &Key, change: i64) {
         if let Some(report) = self.0.lock().get_mut(key) {
             report.streams = report.streams.saturating_add_signed(change);
         }
     }
 
-    pub(super) fn is_connected(&self, key: &Key) -> bool {
+    pub(crate) fn is_connected(&self, key: &Key) -> bool {
         self.0.lock().contains_key(key)
     }
 
