@@ -5,3 +5,4 @@ mod contacts;
 mod dnd_frames;
 pub(crate) mod group_guard;
 pub(crate) mod opening;
+pub(crate) mod reopening;

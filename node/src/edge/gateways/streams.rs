@@ -4,35 +4,21 @@ use crate::{
     base::{
         injected_bugs::{self, InjectedBug},
         limits::HOME_DEADLINE_MS,
-        token,
     },
     edge::{
-        connections::{connection::LiveConnection, opening::ConnectionGuard},
+        connections::{opening::ConnectionGuard, reopening::open_intent},
         gateway_link::link::{GatewayLink, StreamLink},
     },
     routing::majority,
-    wire::{
-        call,
-        request::{HomeError, Open},
-    },
+    wire::request::{HomeError, Open},
 };
 use rollcall_api::{
     admission::gate::Priority,
     service::{Connection, GatewayStreams, ServiceError, ServiceFuture, StreamRequest},
 };
-use rollcall_presence::{
-    Intent, PartitionId, SessionId, UserId, Viewer,
-    gateway::{OpenStream, StreamCommand, StreamRef},
-};
+use rollcall_presence::{Intent, PartitionId, UserId, Viewer, gateway::StreamCommand};
 use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
-
-/// The intent that opens a stream, and the id that a new session gets.
-fn open_intent(stream: StreamRef, request: &StreamRequest) -> Result<(Intent, SessionId), ServiceError> {
-    let session = stream.gateway.session_id(&token::generate().map_err(|_| ServiceError::Internal)?.session);
-    let open = OpenStream { session: session.clone(), device: request.device.clone(), activity: request.activity };
-    Ok((Intent::Stream(stream, Box::new(StreamCommand::Open(open))), session))
-}
 
 impl GatewayStreams for GatewayLink {
     fn admit(&self, is_reopened: bool) -> Result<(), ServiceError> {
@@ -90,41 +76,5 @@ impl GatewayStreams for GatewayLink {
             });
             timeout(Duration::from_millis(HOME_DEADLINE_MS), recorded).await.map_err(|_| HomeError::NoHome.into())
         })
-    }
-}
-
-impl LiveConnection {
-    /// Starts the watches and rosters of an open stream anew. Returns whether its session had ended, and is a new one.
-    pub(crate) async fn reopen_stream(&mut self, request: StreamRequest) -> Result<bool, ServiceError> {
-        let stream = self.stream.as_ref().ok_or(ServiceError::Internal)?;
-        stream.gateway.require_partition(&request.user)?;
-        let (intent, new) = open_intent(stream.at(), &request)?;
-        let open = Open {
-            user: request.user.clone(),
-            at: self.at.clone(),
-            wanted: None,
-            follow: false,
-            track: false,
-            intent: Some(intent),
-        };
-        let opening = self.node.homes.request(&request.user, call::open(open));
-        let opened = stream.gateway.fence.guard(Box::pin(opening)).await?.map_err(ServiceError::from);
-        let opened = opened.inspect_err(|error| stream.gateway.note_failure(&request.user, error))?;
-        let session = opened.session.ok_or(ServiceError::Internal)?;
-        let is_new = session.id == new;
-        self.hold(session);
-        (self.is_resumed, self.opened_at) = (!is_new, self.node.clock.monotonic_ms());
-        (self.following, self.dnd) = (None, None);
-        self.groups.unfollow_all(&self.node.rosters, &self.outbox);
-        self.node.watches.remove_watches(&self.outbox);
-        self.node.homes.flush_unsubscribes();
-        self.outbox.restart_own_user(request.setting);
-        if request.watch_contacts {
-            self.outbox.accept_contact_changes();
-        }
-        if request.setting {
-            self.track_user().await;
-        }
-        Ok(is_new)
     }
 }
