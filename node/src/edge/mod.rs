@@ -1,4 +1,6 @@
 //! The client's node: connections, and what each watches, joins and follows. It reaches homes only through `routing`.
+//!
+//! Its folders are layers, in the order of their table in docs/ARCHITECTURE.md.
 
 pub mod connections;
 pub(crate) mod gateway_link;

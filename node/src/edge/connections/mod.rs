@@ -1,4 +1,4 @@
-//! A client connection, from its admission to the end of its session, and what it still has to be sent.
+//! A client connection, from its opening to the end of its session.
 
 pub mod connection;
 mod contacts;

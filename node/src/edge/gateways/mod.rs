@@ -1,4 +1,4 @@
-//! Gateways: their leases, and the streams that they carry.
+//! Connects gateways, keeps their leases, and opens their streams.
 
 mod connect;
 mod grant;

@@ -1,4 +1,4 @@
-//! Reads that need no connection: presences, profiles, activity, visibility and the change feed.
+//! Calls that need no connection: presences, profiles, activity, visibility, group members and the change feed.
 
 pub(crate) mod activity;
 pub(crate) mod change_feed;

@@ -1,4 +1,5 @@
-//! Rooms on the client's node: its own members, its copy of each list, and the queries of backends.
+//! What connections and backends do with rooms: joins, leaves, removals and queries, and the upkeep of members. The state is in
+//! `local_rooms`.
 
 mod handover;
 mod maintenance;

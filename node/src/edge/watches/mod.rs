@@ -1,4 +1,4 @@
-//! Which users the connections of this node watch.
+//! Starts and ends the watches of connections.
 //!
 //! Watches are soft state of this node. The homes decide which viewers may see a user; this node only stores their decisions.
 

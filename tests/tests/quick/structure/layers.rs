@@ -1,27 +1,30 @@
-//! Checks the layers of `node/`, `cluster/` and `api/` against their tables in `docs/ARCHITECTURE.md`.
+//! Checks the layers of `node/`, its `edge/`, `cluster/` and `api/` against their tables in `docs/ARCHITECTURE.md`.
 //!
 //! The layers of a crate are totally ordered, so a cycle between them always contains an upward import.
 
 use super::{
     imports::{Graph, graph_with_reexports},
-    read, root,
+    read, root, sources,
 };
-use std::{fs, path::Path};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 /// The directories of `src` in the order of their table, from top to bottom.
 fn layers<'a>(page: &'a str, src: &str) -> Vec<&'a str> {
     let prefix = format!("| `{src}/");
     let rows = page.lines().filter_map(|line| line.strip_prefix(&prefix)?.split_once("/` |"));
-    rows.map(|(name, _)| name).collect()
+    rows.map(|(name, _)| name).filter(|name| !name.contains('/')).collect()
 }
 
 /// The files outside all layers, the imports from a higher layer, and those between a `separate` pair of an upper and a lower layer.
-/// `lib.rs` is above all layers.
+/// The root module is above all layers.
 fn violations(graph: &Graph, layers: &[&str], separate: &[(&str, &str)]) -> Vec<String> {
     let layer = |file: &Path| layers.iter().position(|name| file.starts_with(name));
     let mut found = Vec::new();
     for (file, imports) in graph {
-        if layer(file).is_none() && file != Path::new("lib.rs") {
+        if layer(file).is_none() && !["lib.rs", "mod.rs"].map(Path::new).contains(&&**file) {
             found.push(format!("{} is in no layer", file.display()));
         }
         for used in imports {
@@ -34,16 +37,51 @@ fn violations(graph: &Graph, layers: &[&str], separate: &[(&str, &str)]) -> Vec<
     found
 }
 
+/// The imports among the files in `folder`, which are named relative to it.
+fn within(graph: &Graph, folder: &str) -> Graph {
+    let inner = |file: &PathBuf| Some(file.strip_prefix(folder).ok()?.to_owned());
+    graph.iter().filter_map(|(file, used)| Some((inner(file)?, used.iter().filter_map(inner).collect()))).collect()
+}
+
+/// The types that `code` adds methods to without defining them.
+fn foreign_impls(code: &str) -> Vec<&str> {
+    let is_separator = |c: char| !c.is_alphanumeric() && c != '_';
+    let words = Vec::from_iter(code.split(is_separator).filter(|word| !word.is_empty()));
+    let is_defined = |name: &str| words.windows(2).any(|pair| matches!(pair[0], "struct" | "enum") && pair[1] == name);
+    let heads = code.lines().filter(|line| !line.contains(" for ")).filter_map(|line| line.strip_prefix("impl"));
+    let types = heads.filter_map(|head| head.strip_prefix(' ').or_else(|| Some(head.split_once("> ")?.1)));
+    types.filter_map(|of| of.split(is_separator).next()).filter(|name| !is_defined(name)).collect()
+}
+
 fn assert_layered(src: &str, separate: &[(&str, &str)]) {
-    let (page, graph) = (read(root().join("docs/ARCHITECTURE.md")), graph_with_reexports(&root().join(src)));
+    assert_graph_layered(src, &graph_with_reexports(&root().join(src)), separate);
+}
+
+fn assert_graph_layered(src: &str, graph: &Graph, separate: &[(&str, &str)]) {
+    let page = read(root().join("docs/ARCHITECTURE.md"));
     assert!(graph.values().any(|imports| !imports.is_empty()));
-    let found = violations(&graph, &layers(&page, src), separate);
+    let found = violations(graph, &layers(&page, src), separate);
     assert!(found.is_empty(), "{src} breaks its layers in docs/ARCHITECTURE.md:\n{}", found.join("\n"));
 }
 
 #[test]
 fn the_layers_of_node_use_only_those_below_them() {
     assert_layered("node/src", &[("edge", "home")]);
+}
+
+#[test]
+fn the_layers_of_edge_use_only_those_below_them() {
+    assert_graph_layered("node/src/edge", &within(&graph_with_reexports(&root().join("node/src")), "edge"), &[]);
+}
+
+/// A method call needs no import, so a method in a higher layer than its type would hide an upward dependency.
+#[test]
+fn the_layers_of_edge_add_methods_only_to_their_own_types() {
+    assert_eq!(foreign_impls("struct A;\nimpl A {}\nimpl<'a> B<'a> {}\nimpl C {}\nimpl Drop for D {}"), ["B", "C"]);
+    for layer in layers(&read(root().join("docs/ARCHITECTURE.md")), "node/src/edge") {
+        let code = String::from_iter(sources(&root().join("node/src/edge").join(layer)).iter().map(read));
+        assert_eq!(foreign_impls(&code), [""; 0], "edge/{layer} adds methods to these types of other layers");
+    }
 }
 
 #[test]
