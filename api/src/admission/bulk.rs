@@ -101,14 +101,14 @@ struct Waiter {
 }
 
 /// A call's place in the queue, and then its part of the limit.
-struct Turn {
+struct BulkTurn {
     state: Arc<Mutex<State>>,
     subject: UserId,
     ticket: u64,
 }
 
 tokio::task_local! {
-    static TURN: Turn;
+    static TURN: BulkTurn;
 }
 
 impl BulkQueue {
@@ -151,10 +151,10 @@ impl BulkQueue {
         call.await
     }
 
-    async fn turn(&self, subject: &UserId, Work(work): Work) -> Result<Turn, ServiceError> {
+    async fn turn(&self, subject: &UserId, Work(work): Work) -> Result<BulkTurn, ServiceError> {
         let (began, (start, started)) = (Instant::now(), oneshot::channel());
         let ticket = self.state.lock().enqueue(subject, Waiter { work, start });
-        let turn = Turn { state: self.state.clone(), subject: subject.clone(), ticket };
+        let turn = BulkTurn { state: self.state.clone(), subject: subject.clone(), ticket };
         let waited = timeout(WAIT_MAX, started).await;
         // A read from local homes never suspends. Without this, such calls would fill the run queue and never reach the limit.
         yield_now().await;
@@ -202,7 +202,7 @@ impl State {
     }
 }
 
-impl Drop for Turn {
+impl Drop for BulkTurn {
     fn drop(&mut self) {
         let mut state = self.state.lock();
         if let Some(calls) = state.waiting.get_mut(&self.subject) {

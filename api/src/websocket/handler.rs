@@ -29,7 +29,7 @@ use crate::{
     http::problem::Problem,
     service::{Caller, ConnectRequest, Connection, Delivery, DropKind, GoodbyeReason, ServiceError, Welcome},
 };
-use backlog::Backlog;
+use backlog::ActivityBacklog;
 use futures::{FutureExt as _, future::BoxFuture};
 use rollcall_presence::{Intent, UnixMs, UserId};
 use std::{
@@ -92,7 +92,7 @@ pub(crate) struct ConnectionHandler {
     poll_client_first: bool,
     pending_request: Option<(Option<i64>, PendingRequest)>,
     /// Set while frames that queued up behind an `activity` frame are read.
-    backlog: Option<Box<Backlog>>,
+    backlog: Option<Box<ActivityBacklog>>,
     /// The end of the current pause in reading, if the client sends too much.
     rest: Option<ThrottleTimer>,
 }

@@ -18,14 +18,14 @@ const WAVE_MIN: usize = 100;
 
 /// The unresumed sessions during one overload.
 #[derive(Debug, Default)]
-struct Backlog {
+struct ResumeBacklog {
     /// Whether the current wave has had a low.
     is_draining: bool,
     /// Its latest low, or else its peak.
     level: usize,
 }
 
-impl Backlog {
+impl ResumeBacklog {
     /// Returns whether `unresumed` is a new low. Of these sessions, `waiting` have not ended.
     fn observe(&mut self, waiting: usize, unresumed: usize) -> bool {
         let is_low = unresumed + STEP_MIN.max(waiting / STEP_SHARE) <= self.level;
@@ -40,11 +40,11 @@ impl Backlog {
 /// Never returns.
 pub(super) async fn run(node: &Arc<Node>) {
     let (homes, peers) = (node.homes.partitions(), node.homes.peers());
-    let (mut backlog, mut counted_terms) = (Backlog::default(), Vec::new());
+    let (mut backlog, mut counted_terms) = (ResumeBacklog::default(), Vec::new());
     loop {
         aligned_sleep(Duration::from_millis(STORM_CHECK_MS)).await;
         if node.grace.remaining(node.clock.monotonic_ms()).overload == 0 {
-            backlog = Backlog::default();
+            backlog = ResumeBacklog::default();
             continue;
         }
         let led = homes.iter().filter(|home| home.leader_term().is_some());
@@ -52,7 +52,7 @@ pub(super) async fn run(node: &Arc<Node>) {
         let sums = counts.into_iter().try_fold((0, 0), |sum, of| of.map(|of| (sum.0 + of.0, sum.1 + of.1)));
         let terms = Vec::from_iter(homes.iter().map(|home| home.leader_term()));
         if terms != counted_terms {
-            (backlog, counted_terms) = (Backlog::default(), terms); // counts of other leader terms are not comparable
+            (backlog, counted_terms) = (ResumeBacklog::default(), terms); // counts of other leader terms are not comparable
         } else if sums.is_some_and(|(waiting, unresumed)| backlog.observe(waiting, unresumed)) {
             node.grace.record_progress(node.clock.monotonic_ms());
             for other in peers.live().into_iter().skip(1) {
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     fn lows(counts: &[usize]) -> Vec<usize> {
-        let mut backlog = Backlog::default();
+        let mut backlog = ResumeBacklog::default();
         counts.iter().copied().filter(|count| backlog.observe(*count, *count)).collect()
     }
 

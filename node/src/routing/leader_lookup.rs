@@ -25,10 +25,10 @@ use std::{sync::Arc, time::Duration};
 use tokio::time::Instant;
 
 /// For each partition, the node whose turn it is.
-pub(crate) struct LeaderLookup(Vec<Mutex<Turn>>);
+pub(crate) struct LeaderLookup(Vec<Mutex<PartitionLookup>>);
 
 #[derive(Default)]
-struct Turn {
+struct PartitionLookup {
     next: usize,
     last: Option<Instant>,
     last_search: Option<Instant>,

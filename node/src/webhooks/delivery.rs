@@ -5,7 +5,7 @@ use super::{
     attempt::{DeliveryAttempt, Item, ItemOutcome, Plan, Response},
     backoff::Backoff,
     context::Context,
-    receiver::{Backlog, RequestLog},
+    receiver::{ReceiverBacklog, RequestLog},
     rejections::Rejections,
     stream::Stream,
 };
@@ -100,7 +100,7 @@ impl<K: Key> Delivery<K> {
 
     pub(super) fn publish_backlog(&self) {
         let behind_since = self.rejections.iter().map(|(_, since)| since).chain(self.behind_since).min();
-        let backlog = Backlog { behind_since, rejected_users: self.rejections.iter().len() };
+        let backlog = ReceiverBacklog { behind_since, rejected_users: self.rejections.iter().len() };
         self.stream.backlogs.lock().insert(self.home.id(), backlog);
     }
 

@@ -29,7 +29,7 @@ const FAILED_KEPT: usize = 2_000;
 
 /// What the receiver lacks of one partition.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Backlog {
+pub(super) struct ReceiverBacklog {
     pub(super) behind_since: Option<UnixMs>,
     pub(super) rejected_users: usize,
 }

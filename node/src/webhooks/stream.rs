@@ -1,6 +1,6 @@
 //! A stream: one kind of events of one webhook. Each stream has its own stored state, senders and resets.
 
-use super::receiver::{Backlog, Receiver};
+use super::receiver::{Receiver, ReceiverBacklog};
 use parking_lot::Mutex;
 use rollcall_config::WebhookEvents;
 use rollcall_presence::PartitionId;
@@ -16,7 +16,7 @@ pub(super) struct Stream {
     pub(super) events: WebhookEvents,
     pub(super) receiver: Arc<Receiver>,
     /// The backlog of each partition whose sender runs here.
-    pub(super) backlogs: Mutex<BTreeMap<PartitionId, Backlog>>,
+    pub(super) backlogs: Mutex<BTreeMap<PartitionId, ReceiverBacklog>>,
 }
 
 impl Stream {

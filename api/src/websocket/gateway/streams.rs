@@ -53,7 +53,7 @@ struct Queued {
 
 /// The operations that wait on one stream.
 #[derive(Default)]
-struct Backlog {
+struct StreamBacklog {
     queue: VecDeque<Queued>,
     bytes: usize,
 }
@@ -64,7 +64,7 @@ struct Stream {
     /// `None` while an operation runs.
     state: Option<StreamState>,
     /// `None` while the stream is idle.
-    backlog: Option<Box<Backlog>>,
+    backlog: Option<Box<StreamBacklog>>,
     /// Whether it runs an operation, waits for its turn to do so, or waits for its `opened`.
     is_busy: bool,
     is_inherited: bool,
@@ -72,12 +72,12 @@ struct Stream {
 }
 
 impl Stream {
-    fn backlog(&self) -> &Backlog {
-        static EMPTY: Backlog = Backlog { queue: VecDeque::new(), bytes: 0 };
+    fn backlog(&self) -> &StreamBacklog {
+        static EMPTY: StreamBacklog = StreamBacklog { queue: VecDeque::new(), bytes: 0 };
         self.backlog.as_deref().unwrap_or(&EMPTY)
     }
 
-    fn backlog_mut(&mut self) -> &mut Backlog {
+    fn backlog_mut(&mut self) -> &mut StreamBacklog {
         self.backlog.get_or_insert_default()
     }
 }

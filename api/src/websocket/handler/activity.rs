@@ -3,7 +3,7 @@
 
 use super::{
     ConnectionHandler,
-    backlog::{Backlog, Received},
+    backlog::{ActivityBacklog, Received},
 };
 use crate::websocket::close_cause::CloseCause;
 use rollcall_presence::SessionUpdate;
@@ -25,7 +25,7 @@ impl ConnectionHandler {
         {
             // Nothing may be sent after the reply to a close frame, which the socket has queued by now.
             let is_closing = matches!(next, Some(Ok(Message::Close(_))));
-            self.backlog = Some(Box::new(Backlog { committed: wanted, peeked: Some(next) }));
+            self.backlog = Some(Box::new(ActivityBacklog { committed: wanted, peeked: Some(next) }));
             if is_closing {
                 return Ok(());
             }

@@ -6,7 +6,7 @@ use tokio_tungstenite::tungstenite::{Error, Message};
 pub(super) type Received = Option<Result<Message, Error>>;
 
 /// The last committed activity, kept only until the socket has no more frames to read.
-pub(super) struct Backlog {
+pub(super) struct ActivityBacklog {
     pub(super) committed: SessionUpdate,
     /// A frame that was read ahead to detect the backlog.
     pub(super) peeked: Option<Received>,

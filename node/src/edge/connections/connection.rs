@@ -14,7 +14,7 @@ use crate::{
         node::Node,
         outboxes::{
             contact_changes::ContactChange,
-            outbox::{Outbox, OutboxItem, Turn},
+            outbox::{Outbox, OutboxItem, PendingList},
             slot::WatchReason,
         },
         rooms::members::{Join, JoiningConnection},
@@ -332,8 +332,10 @@ impl Connection for LiveConnection {
                     self.following = Some(Box::pin(follow(self.node.clone(), self.outbox.clone(), changes)));
                     None
                 }
-                OutboxItem::Turn(Turn::Room(room)) => room.delivery(self.at.number),
-                OutboxItem::Turn(Turn::Roster(group)) => self.groups.delivery(&self.node.rosters, &self.outbox, &group),
+                OutboxItem::List(PendingList::Room(room)) => room.delivery(self.at.number),
+                OutboxItem::List(PendingList::Roster(group)) => {
+                    self.groups.delivery(&self.node.rosters, &self.outbox, &group)
+                }
                 OutboxItem::Dnd(rules) => {
                     self.dnd.get_or_insert_default().delivery(Some(*rules), self.node.clock.unix_ms())
                 }

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     base::limits::{ROOM_THROTTLE_MS, ROOM_UNTHROTTLED_MAX},
-    edge::outboxes::outbox::{Outbox, RoomDeliveries, Turn},
+    edge::outboxes::outbox::{Outbox, PendingList, RoomDeliveries},
     wire::{
         announcement::HeldSession,
         leader_term::LeaderTerm,
@@ -538,7 +538,7 @@ impl LocalMember {
     fn mark(&mut self, room: &Arc<LocalRoom>) {
         if let Some(outbox) = self.outbox.as_ref().filter(|_| !self.is_marked) {
             self.is_marked = true;
-            outbox.mark_turn(Turn::Room(room.clone()));
+            outbox.mark_list(PendingList::Room(room.clone()));
         }
     }
 }

@@ -41,7 +41,7 @@ pub(crate) struct OutboxState {
     /// The user's own manual status, if the client is sent it.
     pub(super) setting: Option<Box<OwnManualStatus>>,
     /// What there is to be sent about rooms and rosters; `None` for a client that had none.
-    turns: Option<Box<TurnQueue>>,
+    lists: Option<Box<ListQueue>>,
     /// `None` until something depends on groups.
     pub(crate) groups: Option<Box<GroupWatches>>,
     pub(crate) is_review_due: bool,
@@ -59,21 +59,21 @@ pub(crate) trait RoomDeliveries: std::fmt::Debug + Send + Sync {
 
 /// A room or a roster that may have updates for the client. The updates are computed when the socket is ready to send.
 #[derive(Debug)]
-pub(crate) enum Turn {
+pub(crate) enum PendingList {
     Room(Arc<dyn RoomDeliveries>),
     Roster(GroupId),
 }
 
 #[derive(Debug, Default)]
-struct TurnQueue {
-    marked: VecDeque<Turn>,
+struct ListQueue {
+    marked: VecDeque<PendingList>,
     /// Rooms that the client was removed from.
     removed: VecDeque<RoomId>,
     /// Whether these updates waited while presences were sent. They come next then.
     has_waited: bool,
 }
 
-impl TurnQueue {
+impl ListQueue {
     fn has_pending(&self) -> bool {
         !self.marked.is_empty() || !self.removed.is_empty()
     }
@@ -81,7 +81,7 @@ impl TurnQueue {
     fn take_pending(&mut self) -> Option<OutboxItem> {
         self.has_waited = false;
         let removed = self.removed.pop_front().map(|room| OutboxItem::Delivery(Delivery::RoomRemoved(room)));
-        removed.or_else(|| self.marked.pop_front().map(OutboxItem::Turn))
+        removed.or_else(|| self.marked.pop_front().map(OutboxItem::List))
     }
 }
 
@@ -102,7 +102,7 @@ pub(crate) enum OutboxItem {
     Delivery(Delivery),
     /// Contact changes, which must be handled first.
     Follows(BTreeMap<UserId, ContactChange>),
-    Turn(Turn),
+    List(PendingList),
     /// The user's snooze or schedule has changed.
     Dnd(Box<DndRules>),
     /// The viewer's groups, or the watches that depend on them, have changed.
@@ -207,23 +207,23 @@ impl Outbox {
     }
 
     /// Notes that a room or a roster has updates for the client. Each does so once until they are taken, so it has one entry.
-    pub(crate) fn mark_turn(&self, turn: Turn) {
+    pub(crate) fn mark_list(&self, list: PendingList) {
         let mut inner = self.inner.lock();
-        inner.turns.get_or_insert_default().marked.push_back(turn);
+        inner.lists.get_or_insert_default().marked.push_back(list);
         inner.wake();
     }
 
     /// Notifies the client that it was removed from a room.
     pub(crate) fn notify_removed(&self, room: RoomId) {
         let mut inner = self.inner.lock();
-        inner.turns.get_or_insert_default().removed.push_back(room);
+        inner.lists.get_or_insert_default().removed.push_back(room);
         inner.wake();
     }
 
     /// The client has joined or left a room since: a pending notice of its earlier removal is dropped.
     pub(crate) fn forget_removed(&self, room: &RoomId) {
-        if let Some(turns) = &mut self.inner.lock().turns {
-            turns.removed.retain(|removed| removed != room);
+        if let Some(lists) = &mut self.inner.lock().lists {
+            lists.removed.retain(|removed| removed != room);
         }
     }
 
@@ -449,9 +449,9 @@ impl Outbox {
         let mut inner = self.inner.lock();
         let follows = (follow && !inner.contacts.follows.is_empty()) || !inner.contacts.unsent.changes.is_empty();
         let setting = inner.setting.as_ref().is_some_and(|own| own.is_new());
-        let turns = inner.turns.as_ref().is_some_and(|turns| turns.has_pending());
+        let lists = inner.lists.as_ref().is_some_and(|lists| lists.has_pending());
         let presences = !inner.contacts.unwatched.is_empty() || !inner.dirty.is_empty();
-        if inner.goodbye.is_some() || follows || setting || turns || presences || inner.is_review_due {
+        if inner.goodbye.is_some() || follows || setting || lists || presences || inner.is_review_due {
             return Poll::Ready(());
         }
         inner.register_waker(cx);
@@ -486,18 +486,18 @@ impl Outbox {
             return Poll::Ready(OutboxItem::Delivery(Delivery::Contacts(inner.contacts.edit().unsent.take())));
         }
         // A busy connection always has presences to send. Rooms and rosters therefore take turns with them.
-        if let Some(item) = inner.turns.as_mut().filter(|turns| turns.has_waited).and_then(|turns| turns.take_pending())
+        if let Some(item) = inner.lists.as_mut().filter(|lists| lists.has_waited).and_then(|lists| lists.take_pending())
         {
             return Poll::Ready(item);
         }
         let presences = inner.take_dirty(&self.viewer);
         if !presences.is_empty() {
-            if let Some(turns) = &mut inner.turns {
-                turns.has_waited = turns.has_pending();
+            if let Some(lists) = &mut inner.lists {
+                lists.has_waited = lists.has_pending();
             }
             return Poll::Ready(OutboxItem::Delivery(Delivery::Presences(presences)));
         }
-        if let Some(item) = inner.turns.as_mut().and_then(|turns| turns.take_pending()) {
+        if let Some(item) = inner.lists.as_mut().and_then(|lists| lists.take_pending()) {
             return Poll::Ready(item);
         }
         inner.register_waker(cx);

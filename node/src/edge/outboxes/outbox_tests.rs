@@ -72,7 +72,7 @@ impl Watch {
                 self.outbox.inner.lock().is_review_due = false;
                 self.poll()
             }
-            Poll::Ready(OutboxItem::Follows(_) | OutboxItem::Turn(_) | OutboxItem::Dnd(_)) | Poll::Pending => None,
+            Poll::Ready(OutboxItem::Follows(_) | OutboxItem::List(_) | OutboxItem::Dnd(_)) | Poll::Pending => None,
         }
     }
 

@@ -10,7 +10,7 @@ use crate::{
     },
     edge::outboxes::{
         group_member::Member,
-        outbox::{Outbox, Turn},
+        outbox::{Outbox, PendingList},
     },
 };
 use parking_lot::Mutex;
@@ -73,7 +73,7 @@ struct Follower {
 impl Follower {
     fn mark(&mut self, group: &GroupId) {
         if self.held.is_some() && !self.is_withheld && !std::mem::replace(&mut self.is_marked, true) {
-            self.outbox.mark_turn(Turn::Roster(group.clone()));
+            self.outbox.mark_list(PendingList::Roster(group.clone()));
         }
     }
 

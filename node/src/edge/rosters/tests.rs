@@ -5,7 +5,7 @@ use crate::{
     base::limits::{GROUP_LEASE_MS, HOME_LOST_MS, ROOM_THROTTLE_MS, ROSTER_EMPTY_MS, ROSTER_LOG_MAX},
     edge::outboxes::{
         group_member::Times,
-        outbox::{Outbox, OutboxItem, Turn},
+        outbox::{Outbox, OutboxItem, PendingList},
         outbox_tests::{Watch, presence, user},
         slot::Decision,
     },
@@ -127,7 +127,7 @@ impl Fixture {
         while let Poll::Ready(item) = self.outbox().poll(&Context::from_waker(Waker::noop()), true) {
             let delivery = match item {
                 OutboxItem::Delivery(delivery) => Some(delivery),
-                OutboxItem::Turn(Turn::Roster(_)) => {
+                OutboxItem::List(PendingList::Roster(_)) => {
                     self.roster.as_ref().unwrap().delivery(1, self.clock.monotonic_ms())
                 }
                 OutboxItem::Review => {

@@ -22,7 +22,7 @@ pub(crate) struct PendingChange {
 
 /// The first pending changes of a subscription.
 #[derive(Debug)]
-pub(crate) struct Backlog {
+pub(crate) struct FeedBacklog {
     /// The cursor before these changes.
     pub(crate) cursor: FeedCursor,
     pub(crate) changes: Vec<PendingChange>,
@@ -117,10 +117,10 @@ impl MemberSubscribers {
     }
 
     /// The first pending changes for the poll with this `sequence`; `None` if a later poll has replaced it.
-    pub(crate) fn backlog(&self, instance: &NodeInstance, sequence: u64) -> Option<Backlog> {
+    pub(crate) fn backlog(&self, instance: &NodeInstance, sequence: u64) -> Option<FeedBacklog> {
         let subscriber = self.of(instance).filter(|known| known.sequence == sequence)?;
         let (leader_term, subscription) = (self.leader_term.clone(), subscriber.subscription);
-        Some(Backlog {
+        Some(FeedBacklog {
             cursor: FeedCursor { leader_term, subscription, position: subscriber.acknowledged },
             changes: subscriber.pending.iter().take(FEED_ITEMS_PER_POLL).cloned().collect(),
             total: subscriber.pending.len(),
