@@ -189,6 +189,19 @@ impl GraceClock {
     }
 
     /// The same if the pauses after outages, and overload in total, count toward their limits throughout the last `silent_ms` too.
+    ///
+    /// The result is the time since `since`, minus `outage_ms` and `overload_ms`: what pauses of each kind add to this grace period. An
+    /// outage or a start adds all of its own duration. Everything else draws on a budget, oldest pause first, so that dead clients go
+    /// offline in the end:
+    ///
+    /// | budget | limits | drawn on |
+    /// |---|---|---|
+    /// | `holds_left_ms` | the pauses that follow outages and starts | also during the silence before `since` |
+    /// | `storm_left_ms` | all overload | also during the silence before `since` |
+    /// | `stalled_left_ms` | overload while resumes make no progress | from `since` on |
+    ///
+    /// A pause before `since` only uses up budgets. A moment with both causes counts once: as an outage while that budget lasts, and then
+    /// as overload.
     pub(crate) fn elapsed_after_silence(&self, silent_ms: u64, since: u64, holder: Holder<'_>, now: u64) -> u64 {
         let state = self.at(now);
         let predates_start = match holder {
@@ -198,6 +211,7 @@ impl GraceClock {
         };
         let (mut outage_ms, mut overload_ms, mut holds_left_ms) = (0, 0, self.holds_max_ms);
         let (mut stalled_left_ms, mut storm_left_ms) = (OVERLOAD_EXTENSION_MAX_MS, STORM_EXTENSION_MAX_MS);
+        // The part of the silence that predates this process has only the pauses that peers have reported.
         let silent_at_start_ms = silent_ms.saturating_sub(now.saturating_sub(state.started_at));
         for pause in state.inherited.iter().rev().take_while(|pause| pause.ended_ago_ms < silent_at_start_ms) {
             let left_ms = if pause.is_overload { &mut storm_left_ms } else { &mut holds_left_ms };
@@ -207,6 +221,7 @@ impl GraceClock {
         let from = now.saturating_sub(silent_ms).min(since);
         for (pause, causes) in state.history.range(state.history.partition_point(|(pause, _)| pause.end <= from)..) {
             let (start, end) = (pause.start.max(from), pause.end.min(now));
+            // How much of this pause, from its start, counts as an outage. The rest can count as overload.
             let mut paused_ms = 0;
             if causes.outage || (causes.start && predates_start) {
                 paused_ms = end.saturating_sub(start);
@@ -217,6 +232,7 @@ impl GraceClock {
             }
             outage_ms += (start + paused_ms).saturating_sub(start.max(since));
             if causes.overload && !injected_bugs::is_active(InjectedBug::GraceDoesNotPause) {
+                // First the part before `since`, then the part that extends the grace period.
                 storm_left_ms = storm_left_ms.saturating_sub(end.min(since).saturating_sub(start + paused_ms));
                 let mut added_ms = end.saturating_sub((start + paused_ms).max(since)).min(storm_left_ms);
                 if !causes.has_progress {
