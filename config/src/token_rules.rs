@@ -134,7 +134,6 @@ impl ClaimCondition {
 /// A value that a claim is compared with.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(untagged)]
-#[allow(missing_docs, reason = "these are the scalar types of TOML")]
 pub enum ClaimValue {
     Boolean(bool),
     Integer(i64),

@@ -4,6 +4,7 @@
 //! `no_std` lets the compiler enforce that. [`apply`](apply::apply) is the only place that computes a public presence,
 //! its version and its history entries.
 #![no_std]
+#![warn(missing_docs)]
 #![cfg_attr(not(test), deny(clippy::expect_used))]
 
 extern crate alloc;

@@ -1,7 +1,5 @@
 //! The JSON types of the API, exactly as clients receive them. Their doc comments are the descriptions in the OpenAPI document.
 
-#![allow(missing_docs, reason = "a field without a comment is described by its type")]
-
 use super::{refs, warnings::Warning};
 use rollcall_presence::{
     ClusterEvent, Device, GroupId, NodeName, PartitionId, PublicPresence, Status, UnixMs, UserId, ZoneName,

@@ -33,6 +33,8 @@
 //!
 //! Asynchronous calls return boxed futures, so that they are compiled once in this crate and not in each crate that awaits them.
 
+#![warn(missing_docs)]
+
 mod backoff;
 mod change_feed;
 pub mod command;

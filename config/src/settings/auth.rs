@@ -139,7 +139,6 @@ fn user_scope() -> Vec<Scope> {
 
 /// A supported signature algorithm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "these are the registered JWA names")]
 pub enum Algorithm {
     HS256,
     ES256,

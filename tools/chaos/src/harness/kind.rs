@@ -17,7 +17,6 @@ pub(crate) enum MachineNeed {
 
 /// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[allow(missing_docs, reason = "the table below says what each is")]
 pub(crate) enum FaultKind {
     Kill,
     KillHome,
