@@ -78,7 +78,6 @@ struct NodePlan {
     directory: PathBuf,
 }
 
-/// A running node.
 struct RunningNode {
     plan: NodePlan,
     style: Style,

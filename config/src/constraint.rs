@@ -26,7 +26,6 @@ pub enum Constraint {
         min: u64,
         /// The highest value.
         max: u64,
-        /// The unit.
         unit: &'static str,
         /// A valid value.
         example: &'static str,
@@ -36,7 +35,6 @@ pub enum Constraint {
         /// The value that new installations should choose, if that is not the default.
         recommended: Option<bool>,
     },
-    /// One of these integers.
     OneOfIntegers(&'static [u64]),
     /// One of these words.
     OneOf(&'static [&'static str]),
@@ -49,7 +47,6 @@ pub enum Constraint {
         /// A valid value.
         example: &'static str,
     },
-    /// A node's name.
     NodeName,
     /// A name of the same form, or no value.
     OptionalName {

@@ -87,7 +87,6 @@ pub struct Effective {
 /// Valid settings and where they came from.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Loaded {
-    /// The settings.
     pub settings: Settings,
     /// All settings, in the order of the table.
     pub effective: Vec<Effective>,

@@ -23,9 +23,7 @@ pub enum KeysError {
     /// A key file cannot be read.
     #[error("key {kid}: cannot read {}: {source}", file.display())]
     Unreadable {
-        /// The `kid` of the key.
         kid: String,
-        /// The path of the file.
         file: PathBuf,
         /// The cause.
         source: std::io::Error,
@@ -33,9 +31,7 @@ pub enum KeysError {
     /// A key file does not contain a key for its algorithm.
     #[error("key {kid}: {} is not a PEM public key for {algorithm:?}: {why}", file.display())]
     NotAKey {
-        /// The `kid` of the key.
         kid: String,
-        /// The path of the file.
         file: PathBuf,
         /// The configured algorithm.
         algorithm: Algorithm,
@@ -44,16 +40,10 @@ pub enum KeysError {
     },
     /// A key file is too large to be a key.
     #[error("key {kid}: {} is too large for a key file (over {FILE_MAX_BYTES} bytes)", file.display())]
-    TooLarge {
-        /// The `kid` of the key.
-        kid: String,
-        /// The path of the file.
-        file: PathBuf,
-    },
+    TooLarge { kid: String, file: PathBuf },
     /// An HMAC secret is too short.
     #[error("key {kid}: the secret{} is {bytes} bytes long; it must be at least {HMAC_MIN_BYTES}", within(file.as_deref()))]
     TooShort {
-        /// The `kid` of the key.
         kid: String,
         /// The path of the file, if it is known.
         file: Option<PathBuf>,
@@ -67,7 +57,6 @@ pub enum KeysError {
         file.as_ref().map_or_else(|| "the file contains".into(), |file| format!("{} contains", file.display()))
     )]
     PublicKeyAsSecret {
-        /// The `kid` of the key.
         kid: String,
         /// The path of the file, if it is known.
         file: Option<PathBuf>,

@@ -6,9 +6,7 @@ use rollcall_config::{Algorithm, Auth, Scope};
 
 /// A key that is in use. It has no `Debug`, because `material` may be a secret.
 pub struct LoadedKey {
-    /// Its `kid`.
     pub kid: String,
-    /// Its algorithm.
     pub algorithm: Algorithm,
     /// The scopes that it may grant.
     pub scopes: Vec<Scope>,

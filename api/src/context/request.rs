@@ -46,7 +46,6 @@ const DRAIN_MAX: Duration = Duration::from_secs(1);
 /// The longest session id in a path, bytes.
 const SESSION_MAX_BYTES: usize = limits::SESSION_ID_MAX_BYTES;
 
-/// The result of a handler.
 pub(crate) type HandlerResult = Result<Response, Problem>;
 
 /// The permission that a call needs.
@@ -56,7 +55,6 @@ pub(crate) enum Permission {
     Token,
     /// The user in the path, or a service.
     Own,
-    /// A service.
     Service,
     /// A service. An operator may also make the call while the cluster awaits a restore, to repeat what the backup reverts.
     Erasure,

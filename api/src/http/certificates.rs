@@ -43,7 +43,6 @@ pub enum CertificatesError {
     Unreadable {
         /// The setting that names the file.
         setting: &'static str,
-        /// The path of the file.
         file: PathBuf,
         /// The cause.
         source: io::Error,
@@ -53,7 +52,6 @@ pub enum CertificatesError {
     NotPem {
         /// The setting that names the file.
         setting: &'static str,
-        /// The path of the file.
         file: PathBuf,
         /// The cause.
         why: String,

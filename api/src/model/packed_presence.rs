@@ -26,7 +26,6 @@ struct Header {
 /// A presence without its user. Encoding it only copies bytes.
 #[derive(Debug, Clone)]
 pub struct PackedPresence {
-    /// The version of the presence.
     pub version: u64,
     values: Values,
 }

@@ -46,7 +46,6 @@ pub(crate) struct MemberJson<'a> {
 pub struct EncodedMember {
     /// Its id.
     pub member: MemberId,
-    /// Its state.
     pub state: Meta,
     /// The compact JSON object.
     pub json: Box<str>,
@@ -79,7 +78,6 @@ impl EncodedMember {
 /// The listed members of a room.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoomList {
-    /// The room.
     pub room: RoomId,
     /// The connection's own member, if it is listed.
     pub me: Option<MemberId>,
@@ -92,13 +90,10 @@ pub struct RoomList {
 /// The changes in a room since the last delivery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoomChanges {
-    /// The room.
     pub room: RoomId,
-    /// The members that joined.
     pub joined: Vec<Arc<EncodedMember>>,
     /// The members whose state changed.
     pub changed: Vec<Arc<EncodedMember>>,
-    /// The members that left.
     pub left: Vec<MemberId>,
     /// The number of members now, including those that are not listed.
     pub total: u64,
@@ -109,7 +104,6 @@ pub struct RoomChanges {
 pub struct MemberPage {
     /// The number of members in the room, including those that are not listed.
     pub total: u64,
-    /// The members.
     pub members: Vec<Arc<EncodedMember>>,
     /// The last member of this page, after which the next one starts; `None` on the last page.
     pub next: Option<MemberId>,
@@ -151,7 +145,6 @@ pub struct RoomPage {
 pub struct RoomTotal {
     /// The number of members, including those that are not listed.
     pub total: u64,
-    /// The room.
     pub room: RoomId,
 }
 

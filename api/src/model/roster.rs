@@ -7,7 +7,6 @@ use std::sync::Arc;
 /// The members of a group who are not offline and are visible to the viewer.
 #[derive(Debug, Clone)]
 pub struct RosterList {
-    /// The group.
     pub group: GroupId,
     /// Their presences; none if the roster is incomplete.
     pub presences: Vec<Arc<EncodedPresence>>,
@@ -20,7 +19,6 @@ pub struct RosterList {
 /// The changes of a roster since the last delivery.
 #[derive(Debug, Clone)]
 pub struct RosterChanges {
-    /// The group.
     pub group: GroupId,
     /// The presences that are new in the roster.
     pub joined: Vec<Arc<EncodedPresence>>,

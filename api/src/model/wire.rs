@@ -71,9 +71,7 @@ pub(crate) fn raw(json: &str) -> &RawValue {
 /// A presence that is encoded once for all its watchers on this node.
 #[derive(Debug, PartialEq, Eq)]
 pub struct EncodedPresence {
-    /// The user.
     pub user: UserId,
-    /// The version of the presence.
     pub version: u64,
     /// Whether the presence is stale.
     pub stale: bool,

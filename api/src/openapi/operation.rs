@@ -28,7 +28,6 @@ pub(crate) const BEARER: &str = "bearer";
 /// A user ID in a path. `me` is an alias for the token's subject.
 const USER_IN_PATH: &str = "^(?!\\.{1,2}$)[A-Za-z0-9._~:@+|=-]{1,128}$";
 
-/// The body of a response.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum ResponseBody {
     Nothing,
@@ -38,7 +37,6 @@ pub(crate) enum ResponseBody {
     Other(&'static str),
 }
 
-/// The description of a route.
 pub(crate) struct RouteDescription {
     pub(crate) id: &'static str,
     tag: &'static str,

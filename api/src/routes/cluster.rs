@@ -27,7 +27,6 @@ use utoipa::ToSchema;
 /// The limit only has to free the connection: a stalled backup does not block the next one.
 const BACKUP_STALL_LIMIT: StallLimit = StallLimit(Duration::from_secs(86_400));
 
-/// The empty object `{}`.
 #[derive(Serialize)]
 struct EmptyObject {}
 

@@ -64,7 +64,6 @@ impl NewSession {
 /// A request to open a stream of a gateway.
 #[derive(Debug, Clone)]
 pub struct StreamRequest {
-    /// The stream's user.
     pub user: UserId,
     /// `None` keeps the device of an existing session.
     pub device: Option<Device>,
@@ -159,13 +158,11 @@ pub enum Delivery {
     Dnd(Box<DndState>),
     /// The complete list of a room. It replaces the client's list.
     RoomList(Box<RoomList>),
-    /// Changes in a room.
     RoomChanges(Arc<RoomChanges>),
     /// The connection was removed from the room. It gets nothing more about the room.
     RoomRemoved(RoomId),
     /// The whole roster of a group. It replaces the client's.
     Roster(Box<RosterList>),
-    /// Changes of a roster.
     RosterChanges(Box<RosterChanges>),
     /// The user is no longer a member of a followed group. The connection gets nothing more about the group.
     Unfollowed(GroupId),

@@ -32,7 +32,6 @@ pub enum ServiceError {
     /// A user could not be added to a group. Other changes of the call may be applied.
     #[error("limit exceeded: {user} can be in at most {max} groups")]
     TooManyGroups {
-        /// The user.
         user: UserId,
         /// The limit.
         max: u32,

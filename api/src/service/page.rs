@@ -5,7 +5,6 @@ use rollcall_presence::{PartitionId, UserId};
 /// One page of an ordered list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Page<T, C> {
-    /// The items of this page.
     pub items: Vec<T>,
     /// The position of the last item, from which the next page continues; `None` on the last page.
     pub next: Option<C>,
@@ -14,7 +13,6 @@ pub struct Page<T, C> {
 /// A position in the order of all users: by partition, then by id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UserPosition {
-    /// The partition.
     pub partition: PartitionId,
     /// The user before this position; `None` before the first user of the partition.
     pub after: Option<UserId>,

@@ -14,7 +14,6 @@ use rollcall_presence::{
 pub struct LiveSession {
     /// Its id.
     pub session: SessionId,
-    /// The device.
     pub device: Device,
     /// Whether the user is active or idle.
     pub activity: Activity,

@@ -18,7 +18,6 @@ use std::collections::BTreeSet;
 /// How many malformed frames in a row end a connection.
 const MALFORMED_MAX: u8 = 10;
 
-/// A request from the client.
 #[derive(Debug)]
 pub(crate) enum ClientRequest {
     Watch(Vec<(UserId, Option<u64>)>),

@@ -25,7 +25,6 @@ pub(crate) enum Leave {
     Abort,
 }
 
-/// A connected user.
 #[derive(Debug)]
 pub(crate) struct ConnectedUser {
     leave: oneshot::Sender<Leave>,

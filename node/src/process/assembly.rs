@@ -41,7 +41,6 @@ use rollcall_presence::NodeInstance;
 use std::{sync::Arc, time::Duration};
 use tokio::task::JoinHandle;
 
-/// The parts of a node.
 pub struct NodeParts {
     /// This node.
     pub instance: NodeInstance,
@@ -71,7 +70,6 @@ pub struct NodeParts {
 
 /// A running node. Its tasks and actors end with [`stop`](Self::stop).
 pub struct AssembledNode {
-    /// The node.
     pub node: Arc<Node>,
     /// Its reports for operators.
     pub reporter: Arc<Reporter>,

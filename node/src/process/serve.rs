@@ -307,7 +307,6 @@ impl RunningNode {
         &self.http
     }
 
-    /// The node's cluster.
     #[must_use]
     pub fn cluster(&self) -> &Arc<Cluster> {
         self.core.cluster()
@@ -319,7 +318,6 @@ impl RunningNode {
         self.core.service()
     }
 
-    /// The node.
     #[must_use]
     pub fn node(&self) -> &Arc<Node> {
         self.core.node()

@@ -7,7 +7,6 @@ use rollcall_presence::{PublicPresence, SessionId, UnixMs, UserId};
 /// The session that a connection holds.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct HeldSession {
-    /// Its id.
     pub id: SessionId,
     /// The attachment number under which the connection holds it. A newer connection has a higher one.
     pub attachment: u32,
@@ -26,7 +25,6 @@ impl HeldSession {
 pub struct ConnectionEntry {
     /// Its number on the node.
     pub number: u64,
-    /// Its user.
     pub user: UserId,
     /// Its session, if it has one.
     pub session: Option<HeldSession>,
@@ -50,7 +48,6 @@ pub struct ContactsDigest {
 /// One of the partition's users that the node watches.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SubjectEntry {
-    /// The user.
     pub user: UserId,
     /// The version that the node has; `None` before the first.
     pub version: Option<u64>,
@@ -61,16 +58,13 @@ pub struct SubjectEntry {
 /// One page of an announcement.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
 pub struct AnnouncementPage {
-    /// Connections.
     pub connections: Vec<ConnectionEntry>,
     /// Watched users.
     pub subjects: Vec<SubjectEntry>,
 }
 
-/// The correction of a connection.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ConnectionCorrection {
-    /// Its number.
     pub number: u64,
     /// What the node must do.
     pub fix: ConnectionFix,
@@ -96,7 +90,6 @@ pub enum ConnectionFix {
 /// The correction of a watched user.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SubjectCorrection {
-    /// The user.
     pub user: UserId,
     /// The user's presence, if the node has another version.
     pub presence: Option<PublicPresence>,
@@ -107,7 +100,6 @@ pub struct SubjectCorrection {
 /// The home's corrections to one page.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Corrections {
-    /// Connections.
     pub connections: Vec<ConnectionCorrection>,
     /// Watched users.
     pub subjects: Vec<SubjectCorrection>,

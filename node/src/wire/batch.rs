@@ -10,27 +10,22 @@ use rollcall_presence::{NodeInstance, PartitionId, PublicPresence, UserId, Viewe
 pub struct SubscribeBatch {
     /// The node that holds the socket.
     pub instance: NodeInstance,
-    /// The viewer.
     pub viewer: Viewer,
-    /// The subjects, by partition.
     pub partitions: Vec<PartitionSubjects>,
 }
 
 /// The subjects of one partition in a subscribe.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PartitionSubjects {
-    /// The partition.
     pub partition: PartitionId,
     /// The [`PartitionGrants::registration`] that the node got for all of these subjects, if it has watched them ever since.
     pub registration: Option<u64>,
-    /// The subjects.
     pub subjects: Vec<KnownSubject>,
 }
 
 /// A subject, and what the subscribing node has of it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct KnownSubject {
-    /// The user.
     pub user: UserId,
     /// The version of the presence that the node has.
     pub version: Option<u64>,
@@ -59,9 +54,7 @@ pub struct SubjectGrant {
 /// A request to the home of a partition that needs no response.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PartitionRequest {
-    /// The partition.
     pub partition: PartitionId,
-    /// The request.
     pub request: HomeRequest,
 }
 

@@ -74,9 +74,7 @@ macro_rules! boxed_call {
 /// A value that was read at a revision of its partition.
 #[derive(Debug)]
 pub struct AtRevision<T> {
-    /// The value.
     pub value: T,
-    /// The revision.
     pub revision: u64,
     /// Whether it was read without a confirmed lease.
     pub stale: bool,

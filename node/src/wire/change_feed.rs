@@ -32,7 +32,6 @@ pub enum ChangesRequest {
     UpdateWebhook {
         /// The webhook's name.
         webhook: String,
-        /// The update.
         update: WebhookUpdate,
     },
     /// For the home of the first partition: `node` offers to send a webhook's pending reset. The response is `At` with the number of that
@@ -68,7 +67,6 @@ pub enum ChangesReply {
     At(u64),
     /// Who has changed, each with the latest state. A deleted user looks like one who was never seen, but with the version of the deletion.
     Changed {
-        /// The presences.
         presences: Vec<PublicPresence>,
         /// The revision up to which they are complete, once there is no next page.
         up_to: u64,

@@ -12,7 +12,6 @@ use std::collections::BTreeMap;
 /// A connection that was lost, and may have held a session.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct LostConnection {
-    /// Its user.
     pub user: UserId,
     /// The connection.
     pub at: ConnectionRef,
@@ -27,7 +26,6 @@ pub struct LossReport {
     pub cause: Cause,
     /// Whether that was a grace period ago. Otherwise it was just now, and the report needs no response.
     pub is_repeat: bool,
-    /// The connections.
     pub connections: Vec<LostConnection>,
 }
 
@@ -93,7 +91,6 @@ pub enum GraceReply {
     Users(Retired),
     /// To `Remaining`, in ms. `None` until the home has checked its sessions against the same live nodes.
     Remaining(Option<u64>),
-    /// To `Read`.
     Read {
         /// The result.
         reply: RoomReply,

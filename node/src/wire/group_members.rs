@@ -8,7 +8,6 @@ use rollcall_presence::{GroupId, Status, UnixMs, UserId, groups::ActiveGroups};
 pub enum MembersRequest {
     /// Part of the user's groups, in byte order.
     Groups {
-        /// The user.
         user: UserId,
         /// Only groups after this one.
         after: Option<GroupId>,
@@ -16,15 +15,9 @@ pub enum MembersRequest {
         limit: u32,
     },
     /// Whether the user is a member of the group.
-    IsMember {
-        /// The user.
-        user: UserId,
-        /// The group.
-        group: GroupId,
-    },
+    IsMember { user: UserId, group: GroupId },
     /// Whether a token's claim would change the user's groups. A replica may respond if the home cannot.
     WouldChange {
-        /// The user.
         user: UserId,
         /// The claimed groups, in byte order.
         groups: Vec<GroupId>,
@@ -33,7 +26,6 @@ pub enum MembersRequest {
     },
     /// Part of the partition's members of a group, in byte order.
     Scan {
-        /// The group.
         group: GroupId,
         /// Only members after this one.
         after: Option<UserId>,
@@ -45,12 +37,7 @@ pub enum MembersRequest {
     /// Whether only the group mark that a deletion leaves is stored of the user.
     IsDeleted(UserId),
     /// What the claim of a token that names only the groups in use would do. A replica may respond if the home cannot.
-    ClaimEffect {
-        /// The user.
-        user: UserId,
-        /// The claim.
-        claim: ActiveGroups,
-    },
+    ClaimEffect { user: UserId, claim: ActiveGroups },
 }
 
 /// The response to a [`MembersRequest`].
@@ -58,15 +45,11 @@ pub enum MembersRequest {
 pub enum MembersReply {
     /// To `Groups`: each group with the time the user was added.
     Groups(Vec<(GroupId, UnixMs)>),
-    /// To `IsMember`.
     IsMember(bool),
-    /// To `WouldChange`.
     WouldChange(bool),
     /// To `Scan`.
     Scanned(ScannedMembers),
-    /// To `IsDeleted`.
     IsDeleted(bool),
-    /// To `ClaimEffect`.
     ClaimEffect(ClaimEffect),
 }
 

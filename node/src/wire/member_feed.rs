@@ -38,7 +38,6 @@ pub enum FeedJob {
     Untrack(UserId),
     /// Subscribe to a group, and read a page of its members who are not offline.
     List {
-        /// The group.
         group: GroupId,
         /// Only members after this one.
         after: Option<UserId>,
@@ -71,7 +70,6 @@ pub struct MemberChange {
     pub left: Vec<GroupId>,
 }
 
-/// The result of a job.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum JobResult {
     /// Of `Untrack` and `Unsubscribe`.

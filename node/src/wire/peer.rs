@@ -37,26 +37,14 @@ enum EnvelopeKind {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum PeerRequest {
     /// For the home of a partition.
-    Home {
-        /// The partition.
-        partition: PartitionId,
-        /// The request.
-        request: HomeRequest,
-    },
+    Home { partition: PartitionId, request: HomeRequest },
     /// For any node with a replica, which serves it from its store and marks the response as stale.
-    Replica {
-        /// The partition.
-        partition: PartitionId,
-        /// The request.
-        request: HomeRequest,
-    },
+    Replica { partition: PartitionId, request: HomeRequest },
     /// A step of an announcement: a node sends a home all its connections and watches.
     Announce {
-        /// The partition.
         partition: PartitionId,
         /// The node that announces.
         instance: NodeInstance,
-        /// The step.
         step: AnnouncementStep,
     },
     /// Reserves its tag.
@@ -65,7 +53,6 @@ pub enum PeerRequest {
     Report,
     /// Gives the next home of a partition the times that only the current one knows.
     Transfer {
-        /// The partition.
         partition: PartitionId,
         /// When sessions were last seen.
         last_seen: Vec<SessionSeen>,
@@ -74,14 +61,11 @@ pub enum PeerRequest {
     Relay {
         /// The home.
         to: NodeName,
-        /// The partition.
         partition: PartitionId,
-        /// The request.
         request: HomeRequest,
     },
     /// For the home of a partition: a page of its users, for a backup.
     Section {
-        /// The partition.
         partition: PartitionId,
         /// The number of the backup.
         backup: u64,
@@ -91,12 +75,7 @@ pub enum PeerRequest {
     /// Reserves its tag.
     Recent(Retired),
     /// Remove all connections of a user on this node from a room.
-    RemoveFromRoom {
-        /// The room.
-        room: RoomId,
-        /// The user.
-        user: UserId,
-    },
+    RemoveFromRoom { room: RoomId, user: UserId },
     /// Reserves its tag.
     RefreshRoomDevices(Retired),
     /// The node's current warnings.
@@ -124,7 +103,6 @@ pub enum PeerRequest {
     FeedCursors {
         /// The node that has subscribed.
         instance: NodeInstance,
-        /// Its cursors.
         cursors: Vec<(PartitionId, FeedCursor)>,
     },
     /// Like `Subscribe`, for several viewers. The response has the partitions of one after the other.
@@ -134,12 +112,7 @@ pub enum PeerRequest {
     /// The node's largest sources of load.
     Top,
     /// Like `Home`, for the opens of several connections.
-    Opens {
-        /// The partition.
-        partition: PartitionId,
-        /// The requests.
-        requests: Vec<HomeRequest>,
-    },
+    Opens { partition: PartitionId, requests: Vec<HomeRequest> },
     /// How many more sockets the node accepts.
     FreeSockets,
     /// The recent pauses of grace periods, for a node that has started.
@@ -187,7 +160,6 @@ pub struct ReportedWarning {
 pub struct SectionPage {
     /// The ticket for requesting the next page from this node.
     pub ticket: u64,
-    /// The page.
     pub page: BackupPage,
 }
 
@@ -202,7 +174,6 @@ pub enum SectionError {
     Broken = 2,
 }
 
-/// A step of an announcement.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum AnnouncementStep {
     /// The announcement begins. The node reads its state only after the response.
@@ -220,9 +191,7 @@ pub enum AnnouncementStep {
 /// When a session was last seen.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SessionSeen {
-    /// The user.
     pub user: UserId,
-    /// The session.
     pub session: SessionId,
     /// When it was seen, by the wall clock.
     pub at: UnixMs,
@@ -254,19 +223,14 @@ pub enum PeerReply {
     Corrected(Corrections),
     /// Reserves its tag.
     Compared(Retired),
-    /// To `Report`.
     Report(NodeReport),
     /// To everything that needs no other response.
     Done,
-    /// To `Section`.
     Section(Result<SectionPage, SectionError>),
     /// Reserves its tag.
     Recent(Retired),
-    /// To `Warnings`.
     Warnings(Vec<ReportedWarning>),
-    /// To `Settings`.
     Settings(SettingsExchange),
-    /// To `LaggingReplicas`.
     LaggingReplicas(Vec<rollcall_cluster::ReplicaLag>),
     /// To `Subscribe`, in request order. `None` for a partition that the node cannot serve at once.
     Subscribed(Vec<Option<PartitionGrants>>),
@@ -274,25 +238,19 @@ pub enum PeerReply {
     Resumed(Option<PageChanges>),
     /// To `Announce` with `Digest`.
     Digest(Box<HomeDigest>),
-    /// To `History`.
     History(PointsByNode),
-    /// To `Details`.
     Details(Box<NodeDetails>),
     /// Reserves its tag.
     LocalMembers(Retired),
-    /// To `Pauses`.
     Pauses(PauseReport),
-    /// To `Gateways`.
     Gateways(Vec<GatewayReport>),
     /// To `FeedCursors`, in request order: whether the cursor covers every change that was acknowledged before the request was sent.
     FeedCursors(Vec<bool>),
     /// To `Rebalance`: how many sockets the node has yet to close.
     Rebalancing(u64),
-    /// To `Top`.
     Top(TopReport),
     /// To `Opens`, in request order.
     Opened(Vec<Result<HomeReply, HomeError>>),
-    /// To `FreeSockets`.
     FreeSockets(u64),
     /// To `PastPauses`, oldest first.
     PastPauses(Vec<PastPause>),
@@ -305,9 +263,7 @@ pub struct NodeReport {
     pub uptime_s: u64,
     /// Sessions of the users that it is the home of.
     pub sessions: u64,
-    /// Its connections.
     pub connections: u64,
-    /// Its user actors.
     pub user_actors: u64,
     /// How many partitions it is the home of.
     pub partitions_led: u32,
@@ -326,7 +282,6 @@ pub struct NodeReport {
 pub struct LeaderReport {
     /// The partition.
     pub id: PartitionId,
-    /// The term.
     pub term: u64,
     /// The last committed entry.
     pub committed: Option<u64>,
@@ -342,31 +297,23 @@ pub struct LeaderReport {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum PeerMessage {
     /// For the home of a partition.
-    Request {
-        /// The partition.
-        partition: PartitionId,
-        /// The request.
-        request: HomeRequest,
-    },
+    Request { partition: PartitionId, request: HomeRequest },
     /// From a home to a node that holds sockets.
     UpdateBatch(UpdateBatch),
     /// The sender is now the home of a partition.
     TermStarted {
-        /// The partition.
         partition: PartitionId,
         /// The home.
         leader_term: LeaderTerm,
     },
     /// From a home to its replicas: when sessions were last seen.
     LastSeen {
-        /// The partition.
         partition: PartitionId,
         /// The sessions and times.
         last_seen: Vec<SessionSeen>,
     },
     /// To the home of a partition, for its log: a request that it did not serve.
     Failed {
-        /// The partition.
         partition: PartitionId,
         /// The id that the client got.
         request_id: String,
@@ -375,7 +322,6 @@ pub enum PeerMessage {
     },
     /// A resumed session has joined or left a room on the sender, so the member of an older connection is obsolete.
     SessionMoved {
-        /// The room.
         room: RoomId,
         /// The session, with the attachment that the sender holds.
         session: HeldSession,
@@ -391,13 +337,11 @@ pub enum PeerMessage {
 /// All updates that one log entry, or one user's actor, has for one node.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct UpdateBatch {
-    /// The partition.
     pub partition: PartitionId,
     /// The leader term of the home.
     pub leader_term: LeaderTerm,
     /// The number of this batch among those from this home to this node, so that a missing one is noticed.
     pub number: u64,
-    /// The updates.
     pub updates: Vec<Update>,
 }
 
@@ -426,7 +370,6 @@ pub fn encode_request(request: &PeerRequest) -> Vec<u8> {
     encode_envelope(EnvelopeKind::Request, codec::encode(request))
 }
 
-/// Decodes a request.
 #[must_use]
 pub fn decode_request(bytes: &[u8]) -> Option<PeerRequest> {
     match decode_envelope(EnvelopeKind::Request, bytes)? {
@@ -437,25 +380,21 @@ pub fn decode_request(bytes: &[u8]) -> Option<PeerRequest> {
     }
 }
 
-/// Encodes a reply.
 #[must_use]
 pub fn encode_reply(reply: &PeerReply) -> Vec<u8> {
     encode_envelope(EnvelopeKind::Reply, codec::encode(reply))
 }
 
-/// Decodes a reply.
 #[must_use]
 pub fn decode_reply(bytes: &[u8]) -> Option<PeerReply> {
     decode_envelope(EnvelopeKind::Reply, bytes)
 }
 
-/// Encodes a message.
 #[must_use]
 pub fn encode_message(message: &PeerMessage) -> Vec<u8> {
     encode_envelope(EnvelopeKind::Message, codec::encode(message))
 }
 
-/// Decodes a message.
 #[must_use]
 pub fn decode_message(bytes: &[u8]) -> Option<PeerMessage> {
     match decode_envelope(EnvelopeKind::Message, bytes)? {

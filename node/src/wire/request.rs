@@ -32,7 +32,6 @@ use rollcall_presence::{
 /// A user, and whether the viewer blocks it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct CheckedUser {
-    /// The user.
     pub user: UserId,
     /// Whether the viewer blocks it.
     pub blocked: bool,
@@ -41,7 +40,6 @@ pub struct CheckedUser {
 /// A viewer, with the groups that its own home has reported.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct GroupViewer {
-    /// The viewer.
     pub viewer: Viewer,
     /// Its groups, sorted.
     pub groups: Vec<GroupId>,
@@ -50,7 +48,6 @@ pub struct GroupViewer {
 /// A live session, as its user is shown it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ListedSession {
-    /// The session.
     pub session: Session,
     /// When it was last seen.
     pub last_seen: UnixMs,
@@ -59,7 +56,6 @@ pub struct ListedSession {
 /// A new connection, and what it needs from its user's home.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Open {
-    /// The user.
     pub user: UserId,
     /// The connection.
     pub at: ConnectionRef,
@@ -82,16 +78,13 @@ pub struct Opened {
     pub resumed: bool,
     /// The contacts and their revision, unless there are many.
     pub contacts: Option<(Vec<CheckedUser>, u64)>,
-    /// The state of the user.
     pub state: Option<UserState>,
 }
 
-/// A request to a home.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum HomeRequest {
     /// Execute a write. The response is sent once it is durable.
     Write {
-        /// The user.
         user: UserId,
         /// What the user wants to change.
         intent: Intent,
@@ -100,9 +93,7 @@ pub enum HomeRequest {
     },
     /// A heartbeat of an HTTP session.
     Heartbeat {
-        /// The user.
         user: UserId,
-        /// The session.
         session: SessionId,
         /// Its activity, if the client sent one.
         activity: Option<Activity>,
@@ -111,9 +102,7 @@ pub enum HomeRequest {
     },
     /// A liveness signal of a WebSocket session. It has no response.
     Touch {
-        /// The user.
         user: UserId,
-        /// The session.
         session: SessionId,
         /// When the session was seen.
         at: UnixMs,
@@ -122,30 +111,22 @@ pub enum HomeRequest {
     Connect(Retired),
     /// A connection is gone. The grace period of its session begins.
     Disconnect {
-        /// The user.
         user: UserId,
         /// The connection.
         at: ConnectionRef,
     },
     /// Return the user's contacts, and send later changes of them to this connection.
     Follow {
-        /// The user.
         user: UserId,
         /// The connection.
         at: ConnectionRef,
     },
     /// The viewer's half of the visibility decision.
-    CheckBlocks {
-        /// The viewer.
-        viewer: UserId,
-        /// The subjects.
-        subjects: Vec<UserId>,
-    },
+    CheckBlocks { viewer: UserId, subjects: Vec<UserId> },
     /// The subjects' half of the visibility decision, and their presences. The home also sends all later changes of both to this node.
     Subscribe {
         /// The node that holds the socket.
         instance: NodeInstance,
-        /// The viewer.
         viewer: Viewer,
         /// The subjects, all of this partition.
         subjects: Vec<UserId>,
@@ -154,12 +135,10 @@ pub enum HomeRequest {
     Unsubscribe {
         /// The node.
         instance: NodeInstance,
-        /// The subjects.
         subjects: Vec<UserId>,
     },
     /// The presences that the subjects allow the viewer to see.
     Presences {
-        /// The viewer.
         viewer: Viewer,
         /// The subjects, all of this partition.
         subjects: Vec<UserId>,
@@ -171,17 +150,10 @@ pub enum HomeRequest {
     /// The user's privacy setting.
     Privacy(UserId),
     /// The user's profile, if the subject's half of the decision allows it.
-    Profile {
-        /// The viewer.
-        viewer: Viewer,
-        /// The user.
-        user: UserId,
-    },
+    Profile { viewer: Viewer, user: UserId },
     /// Part of one of the user's lists.
     List {
-        /// The user.
         user: UserId,
-        /// The list.
         list: ListKind,
         /// Only entries after this id.
         after: Option<UserId>,
@@ -190,7 +162,6 @@ pub enum HomeRequest {
     },
     /// Part of the user's history, newest first.
     History {
-        /// The user.
         user: UserId,
         /// From this time on.
         from: UnixMs,
@@ -214,9 +185,7 @@ pub enum HomeRequest {
     },
     /// A heartbeat of an HTTP session that sets the session status.
     HeartbeatWithStatus {
-        /// The user.
         user: UserId,
-        /// The session.
         session: SessionId,
         /// Its activity, if the client sent one.
         activity: Option<Activity>,
@@ -236,33 +205,21 @@ pub enum HomeRequest {
     /// A poll of the member feed.
     MemberFeed(Box<FeedRequest>),
     /// Like `CheckBlocks`, and return the viewer's groups.
-    CheckViewer {
-        /// The viewer.
-        viewer: UserId,
-        /// The subjects.
-        subjects: Vec<UserId>,
-    },
+    CheckViewer { viewer: UserId, subjects: Vec<UserId> },
     /// The presences that a shared group allows the viewer to see.
     GroupPresences {
-        /// The viewer.
         viewer: Box<GroupViewer>,
         /// The subjects, all of this partition.
         subjects: Vec<UserId>,
     },
     /// The user's profile, if a shared group allows the viewer to see it.
-    GroupProfile {
-        /// The viewer.
-        viewer: Box<GroupViewer>,
-        /// The user.
-        user: UserId,
-    },
+    GroupProfile { viewer: Box<GroupViewer>, user: UserId },
     /// Remember a connection, and open or resume its session.
     Open(Box<Open>),
     /// Return the states of these users, all of this partition. Send the node their changes while they have a session or a connection.
     Track {
         /// The node.
         instance: NodeInstance,
-        /// The users.
         users: Vec<UserId>,
     },
     /// Repeats `Disconnect` for these connections, in case that message was lost or went to an earlier home.
@@ -324,7 +281,6 @@ impl HomeRequest {
 /// A request on behalf of a token, to the home of its user.
 #[derive(Debug, Clone, PartialEq, Eq, Encode)]
 pub struct WithToken {
-    /// The token.
     pub token: UserToken,
     /// Any request without a token.
     pub request: HomeRequest,
@@ -401,41 +357,30 @@ pub enum HomeReply {
         /// Whether the home could not confirm its lease.
         stale: bool,
     },
-    /// To `Sessions`.
     Sessions(Vec<ListedSession>),
-    /// To `Status`.
     Status {
         /// The manual status.
         setting: StatusSetting,
-        /// The presence.
         presence: PublicPresence,
         /// Whether the home could not confirm its lease.
         stale: bool,
     },
-    /// To `Privacy`.
     Privacy(Privacy),
     /// To `Profile` and `GroupProfile`; `None` if there is none, or if the viewer may not see it.
     Profile(Option<Profile>),
-    /// To `List`.
     List(Vec<(UserId, UnixMs)>),
-    /// To `History`.
     History(Vec<HistoryEntry>),
     /// Reserves its tag.
     ManualStatuses(Retired),
-    /// To `UsersByStatus`.
     UsersByStatus {
         /// The users that were found.
         presences: Vec<PublicPresence>,
         /// The last user that was looked at; `None` if there are no others.
         last: Option<UserId>,
     },
-    /// To `Room`.
     Room(Box<RoomReply>),
-    /// To `Changes`.
     Changes(Box<ChangesReply>),
-    /// To `Grace`.
     Grace(Box<GraceReply>),
-    /// To `Members`.
     Members(Box<MembersReply>),
     /// To `MemberFeed`; `None` if the home has no such subscription.
     MemberFeed(Option<Box<FeedReply>>),
@@ -454,7 +399,6 @@ pub enum HomeReply {
     Opened(Box<Opened>),
     /// To `Track`, in request order.
     Tracked(Vec<UserState>),
-    /// To `Lease`.
     Lease(Option<Lease>),
     /// To `Streams`, in the order of their numbers.
     Streams(Vec<(i64, UserId)>),
@@ -462,11 +406,8 @@ pub enum HomeReply {
     Restrictions(Vec<Restrictions>, bool),
     /// To `Activity`, in request order.
     Activity(Vec<ActivityReport>),
-    /// To `ConnectedSessions`.
     ConnectedSessions(Vec<(ListedSession, bool)>),
-    /// To `Bans`.
     Bans(FoundBans),
-    /// To `PrivateData`.
     PrivateData(Box<PrivateDataReply>),
 }
 
@@ -506,7 +447,6 @@ pub enum Update {
     },
     /// The subject's half of the decision changed for some viewers.
     SubjectDecision {
-        /// The subject.
         subject: UserId,
         /// The viewers, and whether the subject allows each now.
         viewers: Vec<Permission>,
@@ -515,7 +455,6 @@ pub enum Update {
     },
     /// The subject was deleted. Its half of the decision is now `allowed` for all viewers.
     SubjectDeleted {
-        /// The subject.
         subject: UserId,
         /// Whether users who are on none of the subject's lists may see it.
         allowed: bool,
@@ -563,7 +502,6 @@ pub enum Update {
     Room(Box<RoomUpdate>),
     /// Like `SubjectDecision`, for a subject that is in a group, which may still permit the view.
     MemberDecision {
-        /// The subject.
         subject: UserId,
         /// The viewers, and whether the subject's contacts and blocks allow each now.
         viewers: Vec<Permission>,
@@ -579,9 +517,7 @@ pub enum Update {
     },
     /// The `Presence` that follows is a sample of the delivery latency.
     Sample {
-        /// Its user.
         user: UserId,
-        /// Its version.
         version: u64,
         /// When the home took up the change, by the home's clock.
         at: UnixMs,

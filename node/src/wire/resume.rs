@@ -13,7 +13,6 @@ pub const DIGEST_BUCKETS: usize = 64;
 /// A state of a partition, up to which a node has received every presence and every decision that concerns it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct ResumePoint {
-    /// The revision.
     pub revision: u64,
     /// The effective visibility, which changes without a new revision.
     pub visibility: Visibility,
@@ -71,7 +70,6 @@ pub struct HomeDigest {
 /// A watched user, without its viewers.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ResumedSubject {
-    /// The user.
     pub user: UserId,
     /// The version that the node has; `None` before the first.
     pub version: Option<u64>,
@@ -91,7 +89,6 @@ pub struct ResumePage {
 /// What has changed about the entries of a [`ResumePage`].
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PageChanges {
-    /// Connections.
     pub connections: Vec<ConnectionCorrection>,
     /// The newer presences of users whose lists have not changed.
     pub presences: Vec<PublicPresence>,

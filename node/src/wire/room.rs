@@ -31,7 +31,6 @@ pub(crate) fn member_id(session: &SessionId, room: &RoomId, since: UnixMs) -> Me
 pub struct RoomMember {
     /// Its id, for as long as it stays.
     pub member: MemberId,
-    /// Its user.
     pub user: UserId,
     /// Its device; `unknown` where the user hides devices.
     pub device: Device,
@@ -61,7 +60,6 @@ impl RoomMember {
 /// A new state of a listed member.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ChangedState {
-    /// The member.
     pub member: MemberId,
     /// Its state from now on.
     pub state: Meta,
@@ -81,17 +79,14 @@ pub struct RoomVersion {
 /// A change of a room, as its home sends it to every node of the room.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RoomUpdate {
-    /// The room.
     pub room: RoomId,
     /// The version that the change was made to.
     pub after: RoomVersion,
     /// The version that it led to.
     pub version: RoomVersion,
-    /// The members that joined.
     pub joined: Vec<RoomMember>,
     /// The members with a new state.
     pub changed: Vec<ChangedState>,
-    /// The members that left.
     pub left: Vec<MemberId>,
     /// How many there are now, including members that are only counted.
     pub total: u64,
@@ -100,11 +95,8 @@ pub struct RoomUpdate {
 /// All listed members of a room.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RoomSnapshot {
-    /// The room.
     pub room: RoomId,
-    /// The version.
     pub version: RoomVersion,
-    /// The members.
     pub members: Vec<RoomMember>,
     /// How many there are, including members that are only counted.
     pub total: u64,
@@ -141,11 +133,8 @@ impl RoomDelta {
 pub struct JoiningSession {
     /// The session, and the connection's place among those that have held it.
     pub session: HeldSession,
-    /// Its user.
     pub user: UserId,
-    /// Its device.
     pub device: Device,
-    /// Its state.
     pub state: Meta,
     /// A new membership must not begin before this. Otherwise a membership that ended in the same millisecond would have the same id.
     pub not_before: UnixMs,
@@ -201,7 +190,6 @@ pub(crate) struct Orphan {
 pub struct RoomReport {
     /// The node.
     pub instance: NodeInstance,
-    /// The room.
     pub room: RoomId,
     /// Rises with each report of the node. A report that comes late must not undo a later one.
     pub order: u64,
@@ -225,7 +213,6 @@ pub struct Membership {
 /// A listed member whose socket the announcing node holds, or held a moment ago.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct AnnouncedMember {
-    /// Its session.
     pub session: HeldSession,
     /// How others see it.
     pub shown: RoomMember,
@@ -234,7 +221,6 @@ pub struct AnnouncedMember {
 /// A room in an announcement.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct AnnouncedRoom {
-    /// The room.
     pub room: RoomId,
     /// As in [`RoomReport`].
     pub order: u64,
@@ -266,7 +252,6 @@ pub struct RoomAnnouncement {
     pub is_first: bool,
     /// Whether this is the last page. Members of the node that are on no page have left.
     pub is_last: bool,
-    /// The rooms.
     pub rooms: Vec<AnnouncedRoom>,
 }
 
@@ -284,7 +269,6 @@ impl RoomAnnouncement {
 /// A room, and the version that a node knows.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct KnownRoom {
-    /// The room.
     pub room: RoomId,
     /// The version; `None` if the node knows nothing yet.
     pub known: Option<RoomVersion>,
@@ -295,7 +279,6 @@ pub struct KnownRoom {
 pub struct RoomSize {
     /// How many, including members that are only counted.
     pub total: u64,
-    /// The room.
     pub room: RoomId,
 }
 
@@ -310,19 +293,16 @@ pub enum RoomRequest {
     CatchUp {
         /// The node.
         instance: NodeInstance,
-        /// The rooms.
         rooms: Vec<KnownRoom>,
     },
     /// No one on the node is in these rooms anymore.
     Forget {
         /// The node.
         instance: NodeInstance,
-        /// The rooms.
         rooms: Vec<RoomId>,
     },
     /// Listed members in the order of their ids.
     Members {
-        /// The room.
         room: RoomId,
         /// Only members after this one.
         after: Option<MemberId>,
@@ -376,7 +356,6 @@ pub enum RoomRequest {
     Leave {
         /// The node.
         instance: NodeInstance,
-        /// The room.
         room: RoomId,
         /// As in [`RoomReport`].
         order: u64,
@@ -408,11 +387,9 @@ pub enum RoomReply {
     NotReady,
     /// To `CatchUp`: the missed updates of as many of the rooms as fit into one message, in request order.
     Missed(Vec<RoomDelta>),
-    /// To `Members`.
     Members {
         /// How many there are, including members that are only counted.
         total: u64,
-        /// The members.
         members: Vec<RoomMember>,
     },
     /// To `Largest`.

@@ -29,11 +29,9 @@ pub struct ReportVersion {
 /// The settings of one node that affect results.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SettingsReport {
-    /// The node.
     pub node: NodeName,
     /// Its Raft id. A later node with the same name has another one.
     pub raft_id: u64,
-    /// The version of this report.
     pub version: ReportVersion,
     /// `presence.visibility`.
     pub visibility: Visibility,

@@ -13,7 +13,6 @@ pub struct RecentPoint {
     pub changes: u64,
     /// Presences that were handed to connections.
     pub deliveries: u64,
-    /// Its connections.
     pub connections: u64,
     /// Sessions of the users that it is the home of.
     pub sessions: u64,

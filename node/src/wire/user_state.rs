@@ -70,7 +70,6 @@ impl UserSnapshot {
 /// The state of a tracked user. Without `dnd` and removals, its encoding is that of older protocol versions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UserState {
-    /// The user.
     pub user: UserId,
     /// The revision of the user's partition.
     pub revision: u64,

@@ -140,7 +140,6 @@ impl LocalRooms {
         }
     }
 
-    /// The rooms of a connection.
     pub(crate) fn of_connection(&self, number: u64) -> Vec<Arc<LocalRoom>> {
         self.by_connection
             .lock()
@@ -265,7 +264,6 @@ impl LocalRooms {
             .is_some_and(|catching_up| !catching_up.swap(true, Ordering::AcqRel))
     }
 
-    /// Ends it.
     pub(crate) fn end_catch_up(&self, partition: PartitionId) {
         if let Some(catching_up) = self.catching_up.get(usize::from(partition.0)) {
             catching_up.store(false, Ordering::Release);

@@ -27,7 +27,6 @@ pub enum KnownDecisions {
 
 /// A presence that a home has sent, or one that this node had already and the home has confirmed.
 pub trait Presence {
-    /// Its version.
     fn version(&self) -> u64;
     /// The form in which this node keeps it.
     fn packed(&self, stale: bool) -> PackedPresence;

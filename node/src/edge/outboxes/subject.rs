@@ -80,7 +80,6 @@ impl Subject {
         watchers.iter().for_each(|(outbox, slot)| outbox.mark_changed(slot));
     }
 
-    /// The user.
     #[must_use]
     pub fn user(&self) -> &UserId {
         &self.user
@@ -107,7 +106,6 @@ impl Subject {
         self.state().read(&self.user, None)
     }
 
-    /// Its version.
     pub(crate) fn version(&self) -> Option<u64> {
         self.state().presence().map(|held| held.version)
     }

@@ -44,7 +44,6 @@ pub struct ConnectionLimits {
 /// A connection in the registry.
 #[derive(Debug, Clone)]
 pub struct RegisteredConnection {
-    /// Its number.
     pub number: u64,
     /// What it watches and still has to be sent.
     pub outbox: Arc<Outbox>,
@@ -63,7 +62,6 @@ pub struct RegisteredConnection {
 /// The connections of a partition's users.
 #[derive(Debug)]
 pub struct PartitionConnections {
-    /// The connections.
     pub connections: Vec<RegisteredConnection>,
     /// The number that the next connection will get. A lower number that is missing here belongs to a connection that is gone.
     pub below: u64,
@@ -348,7 +346,6 @@ impl ConnectionRegistry {
         }
     }
 
-    /// Forgets a connection.
     pub fn forget(&self, number: u64) {
         let mut table = self.table.lock();
         let Some(gone) = table.by_number.remove(&number) else { return };

@@ -63,7 +63,6 @@ pub(super) struct UserState {
     is_deleting: bool,
 }
 
-/// The actor of a user.
 pub(super) struct UserActor;
 
 impl Actor for UserActor {

@@ -37,7 +37,6 @@ use tokio::sync::watch;
 /// How many rooms there are at a home, and how many sessions are in them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RoomCounts {
-    /// The rooms.
     pub rooms: u64,
     /// The sessions, those that are only counted included.
     pub members: u64,

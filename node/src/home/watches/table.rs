@@ -92,7 +92,6 @@ impl WatchTable {
         self.by_user.len()
     }
 
-    /// All nodes in the table.
     pub(crate) fn all_nodes(&self) -> Vec<NodeInstance> {
         self.nodes.iter().map(|node| node.instance.clone()).collect()
     }

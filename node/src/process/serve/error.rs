@@ -51,7 +51,6 @@ pub enum ServeError {
     /// The node cannot listen on an address.
     #[error("cannot listen on {address}: {source}; is another process using it?")]
     Listen {
-        /// The address.
         address: String,
         /// The cause.
         source: io::Error,
