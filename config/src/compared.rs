@@ -55,7 +55,6 @@ const WITH_SECRETS: &[&str] = &["auth.keys", "auth.key_file", "auth.providers", 
 
 impl Settings {
     /// The settings that nodes compare by value, in TOML syntax. Lists are sorted, because their order has no effect.
-    #[must_use]
     pub fn compared(&self) -> BTreeMap<String, String> {
         let values = self.as_value();
         let keys = table().map(|row| row.key).filter(|key| !LOCAL.contains(key) && !WITH_SECRETS.contains(key));

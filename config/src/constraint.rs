@@ -128,7 +128,6 @@ impl Constraint {
     }
 
     /// The rule as text that follows "must be".
-    #[must_use]
     pub fn rule(&self) -> String {
         match self {
             Self::Integer { min, max, unit: "" } => format!("{min} to {max}"),

@@ -98,7 +98,6 @@ pub struct Loaded {
 
 impl Loaded {
     /// Where the value of `key` came from.
-    #[must_use]
     pub fn origin(&self, key: &str) -> Option<&Origin> {
         self.effective.iter().find(|e| e.key == key).map(|e| &e.origin)
     }

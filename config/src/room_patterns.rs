@@ -50,7 +50,6 @@ impl RoomPattern {
     }
 
     /// Whether `room` is in the set.
-    #[must_use]
     pub fn matches(&self, room: &RoomId) -> bool {
         match self {
             Self::Any => true,
@@ -120,7 +119,6 @@ impl KeyRooms {
     }
 
     /// The group whose members a pattern with `{group}` permits in `room`.
-    #[must_use]
     pub fn group_for(&self, room: &RoomId) -> Option<GroupId> {
         let (group, rest) = room.strip_prefix(self.before_group()?)?.split_once(':')?;
         let matches = |after: &str| after.strip_suffix('*').map_or(rest == after, |prefix| rest.starts_with(prefix));
@@ -128,7 +126,6 @@ impl KeyRooms {
     }
 
     /// Whether every pattern of `other` is also one of these.
-    #[must_use]
     pub fn includes(&self, other: &Self) -> bool {
         other.plain.iter().all(|pattern| self.plain.contains(pattern))
             && other.after_group.iter().all(|after| self.after_group.contains(after))

@@ -53,7 +53,6 @@ macro_rules! with_token_rules {
 
         impl $name {
             /// The fields that keys and providers have in common.
-            #[must_use]
             pub fn token_rules(&self) -> $crate::token_rules::TokenRules {
                 $crate::token_rules::TokenRules {
                     require: self.require.clone(),
@@ -84,13 +83,11 @@ with_token_rules! {
 
 impl TokenRules {
     /// `groups_keep_s`, or its default.
-    #[must_use]
     pub fn effective_groups_keep_s(&self) -> u64 {
         self.groups_keep_s.unwrap_or(GROUPS_KEEP_S)
     }
 
     /// The claim that grants rooms, if any does.
-    #[must_use]
     pub fn effective_rooms_claim(&self) -> Option<&str> {
         Some(self.rooms_claim.as_deref().unwrap_or("rooms")).filter(|claim| !claim.is_empty())
     }
@@ -122,7 +119,6 @@ pub enum ClaimCondition {
 
 impl ClaimCondition {
     /// The listed values in their string form, by which claims are compared. `None` if there is no list.
-    #[must_use]
     pub fn values(&self) -> Option<BTreeSet<String>> {
         match self {
             Self::IsSet(_) => None,

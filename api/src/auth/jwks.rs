@@ -62,7 +62,6 @@ impl Jwks {
     }
 
     /// Whether the set has no usable key.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -123,7 +123,6 @@ impl Keys {
     }
 
     /// The key sets of the configured providers. The node must keep them current.
-    #[must_use]
     pub fn remote_key_sets(&self) -> Vec<Arc<RemoteKeySet>> {
         self.active.read().set.providers.iter().map(|provider| provider.keys.clone()).collect()
     }

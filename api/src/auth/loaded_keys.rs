@@ -18,7 +18,6 @@ pub struct LoadedKey {
 
 impl Keys {
     /// The keys in use, and the settings that they were last loaded from.
-    #[must_use]
     pub fn loaded(&self) -> (Auth, Vec<LoadedKey>) {
         let active = self.active.read().clone();
         let set = &active.set;

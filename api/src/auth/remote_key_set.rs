@@ -67,7 +67,6 @@ impl RemoteKeySet {
     }
 
     /// Whether a set was ever fetched or restored.
-    #[must_use]
     pub fn has_keys(&self) -> bool {
         self.keys.read().is_some()
     }

@@ -68,7 +68,6 @@ impl LatencyHistogram {
     }
 
     /// Everything that was recorded so far.
-    #[must_use]
     pub fn counts(&self) -> LatencyCounts {
         LatencyCounts {
             bounds_us: self.0.bounds_us.clone(),
@@ -125,7 +124,6 @@ impl LatencyCounts {
     }
 
     /// The upper bound of the part that holds the percentile, µs, and at most the last bound. `None` if nothing was counted.
-    #[must_use]
     pub fn percentile_us(&self, percent: u64) -> Option<u64> {
         let (rank, mut seen) = ((self.total() * percent).div_ceil(100).max(1), 0);
         let part = self.parts.iter().position(|count| {

@@ -71,7 +71,6 @@ impl<K: Clone + Hash + Ord, const N: usize> Sketch<K, N> {
     }
 
     /// The [`heaviest`] keys of the window that ends now.
-    #[must_use]
     pub fn top(&self, limit: usize, now_ms: u64) -> Vec<(K, [u64; N])> {
         let oldest = (now_ms / INTERVAL_MS).saturating_sub(INTERVALS as u64 - 1);
         let mut rows = Vec::new();

@@ -70,7 +70,6 @@ pub struct Connections(Arc<AtomicU64>);
 
 impl Connections {
     /// The number of open connections.
-    #[must_use]
     pub fn open(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
@@ -156,7 +155,6 @@ impl Api {
     }
 
     /// The counters of the responses to clients.
-    #[must_use]
     pub fn client_requests(&self) -> ClientRequests {
         self.0.metrics.client_requests.clone()
     }
@@ -175,7 +173,6 @@ impl Api {
     }
 
     /// The counters of the heaviest callers.
-    #[must_use]
     pub fn callers(&self) -> &Arc<Callers> {
         &self.0.callers
     }

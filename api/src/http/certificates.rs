@@ -68,7 +68,6 @@ pub enum CertificatesError {
 
 impl CertificatesError {
     /// Whether a later start may succeed: the peer certificate files may be mid-rotation, or their volume not mounted yet.
-    #[must_use]
     pub fn is_transient(&self) -> bool {
         match self {
             Self::Unreadable { setting, source, .. } => {
@@ -103,7 +102,6 @@ impl Certificates {
     }
 
     /// The certificate chain, leaf first.
-    #[must_use]
     pub fn chain(&self) -> Vec<CertificateDer<'static>> {
         self.0.read().chain.clone()
     }

@@ -40,7 +40,6 @@ impl FeedPosition {
     }
 
     /// Whether a client can resume from this position.
-    #[must_use]
     pub fn is_resumable(&self, now: UnixMs, cluster: u64, partitions: usize) -> bool {
         let age_ms = now.saturating_sub(self.at);
         age_ms < RESUMABLE_FOR_MS && self.cluster == cluster && self.revisions.len() == partitions

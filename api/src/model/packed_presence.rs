@@ -54,7 +54,6 @@ impl PackedPresence {
     }
 
     /// Whether the presence is stale.
-    #[must_use]
     pub fn is_stale(&self) -> bool {
         let (Values::Inline(header, _) | Values::Heap(header, _)) = &self.values;
         header.stale

@@ -38,7 +38,6 @@ impl RosterChanges {
     }
 
     /// Whether no member is named.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.joined.is_empty() && self.changed.is_empty() && self.gone.is_empty()
     }

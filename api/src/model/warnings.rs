@@ -107,7 +107,6 @@ impl WarningCode {
     ];
 
     /// The code as the API and the metrics spell it.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::SettingsDiffer => "settings_differ",
@@ -214,7 +213,6 @@ impl Warnings {
     }
 
     /// The current warnings of the node named `this`.
-    #[must_use]
     pub fn list(&self, this: &NodeName) -> Vec<Warning> {
         let raised = self.0.lock();
         let warnings = raised.iter().map(|((code, _), Raised { detail, nodes })| Warning {

@@ -41,7 +41,6 @@ impl Caller {
     }
 
     /// The token, if it belongs to `user`.
-    #[must_use]
     pub fn token_of(&self, user: &UserId) -> Option<&UserToken> {
         self.0.as_ref()?.token.get().filter(|token| token.user == *user)
     }

@@ -115,7 +115,6 @@ impl GoodbyeReason {
         [Self::Drain, Self::TokenExpired, Self::Replaced, Self::Revoked, Self::Slow, Self::Shutdown, Self::Isolated];
 
     /// The name of the reason on the wire.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::Drain => "drain",
@@ -129,7 +128,6 @@ impl GoodbyeReason {
     }
 
     /// The WebSocket close code.
-    #[must_use]
     pub fn close_code(self) -> u16 {
         match self {
             Self::Drain => 4000,

@@ -15,7 +15,6 @@ pub enum GroupScope {
 
 impl GroupScope {
     /// Whether the token may use `group`.
-    #[must_use]
     pub fn includes(&self, group: &GroupId) -> bool {
         match self {
             Self::All => true,

@@ -34,7 +34,6 @@ impl Default for Callers {
 
 impl Callers {
     /// The callers with the most work, each with its work, requests and rejections.
-    #[must_use]
     pub fn top(&self, limit: usize) -> Vec<(CallerKey, [u64; 3])> {
         self.sketch.top(limit, self.now_ms())
     }

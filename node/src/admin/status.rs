@@ -73,7 +73,6 @@ impl ClusterView {
         Self { data_dir: Some(directory), ..self }
     }
 
-    #[must_use]
     pub fn cluster_id(&self) -> &str {
         &self.cluster_id
     }

@@ -93,20 +93,17 @@ impl HomePartition {
     }
 
     /// The current leader term; `None` if another node is the home, or if this node has not begun its leader term yet.
-    #[must_use]
     pub fn leader_term(&self) -> Option<LeaderTerm> {
         let term = self.term()?;
         self.mailbox.leader_term().filter(|leader_term| leader_term.term == term)
     }
 
     /// How many users have an actor here.
-    #[must_use]
     pub fn user_actors(&self) -> usize {
         self.user_actors.load(Ordering::Relaxed)
     }
 
     /// How many users have live sessions or work in flight here. The actors of idle ones may be stopped.
-    #[must_use]
     pub fn live_users(&self) -> u64 {
         let online = self.leader_term().and_then(|_| self.group.read(|view| view.ledger().online).ok());
         online.unwrap_or_default().max(self.user_actors() as u64)

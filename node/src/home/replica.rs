@@ -27,19 +27,16 @@ impl Replica {
     }
 
     /// The id of the partition.
-    #[must_use]
     pub fn id(&self) -> PartitionId {
         self.group.id()
     }
 
     /// The Raft group of the partition.
-    #[must_use]
     pub fn group(&self) -> &Arc<dyn RaftGroup> {
         &self.group
     }
 
     /// The role of this node in the partition.
-    #[must_use]
     pub fn role(&self) -> Role {
         self.role.borrow().clone()
     }
@@ -53,7 +50,6 @@ impl Replica {
     }
 
     /// Announces changes of the role.
-    #[must_use]
     pub fn role_changes(&self) -> watch::Receiver<Role> {
         self.role.clone()
     }
@@ -63,7 +59,6 @@ impl Replica {
     }
 
     /// Whether the partition's actor failed too often to be restarted immediately. A suspended partition has no home.
-    #[must_use]
     pub fn is_suspended(&self) -> bool {
         self.is_suspended.load(Ordering::Acquire)
     }

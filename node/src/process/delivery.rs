@@ -39,7 +39,6 @@ impl AllNodes {
     }
 
     /// How many batches this node's homes have sent to each node.
-    #[must_use]
     pub fn batches_sent(&self) -> BTreeMap<NodeName, u64> {
         self.sent.lock().clone()
     }

@@ -302,23 +302,19 @@ async fn serve_while_starting(
 
 impl RunningNode {
     /// The address for clients.
-    #[must_use]
     pub fn http(&self) -> &str {
         &self.http
     }
 
-    #[must_use]
     pub fn cluster(&self) -> &Arc<Cluster> {
         self.core.cluster()
     }
 
     /// Creates a presence service, for calls that bypass the API.
-    #[must_use]
     pub fn service(&self) -> NodeService {
         self.core.service()
     }
 
-    #[must_use]
     pub fn node(&self) -> &Arc<Node> {
         self.core.node()
     }

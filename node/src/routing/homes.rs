@@ -140,19 +140,16 @@ impl Homes {
     }
 
     /// The partition of a user.
-    #[must_use]
     pub fn partition_of(&self, user: &UserId) -> PartitionId {
         partition_of(user, u16::try_from(self.partitions.len()).unwrap_or(u16::MAX))
     }
 
     /// All partitions of the cluster, as this node sees them.
-    #[must_use]
     pub fn partitions(&self) -> &[Arc<HomePartition>] {
         &self.partitions
     }
 
     /// The other nodes.
-    #[must_use]
     pub fn peers(&self) -> &Arc<PeerNodes> {
         &self.peers
     }
@@ -163,7 +160,6 @@ impl Homes {
     }
 
     /// The partition with this id, if there is one.
-    #[must_use]
     pub fn partition(&self, id: PartitionId) -> Option<&Arc<HomePartition>> {
         self.partitions.get(usize::from(id.0))
     }
@@ -244,7 +240,6 @@ impl Homes {
     }
 
     /// The partition whose leader is the home of a room.
-    #[must_use]
     pub fn partition_of_room(&self, room: &RoomId) -> PartitionId {
         partition_of_room(room, u16::try_from(self.partitions.len()).unwrap_or(u16::MAX))
     }

@@ -20,7 +20,6 @@ pub enum WebhookError {
 
 impl WebhookError {
     /// Whether the settings or the files that they name are wrong.
-    #[must_use]
     pub fn is_configuration(&self) -> bool {
         match self {
             Self::Secret { source: SecretError::Malformed(_), .. } => true,

@@ -14,7 +14,6 @@ pub struct HeldSession {
 
 impl HeldSession {
     /// Whether another connection held the session before.
-    #[must_use]
     pub fn is_resumed(&self) -> bool {
         self.attachment > 1
     }

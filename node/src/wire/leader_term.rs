@@ -16,7 +16,6 @@ pub struct LeaderTerm {
 
 impl LeaderTerm {
     /// Whether this leader term began later than `other`.
-    #[must_use]
     pub fn is_after(&self, other: &Self) -> bool {
         (self.term, self.number) > (other.term, other.number)
     }

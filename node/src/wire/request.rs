@@ -249,7 +249,6 @@ pub enum HomeRequest {
 
 impl HomeRequest {
     /// The request itself, without the token that it may come with.
-    #[must_use]
     pub fn inner(&self) -> &Self {
         if let Self::WithToken(with) = self { &with.request } else { self }
     }

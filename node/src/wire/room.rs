@@ -49,7 +49,6 @@ impl RoomMember {
     }
 
     /// About how many bytes a member takes in a message.
-    #[must_use]
     pub fn size(&self) -> usize {
         /// What it takes beside its state: ids of up to 128 bytes, and its node.
         const IDS_BYTES: usize = 512;
@@ -113,7 +112,6 @@ pub enum RoomDelta {
 
 impl RoomDelta {
     /// About how many bytes this takes in a message.
-    #[must_use]
     pub fn size(&self) -> usize {
         let members = |members: &[RoomMember]| members.iter().map(RoomMember::size).sum::<usize>();
         match self {
@@ -234,7 +232,6 @@ pub struct AnnouncedRoom {
 
 impl AnnouncedRoom {
     /// About how many bytes the room takes in an announcement.
-    #[must_use]
     pub fn size(&self) -> usize {
         let members = self.own.iter().map(|own| &own.shown).chain(&self.others);
         UPDATE_BYTES + members.map(RoomMember::size).sum::<usize>()

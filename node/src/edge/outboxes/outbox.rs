@@ -117,7 +117,6 @@ impl Outbox {
     }
 
     /// The user of the connection.
-    #[must_use]
     pub fn viewer(&self) -> &Viewer {
         &self.viewer
     }
@@ -184,7 +183,6 @@ impl Outbox {
     }
 
     /// Whether the viewer's home decided anything after `revision`. A decision about a user that was not watched yet was lost.
-    #[must_use]
     pub fn decided_since(&self, revision: u64) -> bool {
         self.inner.lock().viewer_decided > revision + 1
     }
@@ -195,13 +193,11 @@ impl Outbox {
     }
 
     /// Whether `user` is watched for any reason.
-    #[must_use]
     pub fn is_watched(&self, user: &UserId) -> bool {
         self.inner.lock().find(user).is_some()
     }
 
     /// How many users are watched.
-    #[must_use]
     pub fn watches(&self) -> usize {
         self.inner.lock().slots.used()
     }
@@ -254,7 +250,6 @@ impl Outbox {
     }
 
     /// How many users would be watched explicitly if `users` were added.
-    #[must_use]
     pub fn explicit_with<'a>(&self, users: impl Iterator<Item = &'a UserId>) -> u32 {
         let inner = self.inner.lock();
         let new =
@@ -302,7 +297,6 @@ impl Outbox {
     }
 
     /// The subject of `user`, if this connection watches it.
-    #[must_use]
     pub fn subject(&self, user: &UserId) -> Option<Arc<Subject>> {
         self.listed_subject(0, user)
     }
@@ -347,7 +341,6 @@ impl Outbox {
 
     /// The `users` whose latest presence is newer than the viewer's permission to see them. With `confirmed`, users whose permission
     /// comes from a replica are left out.
-    #[must_use]
     pub fn outdated(&self, users: &[CheckedUser], confirmed: bool) -> Vec<CheckedUser> {
         let inner = self.inner.lock();
         let is_outdated = |slot: &WatchSlot| slot.is_outdated() && !(confirmed && slot.is(UNCONFIRMED));
@@ -439,7 +432,6 @@ impl Outbox {
     }
 
     /// All watched users.
-    #[must_use]
     pub fn watched(&self) -> Vec<UserId> {
         self.inner.lock().slots.iter().flatten().map(|s| s.subject.user().clone()).collect()
     }

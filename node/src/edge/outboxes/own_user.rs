@@ -138,7 +138,6 @@ impl Outbox {
     }
 
     /// All contacts that this connection knows of, whether it watches them or not.
-    #[must_use]
     pub fn contacts(&self) -> BTreeSet<UserId> {
         let inner = self.inner.lock();
         let watched = inner.slots.iter().flatten().filter(|slot| slot.is(CONTACT)).map(|slot| slot.subject.user());
@@ -153,7 +152,6 @@ impl Outbox {
     }
 
     /// Whether the viewer blocks a watched user, or may do so because its home has not responded yet.
-    #[must_use]
     pub fn has_blocks(&self) -> bool {
         self.inner.lock().slots.iter().flatten().any(|slot| !slot.is(VIEWER_ALLOWS) || slot.is(BLOCK_UNCONFIRMED))
     }
@@ -193,7 +191,6 @@ impl Outbox {
     }
 
     /// Whether the client is sent its user's manual status.
-    #[must_use]
     pub fn follows_manual_status(&self) -> bool {
         self.inner.lock().setting.is_some()
     }

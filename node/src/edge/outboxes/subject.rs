@@ -80,7 +80,6 @@ impl Subject {
         watchers.iter().for_each(|(outbox, slot)| outbox.mark_changed(slot));
     }
 
-    #[must_use]
     pub fn user(&self) -> &UserId {
         &self.user
     }
@@ -90,7 +89,6 @@ impl Subject {
     }
 
     /// Identifies a leader term whose watch table has had this subject since a subscribe. That term may have ended.
-    #[must_use]
     pub fn registration(&self) -> Option<u64> {
         Some(self.registration.load(Ordering::Acquire)).filter(|registration| *registration != 0)
     }
@@ -101,7 +99,6 @@ impl Subject {
     }
 
     /// The latest presence known; `None` until the home has responded.
-    #[must_use]
     pub fn latest(&self) -> Option<Arc<EncodedPresence>> {
         self.state().read(&self.user, None)
     }
@@ -228,7 +225,6 @@ impl Subject {
 
     /// The viewers of the subject, and whether its home allows each of them as far as this node knows. Services and the subject itself
     /// are left out, since they are always allowed.
-    #[must_use]
     pub fn viewers(&self) -> Vec<Permission> {
         let watchers = self.watchers.lock();
         let mut viewers: Vec<Permission> = watchers
@@ -349,7 +345,6 @@ impl Subjects {
     }
 
     /// The watched users of a partition.
-    #[must_use]
     pub fn of_partition(&self, partition: PartitionId) -> Vec<Arc<Subject>> {
         self.of(partition).iter().flat_map(|shard| shard.lock().subjects.iter().cloned().collect::<Vec<_>>()).collect()
     }
@@ -360,14 +355,12 @@ impl Subjects {
     }
 
     /// The subject, if a connection of this node watches it.
-    #[must_use]
     pub fn get(&self, user: &UserId) -> Option<Arc<Subject>> {
         let (shard, hash) = self.shard(user);
         shard.subjects.find(hash, |subject| subject.user == *user).cloned()
     }
 
     /// Whether a connection of this node watches one of the partition's users.
-    #[must_use]
     pub fn watches(&self, partition: PartitionId) -> bool {
         self.of(partition).iter().any(|shard| !shard.lock().subjects.is_empty())
     }
@@ -435,19 +428,16 @@ impl Subjects {
     }
 
     /// How many watchers all subjects have: one for each pair of connection and watched user.
-    #[must_use]
     pub fn watcher_count(&self) -> u64 {
         self.watcher_count.load(Ordering::Relaxed)
     }
 
     /// How many users are watched.
-    #[must_use]
     pub fn len(&self) -> usize {
         self.shards.iter().map(|s| s.lock().subjects.len()).sum()
     }
 
     /// Whether no user is watched.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

@@ -145,19 +145,16 @@ impl ConnectionRegistry {
     }
 
     /// This node.
-    #[must_use]
     pub fn instance(&self) -> &NodeInstance {
         &self.instance
     }
 
     /// The users that this node's connections watch.
-    #[must_use]
     pub fn subjects(&self) -> &Subjects {
         &self.subjects
     }
 
     /// The rooms that this node's connections are in.
-    #[must_use]
     pub(crate) fn rooms(&self) -> &LocalRooms {
         &self.rooms
     }
@@ -334,7 +331,6 @@ impl ConnectionRegistry {
     }
 
     /// Whether a connection follows its user's contacts.
-    #[must_use]
     pub fn follows(&self, number: u64) -> bool {
         self.table.lock().by_number.get(&number).is_some_and(|of| of.follows)
     }
@@ -364,7 +360,6 @@ impl ConnectionRegistry {
     }
 
     /// The connections of a partition's users.
-    #[must_use]
     pub fn of_partition(&self, partition: PartitionId) -> PartitionConnections {
         let table = self.table.lock();
         let numbers = table.by_partition.get(&partition).into_iter().flatten();
@@ -374,7 +369,6 @@ impl ConnectionRegistry {
     }
 
     /// The users of a partition that this node tracks: those with room members, and those whose clients are sent their manual status.
-    #[must_use]
     pub fn tracked_users(&self, partition: PartitionId) -> Vec<UserId> {
         let following =
             self.of_partition(partition).connections.into_iter().filter(|of| of.outbox.follows_manual_status());
@@ -386,26 +380,22 @@ impl ConnectionRegistry {
     }
 
     /// A digest of all connections and watches that concern the home of a partition.
-    #[must_use]
     pub fn digest(&self, partition: PartitionId) -> BucketDigest {
         let connections = self.table.lock().digests.get(&partition).cloned().unwrap_or_default();
         connections.difference(&self.subjects.digest(partition))
     }
 
     /// Whether this node has a connection of one of the partition's users.
-    #[must_use]
     pub fn serves(&self, partition: PartitionId) -> bool {
         self.table.lock().by_partition.get(&partition).is_some_and(|of| !of.is_empty())
     }
 
     /// How many sockets there are.
-    #[must_use]
     pub fn count(&self) -> usize {
         self.table.lock().sockets
     }
 
     /// Whether there are no connections, and no client waits for the end of its session.
-    #[must_use]
     pub fn have_all_ended(&self) -> bool {
         self.count() == 0 && Arc::strong_count(&self.closing) == 1
     }
@@ -418,7 +408,6 @@ impl ConnectionRegistry {
     }
 
     /// One outbox for each socket.
-    #[must_use]
     pub fn outboxes(&self) -> Vec<Arc<Outbox>> {
         let table = self.table.lock();
         table
@@ -443,7 +432,6 @@ impl ConnectionRegistry {
     }
 
     /// The outbox of the connection with this number.
-    #[must_use]
     pub fn outbox(&self, number: u64) -> Option<Arc<Outbox>> {
         self.table.lock().by_number.get(&number).map(|r| r.outbox.clone())
     }

@@ -25,7 +25,6 @@ pub struct Resumption {
 
 impl ConnectionRegistry {
     /// Whether any connection, watch or room here concerns the home of a partition.
-    #[must_use]
     pub fn has_any_of(&self, partition: PartitionId) -> bool {
         self.subjects().watches(partition) || self.serves(partition) || self.rooms().has_any_of(partition)
     }

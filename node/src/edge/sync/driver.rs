@@ -195,7 +195,6 @@ impl HomeSync {
     }
 
     /// Whether everything is announced, to homes that could confirm their lease.
-    #[must_use]
     pub fn is_settled(&self) -> bool {
         self.partitions.iter().all(|sync| lock(sync).is_settled())
     }
@@ -237,19 +236,16 @@ impl HomeSync {
     }
 
     /// Whether the next announcement to the home of `partition` can be a resumed one.
-    #[must_use]
     pub fn can_resume(&self, partition: PartitionId) -> bool {
         self.lock(partition).is_some_and(|sync| sync.can_resume())
     }
 
     /// How many full announcements this node has completed.
-    #[must_use]
     pub fn full_announcements(&self) -> u64 {
         self.full_announcements.load(Ordering::Relaxed)
     }
 
     /// How many resumed announcements this node has completed.
-    #[must_use]
     pub fn resumed_announcements(&self) -> u64 {
         self.resumed_announcements.load(Ordering::Relaxed)
     }

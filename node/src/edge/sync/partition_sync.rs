@@ -157,7 +157,6 @@ impl PartitionSync {
     }
 
     /// Whether everything is announced, to a home that could confirm its lease.
-    #[must_use]
     pub(crate) fn is_settled(&self) -> bool {
         self.announce_at.is_none() && !self.busy && self.lost_at.is_none()
     }
@@ -172,13 +171,11 @@ impl PartitionSync {
     }
 
     /// Whether there is a resume point.
-    #[must_use]
     pub(crate) fn can_resume(&self) -> bool {
         self.resume_point.is_some()
     }
 
     /// Whether this node knows all decisions that the home had made before it sent batch `number`, the last one received.
-    #[must_use]
     pub(crate) fn has_all_decisions(&self, leader_term: &LeaderTerm, number: u64) -> bool {
         // This node loses no batches to itself, once its own home knows all its connections and watches.
         if number == 0 { self.leader_term.as_ref() == Some(leader_term) } else { !self.behind }
@@ -186,7 +183,6 @@ impl PartitionSync {
 
     /// Whether a batch comes late from an earlier leader term of this node as the home. The later home, to which everything was announced,
     /// has sent this node the same.
-    #[must_use]
     pub(crate) fn is_outdated(&self, leader_term: &LeaderTerm, number: u64) -> bool {
         number == 0 && self.leader_term.as_ref().is_some_and(|known| known.is_after(leader_term))
     }

@@ -64,7 +64,6 @@ impl Responder {
     }
 
     /// Whether the caller has stopped waiting.
-    #[must_use]
     pub(crate) fn is_closed(&self) -> bool {
         self.to.as_ref().is_none_or(oneshot::Sender::is_closed)
     }

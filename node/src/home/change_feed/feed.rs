@@ -254,7 +254,6 @@ impl ChangeFeed {
     }
 
     /// How many scans of all users of the partition the change feed and webhooks have started on this node.
-    #[must_use]
     pub fn full_scans(&self) -> u64 {
         self.full_scans.load(Ordering::Relaxed)
     }

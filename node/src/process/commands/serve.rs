@@ -75,7 +75,6 @@ pub enum ServeCommandError {
 
 impl ServeCommandError {
     /// Whether the settings are wrong, not the machine.
-    #[must_use]
     pub fn is_configuration(&self) -> bool {
         match self {
             Self::Settings(_) | Self::EmptyConfig(_) | Self::Log(_) => true,

@@ -19,7 +19,6 @@ pub struct KeyFileError {
 
 impl KeyFileError {
     /// Whether the file or its directory does not exist. The settings are wrong then, not the machine.
-    #[must_use]
     pub fn is_missing(&self) -> bool {
         self.source.kind() == io::ErrorKind::NotFound
     }

@@ -65,7 +65,6 @@ pub enum ServeError {
 
 impl ServeError {
     /// Whether the settings are wrong. The process then exits with 2.
-    #[must_use]
     pub fn is_configuration(&self) -> bool {
         match self {
             Self::Name(_) | Self::CaFile(_) | Self::Keys(_) | Self::ClusterKey(ClusterKeyError::Empty(_)) => true,

@@ -119,7 +119,6 @@ impl NodeCore {
     }
 
     /// The cluster layer.
-    #[must_use]
     pub fn cluster(&self) -> &Arc<Cluster> {
         &self.cluster
     }
@@ -129,7 +128,6 @@ impl NodeCore {
     }
 
     /// Creates the presence service.
-    #[must_use]
     pub fn service(&self) -> NodeService {
         let (http, peer) = self.addresses.clone();
         let view =

@@ -124,19 +124,16 @@ impl PeerNodes {
     }
 
     /// This node.
-    #[must_use]
     pub fn this(&self) -> &NodeInstance {
         &self.this
     }
 
     /// The links to the other nodes.
-    #[must_use]
     pub fn links(&self) -> &Arc<dyn PeerLinks> {
         &self.links
     }
 
     /// The placement as this node knows it now.
-    #[must_use]
     pub fn placement(&self) -> Arc<Placement> {
         self.links.placement().borrow().clone()
     }
@@ -183,7 +180,6 @@ impl PeerNodes {
     }
 
     /// The live nodes of the cluster, this one first.
-    #[must_use]
     pub fn live(&self) -> Vec<NodeInstance> {
         let placement = self.placement();
         let others = placement.members.iter().filter(|(name, member)| !member.is_down() && **name != self.this.node);
@@ -192,7 +188,6 @@ impl PeerNodes {
     }
 
     /// Whether `instance` is a live node of the cluster. Only the placement group can declare a node dead.
-    #[must_use]
     pub fn is_live(&self, instance: &NodeInstance) -> bool {
         if instance.node == self.this.node {
             return instance.generation >= self.this.generation;
@@ -209,14 +204,12 @@ impl PeerNodes {
     }
 
     /// Whether `instance` is a member of the cluster, even if it is down. An earlier incarnation of a member's node does not count.
-    #[must_use]
     pub fn is_member(&self, instance: &NodeInstance) -> bool {
         let is = self.placement().members.get(&instance.node).is_some_and(|m| instance.generation >= m.generation);
         is || (instance.node == self.this.node && instance.generation >= self.this.generation)
     }
 
     /// Whether no later incarnation of the same node is known. The node may be down, or not admitted yet.
-    #[must_use]
     pub fn is_current_incarnation(&self, instance: &NodeInstance) -> bool {
         if instance.node == self.this.node {
             return instance.generation >= self.this.generation;
