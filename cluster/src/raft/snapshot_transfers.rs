@@ -52,20 +52,20 @@ impl Direction {
         Self { turns: Arc::new(Semaphore::new(concurrency)), counts: Arc::default() }
     }
 
-    async fn turn(&self, id: PartitionId) -> Turn {
+    async fn turn(&self, id: PartitionId) -> TransferPermit {
         // The semaphore is never closed.
         let permit = if id == PLACEMENT { None } else { Arc::clone(&self.turns).acquire_owned().await.ok() };
-        Turn { counts: Arc::clone(&self.counts), _permit: permit }
+        TransferPermit { counts: Arc::clone(&self.counts), _permit: permit }
     }
 }
 
 /// The permission to run one transfer.
-pub(crate) struct Turn {
+pub(crate) struct TransferPermit {
     counts: Arc<Mutex<SnapshotCounts>>,
     _permit: Option<OwnedSemaphorePermit>,
 }
 
-impl Turn {
+impl TransferPermit {
     /// Counts the bytes of `stream`.
     pub(crate) fn counted(&self, stream: SnapshotStream) -> SnapshotStream {
         Box::new(CountedChunks { stream, counts: Arc::clone(&self.counts) })
@@ -143,12 +143,12 @@ impl SnapshotTransfers {
     }
 
     /// Waits for a turn to send. `None` if that takes so long that the caller should try again with a newer snapshot.
-    pub(crate) async fn turn_to_send(&self, id: PartitionId) -> Option<Turn> {
+    pub(crate) async fn turn_to_send(&self, id: PartitionId) -> Option<TransferPermit> {
         timeout(Duration::from_millis(SNAPSHOT_TURN_WAIT_MS), self.sending.turn(id)).await.ok()
     }
 
     /// Waits for a turn to receive. The link keeps the sender waiting meanwhile.
-    pub(crate) async fn turn_to_receive(&self, id: PartitionId) -> Turn {
+    pub(crate) async fn turn_to_receive(&self, id: PartitionId) -> TransferPermit {
         self.receiving.turn(id).await
     }
 
