@@ -27,7 +27,6 @@ use tokio::sync::watch;
 pub struct Options {
     /// The directory of everything durable.
     pub data_dir: PathBuf,
-    /// The node's name.
     pub node: NodeName,
     /// The number of partitions of the cluster, fixed when it is bootstrapped.
     pub partitions: u16,

@@ -48,7 +48,6 @@ pub(crate) struct ControlPlaneOptions {
     pub(crate) this_node: JoiningNode,
     /// Where it keeps its data.
     pub(crate) data_dir: PathBuf,
-    /// The id of the cluster.
     pub(crate) cluster_id: String,
     /// How many partitions it has.
     pub(crate) partitions: u16,

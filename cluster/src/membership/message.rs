@@ -42,7 +42,6 @@ pub(crate) struct HeartbeatResponse {
     pub median_unix_ms: u64,
 }
 
-/// A request.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum MembershipRequest {
     /// A request to join the cluster.
@@ -61,17 +60,13 @@ pub(crate) enum MembershipRequest {
         /// The node.
         newcomer: JoiningNode,
     },
-    /// A heartbeat.
     Heartbeat(Heartbeat),
     /// A change that the placement leader should commit.
     Propose(PlacementCommand),
     /// A heartbeat from a member that does not reach the placement leader. The receiver forwards it.
     Relayed {
-        /// Its name.
         name: NodeName,
-        /// Its Raft id.
         raft_id: u64,
-        /// Its heartbeat.
         heartbeat: Heartbeat,
     },
     /// Checks whether a node belongs to this cluster. Every node responds, and nothing changes.
@@ -113,7 +108,6 @@ pub(crate) enum MembershipRequest {
     Synced(SyncPosition),
     /// The first [`Self::Join`] of a node that has a `cluster.name`.
     JoinNamed {
-        /// That name.
         cluster_name: String,
         /// The number of partitions in its settings.
         partitions: u16,
@@ -125,9 +119,7 @@ pub(crate) enum MembershipRequest {
 /// A running process. Processes that started from copies of one data directory have the same cluster and Raft id.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ProcessIdentity {
-    /// Its cluster.
     pub cluster_id: String,
-    /// Its Raft id.
     pub raft_id: u64,
     /// The number of starts of its data directory.
     pub generation: u64,
@@ -140,7 +132,6 @@ pub(crate) struct ProcessIdentity {
 /// A node that waits to be admitted to a cluster, as it describes itself to others.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct WaitingNode {
-    /// Its Raft id.
     pub raft_id: u64,
     /// Its `cluster.join`.
     pub join: Vec<String>,
@@ -149,9 +140,7 @@ pub(crate) struct WaitingNode {
 /// What a node without the placement needs to know about a member.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct MemberInfo {
-    /// Its name.
     pub name: NodeName,
-    /// Its Raft id.
     pub raft_id: u64,
     /// Counts its starts.
     pub generation: u64,
@@ -162,7 +151,6 @@ pub(crate) struct MemberInfo {
 /// What a node learns when it is admitted.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct JoinAccepted {
-    /// The cluster.
     pub cluster_id: String,
     /// How many partitions it has.
     pub partitions: u16,
@@ -203,7 +191,6 @@ pub(crate) enum JoinRejection {
     },
 }
 
-/// A response.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum MembershipResponse {
     /// To [`MembershipRequest::Join`] and [`MembershipRequest::Announce`].

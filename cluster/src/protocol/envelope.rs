@@ -28,9 +28,7 @@ pub(crate) enum ContentKind {
     LogMetadata = 3,
     /// A state's last applied entry, counts and digest.
     StateHeader = 4,
-    /// A log entry.
     LogEntry = 5,
-    /// A row of the state.
     StateRow = 6,
     /// A part of a snapshot, as it is sent.
     SnapshotChunk = 8,

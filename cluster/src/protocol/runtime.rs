@@ -5,7 +5,6 @@ use crate::base::time::instant::{MachineClock, MachineInstant};
 use openraft::{AsyncRuntime, OptionalSend, TokioRuntime};
 use std::{future::Future, pin::Pin, time::Duration};
 
-/// The runtime of all groups.
 #[derive(Debug)]
 pub struct GroupRuntime;
 

@@ -79,7 +79,6 @@ pub struct EntryResult {
 /// A node as a member of a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupMember {
-    /// Its name.
     pub name: NodeName,
 }
 
@@ -87,9 +86,7 @@ pub struct GroupMember {
 pub(crate) type CommittedLeader = alias::CommittedLeaderIdOf<TypeConfig>;
 /// The position of an entry in a log.
 pub(crate) type LogId = alias::LogIdOf<TypeConfig>;
-/// A vote.
 pub(crate) type Vote = alias::VoteOf<TypeConfig>;
-/// An entry.
 pub(crate) type RaftEntry = alias::EntryOf<TypeConfig>;
 /// The members of a group.
 pub(crate) type Membership = openraft::Membership<u64, GroupMember>;

@@ -20,7 +20,6 @@ use std::{
 pub struct StoredLogId {
     /// The term it was proposed in.
     pub term: u64,
-    /// Its index.
     pub index: u64,
 }
 
@@ -36,10 +35,8 @@ impl From<StoredLogId> for LogId {
     }
 }
 
-/// A vote, as stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct StoredVote {
-    /// The term.
     pub term: u64,
     /// The node that was voted for.
     pub node: u64,
@@ -116,7 +113,6 @@ struct StoredEntry {
     payload: StoredPayload,
 }
 
-/// Encodes an entry.
 #[must_use]
 pub(crate) fn encode_entry(entry: &RaftEntry) -> Vec<u8> {
     codec::encode(&stored(entry))

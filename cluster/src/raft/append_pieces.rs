@@ -19,7 +19,6 @@ use openraft::{
 };
 
 type Append = AppendEntriesRequest<TypeConfig>;
-/// The outcome of an append.
 pub(super) type AppendOutcome = Result<AppendResponse, RPCError<TypeConfig>>;
 
 /// The last entry that a follower has after `append`.

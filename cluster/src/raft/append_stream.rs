@@ -15,7 +15,6 @@ use openraft::{
 };
 use std::time::Duration;
 
-/// The link to a follower.
 pub(super) trait FollowerLink: RaftNetworkV2<TypeConfig> {
     /// Waits about `max_wait` for a link to the follower, if there is none.
     fn await_link(&self, max_wait: Duration) -> impl Future<Output = Result<(), Unreachable<TypeConfig>>> + Send;

@@ -61,7 +61,6 @@ use tokio::{sync::watch, time::timeout};
 /// What the directory of a stopped node holds of its cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SurvivingData {
-    /// The id of the cluster.
     pub cluster_id: String,
     /// The node that the directory belongs to.
     pub node: NodeName,
@@ -89,7 +88,6 @@ pub enum Completeness {
     UpTo(u64),
     /// A replica that was still being filled, up to this entry.
     Partial(u64),
-    /// Nothing.
     Nothing,
 }
 

@@ -61,9 +61,7 @@ pub struct PartitionReport {
     pub id: PartitionId,
     /// Its leader, if known.
     pub leader: Option<NodeName>,
-    /// The term.
     pub term: u64,
-    /// Its replicas.
     pub replicas: Vec<ReplicaReport>,
     /// The last entry known to be committed.
     pub committed: Option<u64>,

@@ -13,7 +13,6 @@ use crate::protocol::wire::StoredLogId;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// The stages of a probation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ProbationStage {
     /// No leader has reported yet what is committed.

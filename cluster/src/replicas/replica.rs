@@ -259,7 +259,6 @@ impl Replica {
         self.closed.load(Ordering::SeqCst)
     }
 
-    /// The group.
     pub(crate) fn group(&self) -> &Group {
         &self.group
     }
@@ -377,12 +376,10 @@ impl Replica {
         self.id
     }
 
-    /// The state.
     pub(crate) fn state(&self) -> &Arc<SharedState> {
         &self.state
     }
 
-    /// The log.
     pub(crate) fn log(&self) -> &SharedLog {
         &self.log
     }

@@ -15,10 +15,7 @@ use tokio::sync::watch;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Role {
     /// This node leads the group. Commands are proposed here, under this term.
-    Leader {
-        /// The term.
-        term: u64,
-    },
+    Leader { term: u64 },
     /// Another node leads the group, or none.
     Follower {
         /// The leader, if this node knows it.

@@ -98,7 +98,6 @@ impl Rows {
         }
     }
 
-    /// The epoch.
     #[must_use]
     pub(crate) fn epoch(&self) -> u32 {
         self.epoch

@@ -86,7 +86,6 @@ impl SharedState {
         self.time.load(Ordering::Relaxed)
     }
 
-    /// The partition.
     #[must_use]
     pub(crate) fn partition(&self) -> PartitionId {
         self.partition

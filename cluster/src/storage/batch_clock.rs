@@ -37,7 +37,6 @@ impl BatchClock {
         u64::try_from(self.origin.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// A batch begins.
     pub(super) fn begin(&self) {
         self.since_ms.store(self.now_ms() + 1, Ordering::Relaxed);
     }

@@ -35,11 +35,9 @@ use tokio::sync::OwnedSemaphorePermit;
 /// What the writer continues from.
 #[derive(Default)]
 pub(crate) struct WriterState {
-    /// The last batch.
     pub last_batch: BatchRow,
     /// The metadata rows by key, in their stored form.
     pub metadata: BTreeMap<Vec<u8>, Vec<u8>>,
-    /// The metadata of the logs, by partition.
     pub logs: BTreeMap<PartitionId, LogMetadata>,
     /// The last entry that is durable in each state.
     pub applied: BTreeMap<PartitionId, StoredLogId>,

@@ -28,7 +28,6 @@ use std::{collections::BTreeMap, io};
 /// accepted.
 #[derive(Debug, Clone)]
 pub(crate) struct ExpectedNode {
-    /// The node's name.
     pub node: NodeName,
     /// The number of partitions.
     pub partitions: u16,
@@ -116,13 +115,11 @@ pub(crate) struct LogSummary {
 /// The result of reading all groups.
 #[derive(Debug, Default)]
 pub(crate) struct Groups {
-    /// The metadata of the logs.
     pub logs: BTreeMap<PartitionId, LogMetadata>,
     /// The last votes of replicas that were dropped.
     pub last_votes: BTreeMap<PartitionId, StoredVote>,
     /// What reading the logs showed.
     pub log_summaries: BTreeMap<PartitionId, LogSummary>,
-    /// The states' headers.
     pub states: BTreeMap<PartitionId, StateHeader>,
     /// Ranges of rows that belong to no current state: an install did not finish, or replaced the state.
     pub leftovers: Vec<(Vec<u8>, Vec<u8>)>,

@@ -73,7 +73,6 @@ pub(crate) struct OpenedDir {
     pub identity: Option<StoredIdentity>,
     /// What reading the logs showed.
     pub log_summaries: BTreeMap<PartitionId, checks::LogSummary>,
-    /// The states' headers, by partition.
     pub states: BTreeMap<PartitionId, StateHeader>,
     /// The last votes of replicas that were dropped.
     pub last_votes: BTreeMap<PartitionId, StoredVote>,

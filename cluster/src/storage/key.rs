@@ -14,7 +14,6 @@ const APP_MAIN: u16 = 0;
 
 /// The identity of the node.
 pub(crate) const IDENTITY: &[u8] = &[TAG_META, b'i'];
-/// The last batch.
 pub(crate) const LAST_BATCH: &[u8] = &[TAG_META, b'r'];
 
 /// The longest promise of this node to withhold its vote that may still be in force.
@@ -161,7 +160,6 @@ const FAMILY_WEBHOOK_USERS: u8 = 19;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum UserRowKind {
-    /// The record.
     Record = 1,
     /// A chunk of the contacts, or one contact of an unpacked user.
     Contact = 2,
@@ -169,7 +167,6 @@ pub(crate) enum UserRowKind {
     Block = 3,
     /// A history entry of an unpacked user.
     History = 4,
-    /// The profile.
     Profile = 5,
     /// The idempotency keys.
     Keys = 6,
@@ -177,7 +174,6 @@ pub(crate) enum UserRowKind {
     Restoring = 7,
     /// A part of a restore.
     Part = 8,
-    /// A chunk of the history.
     HistoryChunk = 9,
     /// The groups and their mark.
     Groups = 10,
@@ -260,7 +256,6 @@ pub(crate) fn progress(webhook: &str) -> Vec<u8> {
     [&[a, b, FAMILY_PROGRESS], webhook.as_bytes()].concat()
 }
 
-/// The state of a webhook.
 #[must_use]
 pub(crate) fn webhook_state(webhook: &str) -> Vec<u8> {
     let [a, b] = APP_MAIN.to_be_bytes();

@@ -41,9 +41,7 @@ fn row_hash(key: &[u8], value: &[u8]) -> u64 {
 /// The identity of the node. Each start writes it before the node serves.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct StoredIdentity {
-    /// The id of the cluster.
     pub cluster_id: String,
-    /// The node's name.
     pub node: NodeName,
     /// The node's id in Raft. It is chosen at random when the directory is created, so a node whose data was wiped gets a new one.
     pub raft_id: u64,
@@ -78,7 +76,6 @@ pub(crate) struct ProbationRow {
 /// The last vote of a replica that was dropped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct LastVoteRow {
-    /// The vote.
     pub vote: StoredVote,
 }
 
@@ -94,7 +91,6 @@ pub(crate) struct BatchRow {
 /// The position of a group's log. `purged` is never after `last`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
 pub(crate) struct LogMetadata {
-    /// The vote.
     pub vote: Option<StoredVote>,
     /// The last entry that is known to be committed. It may lag behind.
     pub committed: Option<StoredLogId>,
@@ -134,7 +130,6 @@ pub(crate) enum MetadataError {
     Codec(#[from] codec::CodecError),
 }
 
-/// A metadata row.
 pub(crate) trait MetadataRow: Encode + Decode<()> {
     /// The kind of its envelope.
     const KIND: ContentKind;

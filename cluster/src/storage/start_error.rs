@@ -111,7 +111,6 @@ pub enum StartError {
     NameInUse {
         /// The address of the node that was contacted.
         address: String,
-        /// The name.
         name: NodeName,
     },
     /// Another process runs with this node's identity.

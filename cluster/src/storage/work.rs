@@ -49,7 +49,6 @@ pub(crate) enum LogWork {
     Append {
         /// The partition of the log.
         partition: PartitionId,
-        /// The entries.
         entries: Vec<SealedEntry>,
         /// The reserved room in the queue.
         permit: Option<OwnedSemaphorePermit>,
@@ -98,7 +97,6 @@ impl LogWork {
 pub(crate) struct StateWork {
     /// The partition of the state.
     pub partition: PartitionId,
-    /// The rows.
     pub rows: Vec<ChangedRow>,
     /// The header. Only the last one of a batch is encoded.
     pub header: StateHeader,

@@ -125,7 +125,6 @@ impl Writer {
         })
     }
 
-    /// The queue.
     #[must_use]
     pub(crate) fn queue(&self) -> &WorkQueue {
         &self.queue

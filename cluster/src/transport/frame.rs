@@ -63,7 +63,6 @@ impl FrameKind {
 /// One message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct LaneMessage {
-    /// Its kind.
     pub(crate) kind: FrameKind,
     /// The number of the request, or of the message.
     pub(crate) id: u64,

@@ -45,7 +45,6 @@ use tonic::{
 /// The path of the only method.
 const LANE_PATH: &str = "/rollcall.Peers/Lane";
 
-/// The codec for frames.
 #[derive(Debug, Clone, Copy)]
 struct FrameCodec;
 

@@ -24,9 +24,7 @@ pub type LeaderVote = Vote;
 /// A node instance as its peers know it. The link's handshake has authenticated it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Peer {
-    /// Its name.
     pub name: NodeName,
-    /// Its Raft id.
     pub raft_id: u64,
     /// Counts its starts.
     pub generation: u64,
@@ -35,7 +33,6 @@ pub struct Peer {
 /// The name and the address of a member.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PeerAddress {
-    /// Its name.
     pub name: NodeName,
     /// `host:port`.
     pub address: String,
@@ -60,7 +57,6 @@ pub enum JoinFailure {
     Unreachable {
         /// The address that was contacted.
         address: String,
-        /// The reason.
         reason: String,
     },
     /// The node there has a different cluster key.

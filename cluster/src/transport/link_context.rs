@@ -83,9 +83,7 @@ pub(crate) struct Accepted {
 pub(crate) struct DialedMember {
     /// Its name and address.
     pub(crate) at: PeerAddress,
-    /// The Raft lane.
     pub(crate) raft: LaneSlot,
-    /// The presence lane.
     pub(crate) presence: LaneSlot,
     /// Limits the snapshots that are sent to it at once.
     pub(crate) snapshots: Semaphore,

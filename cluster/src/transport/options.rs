@@ -12,7 +12,6 @@ pub type Dial = Arc<dyn Fn(&NodeName, &str) -> String + Send + Sync>;
 pub struct TlsPem {
     /// This node's full certificate chain. It must name the host of the node's address.
     pub certificate: Vec<u8>,
-    /// Its private key.
     pub private_key: Vec<u8>,
     /// The certificates of the CAs that sign the nodes' certificates.
     pub ca_certificates: Vec<u8>,
@@ -69,7 +68,6 @@ pub enum PeersError {
     /// The address is in use, or does not belong to this machine.
     #[error("cannot listen for peers on {address}: {source}")]
     Listen {
-        /// The address.
         address: SocketAddr,
         /// The reason.
         source: io::Error,

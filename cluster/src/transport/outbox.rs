@@ -23,7 +23,6 @@ use tokio::{sync::Notify, time::Instant};
 pub(crate) enum OutgoingFrame {
     /// A step of the handshake.
     Handshake(Vec<u8>),
-    /// Messages.
     Messages(Vec<LaneMessage>),
 }
 

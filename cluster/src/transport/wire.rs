@@ -62,14 +62,11 @@ enum WireLaneRequest {
 /// A request on the Raft lane.
 #[derive(Debug)]
 pub(crate) enum RaftLaneRequest {
-    /// A request to a group.
     Group(PartitionId, RaftRequest),
-    /// A control request.
     Control(Vec<u8>),
 }
 
 impl RaftLaneRequest {
-    /// The encoded request.
     #[must_use]
     pub(crate) fn encoded(self) -> Vec<u8> {
         codec::encode(&match self {
@@ -236,7 +233,6 @@ struct WireSnapshotHeader {
 pub(crate) struct SnapshotDescriptor {
     /// The group.
     pub(crate) partition: PartitionId,
-    /// Its leader's vote.
     pub(crate) vote: LeaderVote,
     /// The last entry and the members that it contains.
     pub(crate) meta: SnapshotMeta,
@@ -271,7 +267,6 @@ impl SnapshotDescriptor {
     }
 }
 
-/// Encodes the response to a snapshot.
 #[must_use]
 pub(crate) fn encode_snapshot_response(response: &GroupSnapshotResponse) -> Vec<u8> {
     codec::encode(&StoredVote::from(response.vote))

@@ -27,7 +27,6 @@ use std::{
 pub struct MemoryUsage {
     /// What counts against the limit.
     pub bytes: u64,
-    /// The limit.
     pub limit_bytes: u64,
     /// The part that closing stalled readers may be about to free.
     shedding_bytes: u64,

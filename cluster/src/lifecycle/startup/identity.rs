@@ -16,9 +16,7 @@ use rollcall_presence::{NodeName, UnixMs};
 /// The identity of a node instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeIdentity {
-    /// The id of the cluster.
     pub cluster_id: String,
-    /// The node's name.
     pub node: NodeName,
     /// Its id in every Raft group. A later node with the same name has another one.
     pub raft_id: u64,

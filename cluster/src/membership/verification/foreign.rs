@@ -15,9 +15,7 @@ use tokio::time::Instant;
 /// A node of another cluster, where one side counts the other as its member.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ForeignPeer {
-    /// Its name.
     pub name: NodeName,
-    /// Its cluster.
     pub cluster_id: String,
     /// Whether it calls this node as its member. Otherwise it runs at the address of a member of this cluster.
     pub is_caller: bool,

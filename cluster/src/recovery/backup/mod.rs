@@ -36,15 +36,9 @@ pub enum Item {
         taken_at: UnixMs,
     },
     /// Starts the users of a partition, all as they were at one revision.
-    Section {
-        /// The partition.
-        partition: PartitionId,
-        /// Its revision.
-        revision: u64,
-    },
+    Section { partition: PartitionId, revision: u64 },
     /// A part of a user. The parts of one user follow one another.
     User {
-        /// The user.
         user: UserId,
         /// The content.
         part: RestorePart,

@@ -192,7 +192,6 @@ impl PeerHandler for TestHandler {
     }
 }
 
-/// A test node.
 pub(crate) struct TestNode {
     pub(crate) name: NodeName,
     pub(crate) address: SocketAddr,
