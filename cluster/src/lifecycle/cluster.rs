@@ -100,13 +100,11 @@ impl Cluster {
     }
 
     /// The identity of this node instance.
-    #[must_use]
     pub fn identity(&self) -> &NodeIdentity {
         &self.identity
     }
 
     /// The number of partitions in the cluster.
-    #[must_use]
     pub fn partitions(&self) -> u16 {
         u16::try_from(self.replica_set.partitions().len()).unwrap_or(u16::MAX)
     }
@@ -115,100 +113,84 @@ impl Cluster {
     ///
     /// # Panics
     /// When `id` is not below [`partitions`](Self::partitions).
-    #[must_use]
     pub fn partition(&self, id: PartitionId) -> &Arc<Partition> {
         &self.replica_set.partitions()[usize::from(id.0)]
     }
 
     /// The placement as applied here: the members of the cluster, and which of them host which replicas. It may lag.
-    #[must_use]
     pub fn placement(&self) -> watch::Receiver<Arc<Placement>> {
         self.control.node.placement()
     }
 
     /// The partitions of which this node hosts a replica.
-    #[must_use]
     pub fn hosted_partitions(&self) -> Vec<PartitionId> {
         self.replica_set.held()
     }
 
     /// Whether this node has learned that it is no longer a member. Its groups have ended then, or are about to.
-    #[must_use]
     pub fn is_removed(&self) -> bool {
         self.control.removal.is_removed()
     }
 
     /// Becomes `true` when this node learns that it is no longer a member.
-    #[must_use]
     pub fn removal(&self) -> watch::Receiver<bool> {
         self.control.removal.subscribe()
     }
 
     /// What this node has found out about its peers that needs an operator.
-    #[must_use]
     pub fn peer_findings(&self) -> PeerFindings {
         self.control.verifier().findings()
     }
 
     /// Whether this node must reject clients, because it has founded an empty cluster while another one calls it as its member.
-    #[must_use]
     pub fn is_suspended(&self) -> bool {
         self.control.verifier().copy.foreign.is_suspended()
     }
 
     /// The leader of the placement group, as far as this node knows.
-    #[must_use]
     pub fn placement_leader(&self) -> Option<NodeName> {
         self.control.node.placement_leader()
     }
 
     /// The number of voters in the placement group, as committed on this node; `None` while they change.
-    #[must_use]
     pub fn placement_voter_count(&self) -> Option<usize> {
         self.control.node.placement_group()?.voter_count()
     }
 
     /// Whether this node has a link to the member `node`.
-    #[must_use]
     pub fn reaches(&self, node: &NodeName) -> bool {
         let raft_id = self.placement().borrow().members.get(node).map(|member| member.raft_id);
         raft_id.is_some_and(|raft_id| self.link.reaches(node, raft_id))
     }
 
     /// Whether this node reaches a majority of the members, and a placement leader with a quorum. Wakes when that changes.
-    #[must_use]
     pub fn quorum_contact(&self) -> watch::Receiver<QuorumContact> {
         self.control.contact.subscribe()
     }
 
     /// The current time, ms since the epoch: this node's clock, unless the clocks of a majority say that it is wrong.
-    #[must_use]
     pub fn unix_ms(&self) -> UnixMs {
         self.control.node.unix_ms()
     }
 
     /// Like [`unix_ms`](Self::unix_ms), but advances steadily while the node verifies a jump of its clock. Token expiry uses this time.
-    #[must_use]
     pub fn steady_unix_ms(&self) -> UnixMs {
         self.control.node.steady_unix_ms()
     }
 
     /// Whether the current time is known from the clocks of a majority. It is unknown for up to a second after this node's clock has
     /// jumped, and while no placement leader knows it.
-    #[must_use]
     pub fn is_time_synced(&self) -> bool {
         self.control.node.is_time_synced()
     }
 
     /// The nodes whose clocks were last measured over 2 s from the median. The placement leader checks all nodes, and others only themselves.
-    #[must_use]
     pub fn skewed_clocks(&self) -> Vec<NodeName> {
         self.control.skewed_clocks()
     }
 
     /// How often the placement declared this node instance dead, or may have. A node is declared up again as soon as its next heartbeat
     /// arrives, so its member state alone does not show this.
-    #[must_use]
     pub fn death_count(&self) -> u64 {
         self.replica_set.death_count()
     }
@@ -240,7 +222,6 @@ impl Cluster {
     }
 
     /// The address on which this node listens for peers.
-    #[must_use]
     pub fn peer_addr(&self) -> SocketAddr {
         self.peer_addr
     }
@@ -287,14 +268,12 @@ impl Cluster {
 
     /// Up to `limit` cluster events as applied here, newest first. This needs no quorum. `None` if this node has no readable replica of
     /// the placement group.
-    #[must_use]
     pub fn events(&self, limit: usize) -> Option<Vec<ClusterEvent>> {
         let events = self.replica_set.placement_group()?.events(limit);
         events.inspect_err(|error| tracing::error!(%error, "failed to read the cluster events")).ok()
     }
 
     /// The summary of the cluster's events, as applied here. This does not read the disk.
-    #[must_use]
     pub fn event_summary(&self) -> Arc<EventSummary> {
         self.replica_set.event_summary()
     }
@@ -329,37 +308,31 @@ impl Cluster {
     }
 
     /// Whether the disk keeps up. A node with a stalled disk is the home of no partition.
-    #[must_use]
     pub fn healthy(&self) -> watch::Receiver<bool> {
         self.healthy.clone()
     }
 
     /// The copy of an id that this node's replicas share, if any of their lists has it.
-    #[must_use]
     pub fn interned_id(&self, user: &UserId) -> Option<UserId> {
         self.replica_set.context().resident.interned_id(user)
     }
 
     /// The memory of this process.
-    #[must_use]
     pub fn memory(&self) -> MemoryUsage {
         self.replica_set.context().capacity.memory()
     }
 
     /// The pressure on the memory limit that socket buffers count against. It takes no lock.
-    #[must_use]
     pub fn socket_pressure(&self) -> Pressure {
         self.replica_set.context().capacity.socket_pressure()
     }
 
     /// The disk of the store.
-    #[must_use]
     pub fn disk(&self) -> DiskState {
         self.replica_set.context().capacity.disk()
     }
 
     /// Whether compaction would at least halve a large database file, according to the last scrub.
-    #[must_use]
     pub fn compaction_advice(&self) -> watch::Receiver<Option<CompactionAdvice>> {
         self.advice.clone()
     }
@@ -370,19 +343,16 @@ impl Cluster {
     }
 
     /// How many batches the store's writer has written since the start.
-    #[must_use]
     pub fn batches_written(&self) -> u64 {
         self.writer.batches()
     }
 
     /// The statistics of this node's replicas and store. The lags are at most half a second old.
-    #[must_use]
     pub fn replication_stats(&self) -> ReplicationStats {
         self.replica_set.stats()
     }
 
     /// The latencies of the nodes, and which of them are slow.
-    #[must_use]
     pub fn health(&self) -> HealthStats {
         self.control.health.lock().stats(Instant::now())
     }

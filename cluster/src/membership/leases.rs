@@ -121,14 +121,12 @@ impl LeaseTable {
     }
 
     /// The members that count as alive.
-    #[must_use]
     pub(crate) fn live(&self, placement: &Placement, now_ms: u64) -> BTreeSet<NodeName> {
         let live = placement.members.iter().filter(|(name, member)| self.is_live(name, member, now_ms));
         live.map(|(name, _)| name.clone()).collect()
     }
 
     /// The members that may get partitions to lead: they are alive, and their clocks are near the median.
-    #[must_use]
     pub(crate) fn trusted(&self, placement: &Placement, now_ms: u64) -> BTreeSet<NodeName> {
         let is_off = |name: &NodeName| {
             placement
@@ -153,14 +151,12 @@ impl LeaseTable {
     }
 
     /// Whether the clocks of all live members have a verdict.
-    #[must_use]
     pub(crate) fn has_clock_verdicts(&self, placement: &Placement, now_ms: u64) -> bool {
         let mut live = placement.members.iter().filter(|(name, member)| self.is_live(name, member, now_ms));
         live.all(|(_, member)| self.lease_of(member).is_some_and(|last_seen| last_seen.clock.is_known()))
     }
 
     /// The members that lead partitions, by their own heartbeats.
-    #[must_use]
     pub(crate) fn leading(&self, placement: &Placement) -> BTreeSet<NodeName> {
         // A member that has sent no heartbeat yet may lead.
         let leads = |member: &Member| self.lease_of(member).is_none_or(|last_seen| !last_seen.leads.is_empty());
@@ -197,7 +193,6 @@ impl LeaseTable {
     }
 
     /// When the next declaration may be due if no heartbeat comes.
-    #[must_use]
     pub(crate) fn next_due_ms(&self, placement: &Placement, replace_after_ms: u64) -> Option<u64> {
         let due = placement.members.iter().filter_map(|(name, member)| {
             let known = self.known.get(name)?.since_ms;
@@ -212,7 +207,6 @@ impl LeaseTable {
 
     /// The median time when this node's clock shows `unix_ms`; `None` unless the clocks of a majority of the members are known. A member
     /// that is down does not count, unless its heartbeats have resumed.
-    #[must_use]
     pub(crate) fn median_unix_ms(&self, placement: &Placement, now_ms: u64, unix_ms: u64) -> Option<u64> {
         let not_down =
             placement.members.values().filter(|member| !member.is_down() || self.has_fresh_heartbeat(member, now_ms));

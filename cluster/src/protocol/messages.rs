@@ -36,7 +36,6 @@ pub enum RaftRequest {
 
 impl RaftRequest {
     /// The size of its encoded log entries.
-    #[must_use]
     pub fn entry_bytes(&self) -> usize {
         match self {
             Self::Append(append) => append.entries.iter().map(entry_bytes).sum(),

@@ -191,7 +191,6 @@ impl SharedLog {
     }
 
     /// How much was appended since the last [`reset_growth`](Self::reset_growth), bytes and entries.
-    #[must_use]
     pub(crate) fn growth(&self) -> (u64, u64) {
         let ends = self.ends.lock();
         (ends.grown_bytes, ends.grown_entries)
@@ -294,7 +293,6 @@ impl LogStore {
 
     /// The last entry on disk.
     #[cfg(test)]
-    #[must_use]
     pub(crate) fn durable(&self) -> u64 {
         self.shared.ends.lock().durable
     }

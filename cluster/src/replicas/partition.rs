@@ -131,13 +131,11 @@ impl Partition {
     }
 
     /// The number of the partition.
-    #[must_use]
     pub fn id(&self) -> PartitionId {
         self.id
     }
 
     /// The pressure that limits the writes that this node may propose.
-    #[must_use]
     pub fn write_pressure(&self) -> Pressure {
         let (own, majority) = *self.pressure.lock();
         if own == Pressure::Exhausted { own } else { majority }
@@ -150,19 +148,16 @@ impl Partition {
     }
 
     /// Whether a replica is hosted here.
-    #[must_use]
     pub fn is_hosted(&self) -> bool {
         self.replica.read().is_some()
     }
 
     /// The role of this node in the partition, as it changes, across all replicas of it that come and go here.
-    #[must_use]
     pub fn role(&self) -> watch::Receiver<Role> {
         self.role_watch.role()
     }
 
     /// The role of this node in the partition at the moment.
-    #[must_use]
     pub(crate) fn current_role(&self) -> Role {
         self.role_watch.now()
     }
@@ -231,7 +226,6 @@ impl Partition {
     }
 
     /// How many commands were proposed here since the process started, and how many of them were committed and applied.
-    #[must_use]
     pub fn proposals(&self) -> (u64, u64) {
         (self.proposed.load(Ordering::Relaxed), self.committed.load(Ordering::Relaxed))
     }
@@ -247,7 +241,6 @@ impl Partition {
 
     /// Confirms without waiting that this node is still the home, and returns its term. `None` means that [`confirm`](Self::confirm) may
     /// know more.
-    #[must_use]
     pub fn confirmed(&self) -> Option<u64> {
         let term = self.home_term().ok()?;
         let holds_lease = self.replica.read().as_ref().is_some_and(|replica| replica.holds_lease(term));
@@ -292,7 +285,6 @@ impl Partition {
     }
 
     /// The partition as the local replica sees it; `None` without a replica.
-    #[must_use]
     pub fn status(&self) -> Option<PartitionReport> {
         let replica = self.replica()?;
         let ledger = replica.state().read(|view| view.ledger());

@@ -327,7 +327,6 @@ impl ReplicaSet {
     }
 
     /// The Raft group of a partition, or of the placement, if it runs here.
-    #[must_use]
     pub(crate) fn group(&self, id: PartitionId) -> Option<Group> {
         self.replica(id).map(|replica| replica.group().clone())
     }
@@ -343,43 +342,36 @@ impl ReplicaSet {
     }
 
     /// The partitions of which a replica runs here. The placement group is not among them.
-    #[must_use]
     pub(crate) fn held(&self) -> Vec<PartitionId> {
         self.partitions.iter().filter(|partition| partition.is_hosted()).map(|partition| partition.id()).collect()
     }
 
     /// All partitions, in the order of their numbers.
-    #[must_use]
     pub(crate) fn partitions(&self) -> &[Arc<Partition>] {
         &self.partitions
     }
 
     /// The replicas that run here, including that of the placement group.
-    #[must_use]
     pub(crate) fn replicas(&self) -> Vec<(PartitionId, Arc<Replica>)> {
         self.slots.iter().filter_map(|(id, slot)| Some((*id, slot.partition.replica()?))).collect()
     }
 
     /// The placement group, if it runs here.
-    #[must_use]
     pub(crate) fn placement_group(&self) -> Option<PlacementGroup> {
         Some(PlacementGroup::new(self.replica(PLACEMENT)?, Arc::clone(&self.placement_writes)))
     }
 
     /// The role of this node in a group, if there is such a group.
-    #[must_use]
     pub(crate) fn role_of(&self, id: PartitionId) -> Option<Role> {
         Some(self.slots.get(&id)?.partition.current_role())
     }
 
     /// The role of this node in the placement group.
-    #[must_use]
     pub(crate) fn placement_role(&self) -> Role {
         self.role_of(PLACEMENT).unwrap_or(Role::Follower { leader: None })
     }
 
     /// The role of this node in the placement group, as it changes.
-    #[must_use]
     pub(crate) fn placement_role_watch(&self) -> watch::Receiver<Role> {
         self.slots.get(&PLACEMENT).map_or_else(
             || watch::Sender::new(Role::Follower { leader: None }).subscribe(),
@@ -388,19 +380,16 @@ impl ReplicaSet {
     }
 
     /// The placement as applied here; the default one until a placement is known.
-    #[must_use]
     pub(crate) fn placement(&self) -> watch::Receiver<Arc<Placement>> {
         self.placement.subscribe()
     }
 
     /// The summary of the cluster's events, as applied here.
-    #[must_use]
     pub(crate) fn event_summary(&self) -> Arc<EventSummary> {
         self.placement.event_summary()
     }
 
     /// How often the placement declared this node instance dead, or may have.
-    #[must_use]
     pub(crate) fn death_count(&self) -> u64 {
         self.placement.death_count()
     }

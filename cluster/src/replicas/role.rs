@@ -61,13 +61,11 @@ impl RoleWatch {
     }
 
     /// The role, as it changes.
-    #[must_use]
     pub(crate) fn role(&self) -> watch::Receiver<Role> {
         self.role.subscribe()
     }
 
     /// The current role.
-    #[must_use]
     pub(crate) fn now(&self) -> Role {
         self.role.borrow().clone()
     }

@@ -45,7 +45,6 @@ pub struct ChangesSince(HashMap<u32, UserChange>);
 
 impl ChangesSince {
     /// What may have changed about `user`; `None` if certainly nothing has.
-    #[must_use]
     pub fn of(&self, user: &UserId) -> Option<UserChange> {
         self.0.get(&hash(user)).copied()
     }

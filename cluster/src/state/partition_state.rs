@@ -60,7 +60,6 @@ impl State {
     }
 
     /// The current header.
-    #[must_use]
     pub(crate) fn header(&self) -> StateHeader {
         StateHeader {
             epoch: self.rows.epoch(),

@@ -98,13 +98,11 @@ impl Rows {
         }
     }
 
-    #[must_use]
     pub(crate) fn epoch(&self) -> u32 {
         self.epoch
     }
 
     /// The digest of the rows.
-    #[must_use]
     pub(crate) fn digest(&self) -> Digest {
         self.digest
     }

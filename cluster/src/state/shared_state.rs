@@ -81,12 +81,10 @@ impl SharedState {
     }
 
     /// The partition's time after the last applied entry.
-    #[must_use]
     pub(crate) fn time(&self) -> UnixMs {
         self.time.load(Ordering::Relaxed)
     }
 
-    #[must_use]
     pub(crate) fn partition(&self) -> PartitionId {
         self.partition
     }
@@ -131,7 +129,6 @@ impl SharedState {
     }
 
     /// The term of the last entry applied by this process; 0 before the first.
-    #[must_use]
     pub(crate) fn term(&self) -> watch::Receiver<u64> {
         self.term.subscribe()
     }
@@ -155,7 +152,6 @@ impl SharedState {
     }
 
     /// The current header.
-    #[must_use]
     pub(crate) fn header(&self) -> StateHeader {
         self.state.read().header()
     }

@@ -37,13 +37,11 @@ pub struct Viewed<T> {
 
 impl Subject<'_> {
     /// The user's id.
-    #[must_use]
     pub fn id(&self) -> &UserId {
         self.user
     }
 
     /// Whether the user has been seen and blocks no one. For all others, the blocks must be read as for an unknown user.
-    #[must_use]
     pub fn has_no_blocks(&self) -> bool {
         self.record.as_ref().is_some_and(|record| record.blocks == 0 && record.shown.version > 0)
     }

@@ -45,13 +45,11 @@ impl<'a> View<'a> {
     }
 
     /// The counters of the partition.
-    #[must_use]
     pub fn ledger(&self) -> Ledger {
         self.state.ledger
     }
 
     /// The users whose presences or lists have changed after `revision`; `None` if this replica does not know all of them.
-    #[must_use]
     pub fn changes_since(&self, revision: u64) -> Option<ChangesSince> {
         self.state.changes.since(revision).filter(|_| revision <= self.state.ledger.revision)
     }
@@ -123,7 +121,6 @@ impl<'a> View<'a> {
 
     /// Whether `viewer` is an unblocked contact of `user`, whose presence still has this `version`. This decodes nothing, and `false` only
     /// means that [`as_viewer`](Self::as_viewer) must decide.
-    #[must_use]
     pub fn is_unchanged_for_contact(&self, viewer: &UserId, user: &UserId, version: u64) -> bool {
         viewer != user && subject::is_unchanged_for_contact(&self.state.rows, viewer, user, version)
     }
@@ -193,7 +190,6 @@ impl<'a> View<'a> {
     }
 
     /// Whether some users may be unpacked, so that [`ConvertRows`](rollcall_presence::Intent::ConvertRows) has work to do.
-    #[must_use]
     pub fn needs_conversion(&self) -> bool {
         !self.state.is_converted && self.state.ledger.users > 0
     }
@@ -232,7 +228,6 @@ impl<'a> View<'a> {
 
     /// Rows may have times ahead of the partition's time, up to this one, because the partition's time was corrected. 0 if there are none.
     /// Each correction gives another value.
-    #[must_use]
     pub fn ahead_until(&self) -> UnixMs {
         self.state.ahead_until()
     }

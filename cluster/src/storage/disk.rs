@@ -41,7 +41,6 @@ impl Batch {
     }
 
     /// Whether the batch has no changes.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }

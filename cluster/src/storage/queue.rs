@@ -86,7 +86,6 @@ impl WorkQueue {
     }
 
     /// Whether a writer has failed.
-    #[must_use]
     pub(crate) fn is_dead(&self) -> bool {
         *self.died.borrow()
     }

@@ -166,7 +166,6 @@ impl FileSystemSpace {
     }
 
     /// Whether the disk is running out of space.
-    #[must_use]
     pub fn is_nearly_full(self) -> bool {
         self.available_bytes < DISK_AMPLE_BYTES.min(self.size_bytes / 100 * DISK_AVAILABLE_MIN_PERCENT)
     }

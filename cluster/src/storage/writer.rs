@@ -125,7 +125,6 @@ impl Writer {
         })
     }
 
-    #[must_use]
     pub(crate) fn queue(&self) -> &WorkQueue {
         &self.queue
     }
@@ -141,7 +140,6 @@ impl Writer {
     }
 
     /// How long the current batch or checkpoint has been running, ms; 0 between batches.
-    #[must_use]
     pub(crate) fn busy_ms(&self) -> u64 {
         self.log_clock.busy_ms().max(self.state_clock.busy_ms())
     }
@@ -156,19 +154,16 @@ impl Writer {
     }
 
     /// A durable batch that has everything that the logs have acknowledged.
-    #[must_use]
     pub(crate) fn synced_batch(&self) -> u64 {
         self.log_clock.synced.load(Ordering::Acquire)
     }
 
     /// How many batches were written.
-    #[must_use]
     pub(crate) fn batches(&self) -> u64 {
         self.log_clock.batches()
     }
 
     /// Whether the writer is a task of the async runtime.
-    #[must_use]
     pub(crate) fn is_paced(&self) -> bool {
         self.ended.is_some()
     }

@@ -86,7 +86,6 @@ impl LaneMessage {
     }
 
     /// Its length in a frame, bytes.
-    #[must_use]
     pub(crate) fn len(&self) -> usize {
         HEADER_BYTES + self.body.len()
     }

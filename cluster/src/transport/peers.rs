@@ -76,7 +76,6 @@ impl Peers {
     }
 
     /// The address on which this node listens for peers.
-    #[must_use]
     pub fn local_addr(&self) -> SocketAddr {
         self.address
     }

@@ -51,7 +51,6 @@ impl MemoryUsage {
     }
 
     /// The threshold that it has reached.
-    #[must_use]
     pub fn pressure(self) -> Pressure {
         match pressure_at(self.percent()) {
             Pressure::Full => {
