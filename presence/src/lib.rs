@@ -15,6 +15,7 @@ pub mod command;
 pub mod deadline;
 pub mod displacement;
 pub mod dnd;
+mod enum_codec;
 pub mod gateway;
 pub mod groups;
 pub mod history;
