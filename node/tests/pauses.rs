@@ -6,7 +6,9 @@ use rollcall_node::{
     home::partition::HomeConfig,
     wire::request::{HomeReply, HomeRequest},
 };
-use rollcall_presence::{Intent, ManualStatus, Meta, Status, UserId, Visibility, command::HISTORY_AGE_NEVER};
+use rollcall_presence::{
+    Intent, ManualStatus, Meta, Status, StatusWrite, UserId, Visibility, command::HISTORY_AGE_NEVER,
+};
 
 const PAUSE_MS: u64 = 60_000;
 
@@ -24,7 +26,7 @@ async fn a_process_pause_counts_toward_status_expiry_but_not_session_expiry() {
     let alice = UserId::new("alice").unwrap();
     write(home, &alice, open()).await;
     let (status, expires_in_s) = (ManualStatus::Dnd, Some(PAUSE_MS / 2_000));
-    write(home, &alice, Intent::PutStatus { status, text: None, meta: Meta::empty(), expires_in_s }).await;
+    write(home, &alice, Intent::PutStatus(StatusWrite::new(status, None, Meta::empty(), expires_in_s))).await;
 
     single_home.advance(PAUSE_MS);
     let expired = async {

@@ -18,8 +18,8 @@ use rollcall_node::{
     time::clock::{Clock, SystemClock},
 };
 use rollcall_presence::{
-    Activity, Device, Intent, NodeInstance, NodeName, Outcome, PartitionId, Reason, SessionId, SessionKind, UserId,
-    Viewer, Visibility,
+    Activity, Device, NodeInstance, NodeName, Outcome, PartitionId, Reason, SessionId, SessionSpec, UserId, Viewer,
+    Visibility,
 };
 use rollcall_testkit::disk::{self, Stall};
 use std::{sync::Arc, time::Duration};
@@ -197,14 +197,8 @@ async fn a_resume_with_an_unknown_outcome_does_not_affect_a_later_resume() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn an_http_session_opened_after_its_client_gave_up_ends_after_its_ttl() {
     let stage = Stage::new().await;
-    let intent = Intent::OpenSession {
-        session: SessionId::new("late").unwrap(),
-        device: Device::new("web").unwrap(),
-        activity: Activity::Active,
-        kind: SessionKind::Http,
-        held_by: None,
-        resume_hash: None,
-    };
+    let intent =
+        SessionSpec::Http(SessionId::new("late").unwrap(), Device::new("web").unwrap(), Activity::Active.into()).into();
     stage.slow.set(true);
     let rejected = stage.service.write(&Caller::EXEMPT, &stage.alice, intent, None).await;
     assert!(matches!(rejected, Err(ServiceError::Unavailable { .. })), "{rejected:?}");

@@ -20,7 +20,7 @@ mod time_correction;
 use crate::{
     PROTOCOL_WITH_FULL_SWEEP, PROTOCOL_WITH_VERSION_FLOOR, UnixMs,
     command::{Command, Intent, ListKind, Policy},
-    displacement::Displaceable,
+    displacement::{Displace, Displaceable},
     gateway::Lease,
     groups::UserGroups,
     history::{HistoryEntry, SessionEnd},
@@ -31,7 +31,7 @@ use crate::{
     outcome::{ChangedRow, CommandReply, Outcome, Rejection},
     profile_claim::MissingClaims,
     public::{self, PublicPresence},
-    record::{Privacy, Profile, SessionKind, SessionUpdate, StatusSetting, UserRecord},
+    record::{Privacy, Profile, SessionKind, UserRecord},
     restored::{RestorePart, RestoreProgress},
     restrictions::Restrictions,
     status::{ManualStatus, Status},
@@ -260,7 +260,8 @@ fn build_outcome(
         presence: changed.then_some(presence),
         rows: transaction.rows,
         record_changed,
-        has_displaced_idle: matches!(command.intent, Intent::OpenDisplacingIdle(..)) && !transaction.ended.is_empty(),
+        has_displaced_idle: matches!(&command.intent, Intent::OpenSession(opening) if opening.displace == Displace::Idle)
+            && !transaction.ended.is_empty(),
         ended: transaction.ended,
         end_cause: command.intent.end_cause(),
         ..no_change(ledger, command)
@@ -314,39 +315,16 @@ impl<R: Relations> Transaction<'_, R> {
     /// Executes the intent on the record. On `Err`, nothing has changed.
     fn execute(&mut self, intent: &Intent) -> Result<CommandReply, Rejection> {
         match intent {
-            Intent::OpenSession { .. } | Intent::OpenSessionWithStatus { .. } | Intent::OpenSessionWithMeta(..) => {
-                self.open(intent)
-            }
-            Intent::OpenDisplacing(opening, displaceable) => self.open_displacing(opening, displaceable),
-            Intent::OpenWithDnd(opening, displaceable, window) => {
-                let reply = self.open_displacing(opening, displaceable)?;
-                self.advance_dnd(window);
-                Ok(reply)
-            }
-            Intent::OpenDisplacingIdle(opening, window) => self.open_displacing_idle(opening, window),
+            Intent::OpenSession(opening) => self.open(opening),
             Intent::Stream(stream, command) => self.execute_for_stream(*stream, (**command).clone()),
-            Intent::UpdateSession(session, update) => self.change_session(session, (**update).clone()),
+            Intent::UpdateSession(session, update) => self.change_session(session, update.clone()),
             Intent::AttachSession { session, resume_hash, held_by } => self.attach(session, *resume_hash, held_by),
-            Intent::SetActivity { session, activity } => {
-                self.change_session(session, SessionUpdate { activity: Some(*activity), ..Default::default() })
-            }
-            Intent::SetSessionStatus { session, activity, session_status } => {
-                let session_status = Some(session_status.clone());
-                self.change_session(session, SessionUpdate { activity: *activity, session_status, meta: None })
-            }
             Intent::EndSession { .. } | Intent::EndLostSession { .. } | Intent::EndByConnection { .. } => {
                 self.end_session(intent)
             }
             Intent::RemoveFromRoom(room) => Ok(self.remove_from_room(room)),
             Intent::ClearRoomRemoval(session, number) => self.clear_room_removal(session, *number),
-            Intent::PutStatus { status, text, meta, expires_in_s }
-            | Intent::PutLastingStatus { status, text, meta, expires_in_s } => {
-                let (status, text, meta) = (*status, text.clone(), meta.clone());
-                let expires_at = self.expiry(*expires_in_s);
-                let show_offline = matches!(intent, Intent::PutLastingStatus { .. });
-                Ok(self.choose_manual_status(StatusSetting { status, text, meta, expires_at, show_offline }, None))
-            }
-            Intent::PutDismissingStatus(status) => Ok(self.put_dismissing_status(status)),
+            Intent::PutStatus(write) => Ok(self.put_manual_status(write.clone())),
             Intent::ClearStatus => Ok(self.clear_manual_status()),
             Intent::ExpireStatus { expires_at } => Ok(self.expire_status(*expires_at)),
             Intent::ChangeDnd(change, window) => Ok(self.change_dnd(change, window)),
@@ -374,8 +352,9 @@ impl<R: Relations> Transaction<'_, R> {
             Intent::PutPrivacy(privacy) => Ok(self.set_privacy(*privacy)),
             Intent::PutProfile(profile) => Ok(self.set_profile(Some(profile.clone()), self.now / 1_000)),
             Intent::DeleteProfile => Ok(self.set_profile(None, self.now / 1_000)),
-            Intent::ClaimProfile(claim) => Ok(self.claim_profile(claim, &MissingClaims::default())),
-            Intent::MirrorProfile(claim, missing) => Ok(self.claim_profile(claim, missing)),
+            Intent::ClaimProfile(claim, missing) => {
+                Ok(self.claim_profile(claim, missing.as_ref().unwrap_or(&MissingClaims::default())))
+            }
             Intent::DropExpired | Intent::DropRemains => Ok(self.drop_expired()),
             Intent::Restore(part) => self.restore(part),
             Intent::RaiseRevision => {

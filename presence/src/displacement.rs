@@ -3,13 +3,8 @@
 //! Only the home knows which those are, so it names them in the command. Both changes are one command, so the user never goes offline.
 //! If there is none, a client may ask to displace an idle session instead.
 
-use crate::{
-    UnixMs,
-    gateway::{OpenStream, StreamRef},
-    id::{Device, SessionId},
-    record::{Activity, ConnectionRef, SessionKind, SessionStatus, SessionUpdate},
-};
-use alloc::boxed::Box;
+use crate::{UnixMs, id::SessionId};
+use alloc::vec::Vec;
 use bincode::{Decode, Encode};
 
 /// The first protocol version in which a connection may displace an idle session, and name its previous one.
@@ -26,16 +21,11 @@ pub struct Displaceable {
     pub last_contact: UnixMs,
 }
 
-/// The intents that open a session, with the same fields. A nested `Intent` would let the decoder recurse without a limit. Tags on disk
-/// are pinned by their order.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub enum Opening {
-    /// `Intent::OpenSession`.
-    Plain(SessionId, Device, Activity, SessionKind, Option<ConnectionRef>, Option<[u8; 32]>),
-    /// `Intent::OpenSessionWithStatus`.
-    WithStatus(SessionId, Device, Activity, SessionStatus),
-    /// `Intent::OpenSessionWithMeta`.
-    WithMeta(SessionId, Device, Box<SessionUpdate>),
-    /// `StreamCommand::Open`.
-    Stream(StreamRef, OpenStream),
+/// Which session gives way to a new one at the limit.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Displace {
+    /// The first of these that is still in its grace period, if any.
+    InGrace(Vec<Displaceable>),
+    /// The oldest idle WebSocket session without a session status.
+    Idle,
 }

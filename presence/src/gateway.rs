@@ -6,14 +6,12 @@
 use crate::{
     UnixMs,
     codec::ExtendedFlag,
+    command::StatusWrite,
     id::{Device, GatewayId, SessionId},
     limits::LEASE_RESUMES_MAX,
-    meta::Meta,
     record::{Activity, ConnectionRef, Session, SessionKind, SessionUpdate, UserRecord},
-    scheduled::DismissingStatus,
-    status::ManualStatus,
 };
-use alloc::{boxed::Box, vec::Vec};
+use alloc::vec::Vec;
 use bincode::{
     Decode, Encode,
     de::Decoder,
@@ -174,8 +172,8 @@ impl OpenStream {
     }
 }
 
-/// What a stream does for its user. Tags on disk are pinned by their order.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+/// What a stream does for its user.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StreamCommand {
     /// Opens its session, unless it has one.
     Open(OpenStream),
@@ -185,14 +183,10 @@ pub enum StreamCommand {
     End,
     /// Starts the grace period of its session.
     Release,
-    /// Like [`Intent::PutStatus`](crate::Intent::PutStatus), with the same fields.
-    PutStatus(ManualStatus, Option<Box<str>>, Meta, Option<u64>),
+    /// Like [`Intent::PutStatus`](crate::Intent::PutStatus).
+    PutStatus(StatusWrite),
     /// Like [`Intent::ClearStatus`](crate::Intent::ClearStatus).
     ClearStatus,
     /// Ends its session, which the gateway has not named again. The home sets the epoch in which it last did, or 0 if that is unknown.
     Expire(u32),
-    /// Like [`Intent::PutLastingStatus`](crate::Intent::PutLastingStatus), with the same fields.
-    PutLastingStatus(ManualStatus, Option<Box<str>>, Meta, Option<u64>),
-    /// Like [`Intent::PutDismissingStatus`](crate::Intent::PutDismissingStatus).
-    PutDismissingStatus(Box<DismissingStatus>),
 }

@@ -26,6 +26,7 @@ pub mod ledger;
 pub mod limits;
 mod meta;
 pub mod occupancy;
+pub mod opening;
 pub mod outcome;
 pub mod placement;
 pub mod profile_claim;
@@ -43,7 +44,7 @@ pub mod visibility;
 pub mod webhook;
 
 pub use apply::{Relations, apply, gateway::apply_to_lease};
-pub use command::{Command, Correction, EndCause, Entry, Intent, ListChanges, ListKind, Policy};
+pub use command::{Command, Correction, EndCause, Entry, Intent, ListChanges, ListKind, Policy, StatusWrite};
 pub use groups::{GroupMark, UserGroups};
 pub use history::{Cause, HistoryEntry, Reason, SessionEnd};
 pub use id::{
@@ -52,6 +53,7 @@ pub use id::{
 pub use idempotency::KeyTable;
 pub use ledger::Ledger;
 pub use meta::Meta;
+pub use opening::SessionSpec;
 pub use outcome::{ChangedRow, CommandReply, Outcome, Rejection};
 pub use placement::{
     Applied, Assignment, ClusterEvent, EventDetail, EventReport, EventSummary, IncomingReplica, JoiningNode, Member,

@@ -205,6 +205,12 @@ pub struct SessionUpdate {
     pub meta: Option<Meta>,
 }
 
+impl From<Activity> for SessionUpdate {
+    fn from(activity: Activity) -> Self {
+        Self { activity: Some(activity), ..Self::default() }
+    }
+}
+
 impl SessionUpdate {
     /// Whether it has no value.
     #[must_use]

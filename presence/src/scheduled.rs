@@ -6,8 +6,6 @@ use crate::{
     UnixMs,
     id::ScheduledStatusId,
     limits::{EXPIRES_IN_MAX_S, SCHEDULED_STATUSES_MAX, TEXT_MAX_BYTES},
-    meta::Meta,
-    status::ManualStatus,
 };
 use alloc::{boxed::Box, vec::Vec};
 use bincode::{Decode, Encode};
@@ -47,23 +45,6 @@ pub struct ScheduledContent {
     pub ends_at: UnixMs,
     /// Whether the text is also shown while the user is offline.
     pub show_offline: bool,
-}
-
-/// A manual status that dismisses only some of the running scheduled statuses. Its text wins over those of the others.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct DismissingStatus {
-    /// The new status.
-    pub status: ManualStatus,
-    /// Free text, at most 512 bytes.
-    pub text: Option<Box<str>>,
-    /// A free JSON object, at most 2,048 bytes.
-    pub meta: Meta,
-    /// Seconds until the manual status expires.
-    pub expires_in_s: Option<u64>,
-    /// Whether the text and the metadata stay while the user is offline.
-    pub show_offline: bool,
-    /// The entries to dismiss, if they are running.
-    pub dismiss: Vec<ScheduledStatusId>,
 }
 
 /// The progress of an entry.

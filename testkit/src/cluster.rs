@@ -12,7 +12,7 @@ use rollcall_cluster::{
     BatchPhase, Cluster, Dial, DiskPace, Environment, NoObserver, NoPresence, Options, Role, StartError, WallClock,
 };
 use rollcall_presence::{
-    Activity, Command, Device, Intent, MemberState, NodeName, PartitionId, Placement, SessionId, SessionKind, UserId,
+    Activity, Command, Device, Intent, MemberState, NodeName, PartitionId, Placement, SessionId, SessionSpec, UserId,
     partition_of,
 };
 use std::{
@@ -40,14 +40,12 @@ pub fn address(n: u64) -> String {
 
 /// Opens the HTTP session with this number.
 pub fn open_session(n: u64) -> Intent {
-    Intent::OpenSession {
-        session: SessionId::new(&format!("session{n}")).unwrap(),
-        device: Device::new("web").unwrap(),
-        activity: Activity::Active,
-        kind: SessionKind::Http,
-        held_by: None,
-        resume_hash: None,
-    }
+    SessionSpec::Http(
+        SessionId::new(&format!("session{n}")).unwrap(),
+        Device::new("web").unwrap(),
+        Activity::Active.into(),
+    )
+    .into()
 }
 
 /// The nodes by number. Node 1 bootstraps the cluster.

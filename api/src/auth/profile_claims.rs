@@ -19,10 +19,7 @@ pub(crate) struct TokenProfile {
 
 impl TokenProfile {
     pub(crate) fn intent(&self) -> Intent {
-        match self.missing.clone() {
-            Some(missing) => Intent::MirrorProfile(self.claim.clone(), missing),
-            None => Intent::ClaimProfile(self.claim.clone()),
-        }
+        Intent::ClaimProfile(self.claim.clone(), self.missing.clone())
     }
 }
 

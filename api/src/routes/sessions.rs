@@ -17,8 +17,8 @@ use axum::extract::{Request, State};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use http::{HeaderValue, StatusCode, header};
 use rollcall_presence::{
-    Activity, CommandReply, Device, EndCause, Intent, SessionId, SessionKind, SessionStatus, SessionStatusKind,
-    SessionUpdate, UnixMs, limits,
+    Activity, CommandReply, Device, EndCause, Intent, SessionId, SessionKind, SessionSpec, SessionStatus,
+    SessionStatusKind, SessionUpdate, UnixMs, limits,
 };
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -131,19 +131,8 @@ pub(crate) async fn open(State(api): State<Api>, request: Request) -> HandlerRes
         .filter(|session_status| *session_status != SessionStatus::default());
     let meta = body.optional_meta("meta", limits::SESSION_META_MAX_BYTES)?.filter(|meta| !meta.is_empty());
     body.finish()?;
-    let session = generate_id()?;
-    let intent = match session_status {
-        _ if meta.is_some() => Intent::OpenSessionWithMeta(
-            session,
-            device,
-            Box::new(SessionUpdate { activity: Some(activity), session_status, meta }),
-        ),
-        Some(session_status) => Intent::OpenSessionWithStatus { session, device, activity, session_status },
-        None => {
-            let kind = SessionKind::Http;
-            Intent::OpenSession { session, device, activity, kind, held_by: None, resume_hash: None }
-        }
-    };
+    let update = SessionUpdate { activity: Some(activity), session_status, meta };
+    let intent = SessionSpec::Http(generate_id()?, device, update).into();
     let key = call.key()?;
     call.charge_write(0)?;
     let session = match call.service().write(call.caller(), &user, intent, key).await? {

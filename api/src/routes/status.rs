@@ -18,8 +18,7 @@ use crate::{
 use axum::extract::{Request, State};
 use http::StatusCode;
 use rollcall_presence::{
-    CommandReply, Intent, ManualStatus, PublicPresence, ScheduledStatusId, StatusSetting, UnixMs, limits,
-    scheduled::DismissingStatus,
+    CommandReply, Intent, ManualStatus, PublicPresence, ScheduledStatusId, StatusSetting, StatusWrite, UnixMs, limits,
 };
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -73,14 +72,8 @@ pub(crate) fn read_status(members: &mut ObjectMembers<'_>) -> Result<Intent, Pro
     let expires_in_s = members.integer("expires_in_s", 1, limits::EXPIRES_IN_MAX_S)?;
     let show_offline = members.keyword("show_offline", "must be true or false")?.unwrap_or(false);
     // Turning invisible dismisses nothing, and must not fail during an upgrade.
-    Ok(match read_dismiss(members)?.filter(|_| status != ManualStatus::Invisible) {
-        Some(dismiss) => {
-            let status = DismissingStatus { status, text, meta, expires_in_s, show_offline, dismiss };
-            Intent::PutDismissingStatus(Box::new(status))
-        }
-        None if show_offline => Intent::PutLastingStatus { status, text, meta, expires_in_s },
-        None => Intent::PutStatus { status, text, meta, expires_in_s },
-    })
+    let dismiss = read_dismiss(members)?.filter(|_| status != ManualStatus::Invisible);
+    Ok(Intent::PutStatus(StatusWrite { status, text, meta, expires_in_s, show_offline, dismiss }))
 }
 
 /// Duplicates count once.

@@ -39,7 +39,7 @@ use links::{GroupLink, Hosts};
 use openraft::{ChangeMembers, async_runtime::watch::WatchReceiver, metrics::RaftMetrics};
 use rollcall_presence::{
     Command, Intent, JoiningNode, ManualStatus, Meta, NodeName, Outcome, PROTOCOL_VERSION, PartitionId,
-    PlacementCommand, UserId,
+    PlacementCommand, StatusWrite, UserId,
 };
 use rollcall_testkit::network::Network;
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
@@ -163,12 +163,7 @@ impl GroupNode {
 
     /// Sets the text of a user's status, if this node is the home.
     async fn put(&self, user: u64, text: &str) -> Result<Arc<Outcome>, ProposeError> {
-        let intent = Intent::PutStatus {
-            status: ManualStatus::Away,
-            text: Some(text.into()),
-            meta: Meta::empty(),
-            expires_in_s: None,
-        };
+        let intent = Intent::PutStatus(StatusWrite::new(ManualStatus::Away, Some(text.into()), Meta::empty(), None));
         let term = match &*self.partition().role().borrow() {
             Role::Leader { term } => *term,
             Role::Follower { leader } => return Err(ProposeError::NotLeader { leader: leader.clone() }),

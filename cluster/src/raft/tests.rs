@@ -32,7 +32,7 @@ use openraft::{
 };
 use rollcall_presence::{
     Command, Correction, Entry, Intent, ListChanges, ListKind, ManualStatus, Meta, NodeName, PROTOCOL_VERSION,
-    PartitionId, Policy, RequestKey, UserId,
+    PartitionId, Policy, RequestKey, StatusWrite, UserId,
 };
 use std::{path::Path, sync::Arc};
 
@@ -131,7 +131,7 @@ fn entry(index: u64, user: u64, intent: Intent) -> RaftEntry {
 
 fn status(index: u64, user: u64) -> RaftEntry {
     let text = Some(format!("at {index}").into());
-    let intent = Intent::PutStatus { status: ManualStatus::Away, text, meta: Meta::empty(), expires_in_s: None };
+    let intent = Intent::PutStatus(StatusWrite::new(ManualStatus::Away, text, Meta::empty(), None));
     entry(index, user, intent)
 }
 

@@ -13,7 +13,7 @@ use futures::{StreamExt, stream::FuturesUnordered};
 use openraft::{errors::ClientWriteError, impls::ProgressResponder, raft::ClientWriteResult};
 use rollcall_presence::{
     Command, Correction, Entry, Intent, NodeName, Outcome, PROTOCOL_VERSION, PROTOCOL_WITH_CORRECTION, Placement,
-    Policy, displacement::Opening, gateway::StreamCommand, limits::ENTRY_MAX_COMMANDS,
+    Policy, SessionSpec, SessionStatus, gateway::StreamCommand, limits::ENTRY_MAX_COMMANDS,
 };
 use std::{sync::Arc, time::Duration};
 use thiserror::Error;
@@ -139,6 +139,7 @@ impl Proposer {
 fn size_of_command(command: &Command) -> usize {
     /// Ids, times, tags, a key with its digest.
     const FIXED: usize = 512;
+    let text_bytes = |status: Option<&SessionStatus>| status.and_then(|it| it.text.as_deref()).map_or(0, str::len);
     FIXED
         + match &command.intent {
             Intent::ChangeList(changes) => changes.add.iter().chain(&changes.remove).map(|id| id.len() + 2).sum(),
@@ -147,12 +148,9 @@ fn size_of_command(command: &Command) -> usize {
             Intent::UseGroups { claim, .. } => claim.groups.iter().map(|id| id.len() + 2).sum(),
             Intent::ChangeDnd(change, _) => rollcall_presence::codec::encode(change).len(),
             Intent::PutScheduledStatus { content, .. } => rollcall_presence::codec::encode(content).len(),
-            Intent::PutStatus { text, meta, .. } | Intent::PutLastingStatus { text, meta, .. } => {
-                text.as_ref().map_or(0, |t| t.len()) + meta.as_json().len()
-            }
-            Intent::OpenSessionWithStatus { session_status, .. } | Intent::SetSessionStatus { session_status, .. } => {
-                session_status.text.as_ref().map_or(0, |t| t.len())
-            }
+            Intent::PutStatus(write) => write.text.as_ref().map_or(0, |t| t.len()) + write.meta.as_json().len(),
+            Intent::OpenSession(opening) => text_bytes(opening.session.session_status()),
+            Intent::UpdateSession(_, update) => text_bytes(update.session_status.as_ref()),
             Intent::PutProfile(profile) => profile.name.as_ref().map_or(0, |n| n.len()) + profile.meta.as_json().len(),
             Intent::Restore(part) => rollcall_presence::codec::encode(part).len(),
             Intent::UpdateWebhook { update, .. } => rollcall_presence::codec::encode(update).len(),
@@ -165,10 +163,8 @@ fn size_of_command(command: &Command) -> usize {
 fn is_connect(intent: &Intent) -> bool {
     match intent {
         Intent::Stream(_, command) => matches!(**command, StreamCommand::Open(_)),
-        Intent::OpenWithDnd(opening, ..) | Intent::OpenDisplacing(opening, _) => {
-            matches!(**opening, Opening::Stream(..) | Opening::Plain(_, _, _, _, Some(_), _))
-        }
-        other => matches!(other, Intent::OpenSession { held_by: Some(_), .. } | Intent::AttachSession { .. }),
+        Intent::OpenSession(opening) => !matches!(opening.session, SessionSpec::Http(..)),
+        other => matches!(other, Intent::AttachSession { .. }),
     }
 }
 

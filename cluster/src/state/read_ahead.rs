@@ -102,8 +102,7 @@ fn changes_history(intent: &Intent) -> bool {
             | Intent::SetGroups { .. }
             | Intent::UseGroups { .. }
             | Intent::PutProfile(_)
-            | Intent::ClaimProfile(_)
-            | Intent::MirrorProfile(..)
+            | Intent::ClaimProfile(..)
             | Intent::ImportLastSeen(_)
             | Intent::RemoveFromRoom(_)
             | Intent::ClearRoomRemoval(..)
@@ -114,9 +113,9 @@ fn changes_history(intent: &Intent) -> bool {
 fn text_bytes(record: &UserRecord, intent: &Intent) -> usize {
     let keeps_text = match intent {
         Intent::Stream(_, command) => matches!(**command, StreamCommand::Open(_) | StreamCommand::End),
-        other => {
-            matches!(other, Intent::OpenSession { .. } | Intent::SetActivity { .. } | Intent::EndByConnection { .. })
-        }
+        Intent::OpenSession(opening) => opening.session.session_status().is_none(),
+        Intent::UpdateSession(_, update) => update.session_status.is_none(),
+        other => matches!(other, Intent::EndByConnection { .. }),
     };
     public::text(record).filter(|_| !keeps_text).map_or(0, str::len)
 }

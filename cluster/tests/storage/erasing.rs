@@ -6,7 +6,7 @@ use rollcall_cluster::{
     Cluster, compact,
     disk::{Disk as _, FjallDisk, open_log_store},
 };
-use rollcall_presence::{Intent, ManualStatus, Meta, PartitionId, Profile, UserId};
+use rollcall_presence::{Intent, ManualStatus, Meta, PartitionId, Profile, StatusWrite, UserId};
 use std::{io::Read as _, path::Path};
 
 /// A text that only the deleted user wrote.
@@ -24,7 +24,7 @@ fn words() -> [Intent; 3] {
     let meta = Meta::from_compact_json(format!(r#"{{"note":"{}"}}"#, str::from_utf8(MARKER).unwrap()), 512).unwrap();
     [
         open_session(1),
-        Intent::PutStatus { status: ManualStatus::Dnd, text: text("status"), meta: meta.clone(), expires_in_s: None },
+        Intent::PutStatus(StatusWrite::new(ManualStatus::Dnd, text("status"), meta.clone(), None)),
         Intent::PutProfile(Profile { name: text("name"), meta }),
     ]
 }

@@ -12,7 +12,7 @@ use crate::{
 };
 use futures::future::join_all;
 use rollcall_cluster::{Cluster, CompactionStep, Environment, Options, StartError, disk::Disk};
-use rollcall_presence::{Intent, ListKind, ManualStatus, Meta};
+use rollcall_presence::{Intent, ListKind, ManualStatus, Meta, StatusWrite};
 use rollcall_testkit::{
     disk::{self, DiskFaults},
     skip::not_run,
@@ -50,7 +50,7 @@ fn say(text: &str) {
 
 fn status(n: u64) -> Intent {
     let meta = Meta::from_compact_json(format!("{{\"n\":\"{}\"}}", "x".repeat(1_500)), 2_048).unwrap();
-    Intent::PutStatus { status: ManualStatus::Dnd, text: Some(n.to_string().into()), meta, expires_in_s: None }
+    Intent::PutStatus(StatusWrite::new(ManualStatus::Dnd, Some(n.to_string().into()), meta, None))
 }
 
 /// Not a test by itself: the child process runs it, with the directory in its environment.

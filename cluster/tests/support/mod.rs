@@ -8,7 +8,8 @@ pub use rollcall_testkit::{
 
 use rollcall_cluster::{Cluster, Environment, NoPresence, Observer, Options, ProposeError, Role, StartError};
 use rollcall_presence::{
-    Command, Intent, ListChanges, ListKind, ManualStatus, Meta, NodeName, Outcome, PartitionId, UserId, partition_of,
+    Command, Intent, ListChanges, ListKind, ManualStatus, Meta, NodeName, Outcome, PartitionId, StatusWrite, UserId,
+    partition_of,
 };
 use std::{
     path::Path,
@@ -23,12 +24,7 @@ pub fn user(n: u64) -> UserId {
 }
 
 pub fn put_status(n: u64) -> Intent {
-    Intent::PutStatus {
-        status: ManualStatus::Dnd,
-        text: Some(format!("status {n}").into()),
-        meta: Meta::empty(),
-        expires_in_s: None,
-    }
+    Intent::PutStatus(StatusWrite::new(ManualStatus::Dnd, Some(format!("status {n}").into()), Meta::empty(), None))
 }
 
 pub fn add_contacts(count: u64) -> Intent {

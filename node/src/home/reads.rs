@@ -16,14 +16,7 @@ use crate::{
 };
 use parking_lot::RwLock;
 use rollcall_cluster::{NotHosted, ReadError, Subject, View, Viewed};
-use rollcall_presence::{
-    ChangedRow, Intent, ListKind, Outcome, PublicPresence, Rejection, UserId, UserRecord, Viewer,
-    limits::CONTACTS_MAX,
-    limits::history_trim_batch,
-    profile_claim::MissingClaims,
-    restrictions::UserToken,
-    visibility::{Visibility, shares_group, subject_allows, viewer_allows},
-};
+use rollcall_presence::{ChangedRow, Intent, ListKind, Outcome, PublicPresence, Rejection, UserId, UserRecord, Viewer, limits::CONTACTS_MAX, limits::history_trim_batch, profile_claim::MissingClaims, restrictions::UserToken, visibility::{Visibility, shares_group, subject_allows, viewer_allows}};
 use std::{collections::BTreeMap, sync::Arc};
 
 impl From<NotHosted> for HomeError {
@@ -212,11 +205,8 @@ impl Reads {
     /// Whether `intent` is a token's claim that would leave the user's profile as it is.
     pub(super) fn repeats_profile(&self, user: &UserId, intent: &Intent) -> Result<bool, HomeError> {
         let none = MissingClaims::default();
-        let (claim, missing) = match intent {
-            Intent::ClaimProfile(claim) => (claim, &none),
-            Intent::MirrorProfile(claim, missing) => (claim, missing),
-            _ => return Ok(false),
-        };
+        let Intent::ClaimProfile(claim, missing) = intent else { return Ok(false) };
+        let missing = missing.as_ref().unwrap_or(&none);
         self.replica.group.read(|view| {
             let (record, mark) = (view.resident_record(user)?, view.user_groups(user)?.mark);
             let now = self.replica.clock.unix_ms();

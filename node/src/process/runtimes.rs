@@ -50,7 +50,7 @@ mod tests {
     use rollcall_api::{mint, mint_for_rooms, service::prelude::*};
     use rollcall_cluster::Environment;
     use rollcall_config::{Scope, Settings};
-    use rollcall_presence::{Intent, ManualStatus, Meta, RoomId, UserId};
+    use rollcall_presence::{Intent, ManualStatus, Meta, RoomId, StatusWrite, UserId};
     use std::sync::{Arc, Barrier, mpsc};
     use tokio::time::{sleep, timeout};
     use tokio_tungstenite::{connect_async, tungstenite::client::IntoClientRequest as _};
@@ -90,7 +90,7 @@ mod tests {
             let (stalled, since) = (stall(&clients), clock.monotonic_ms());
             let heartbeat = tokio::spawn(heartbeat.timeout(DEADLINE).send());
             let (status, meta) = (ManualStatus::Dnd, Meta::empty());
-            let intent = Intent::PutStatus { status, text: None, meta, expires_in_s: None };
+            let intent = Intent::PutStatus(StatusWrite::new(status, None, meta, None));
             timeout(DEADLINE, node.service().write(&Caller::EXEMPT, &alice, intent, None)).await.unwrap().unwrap();
             sleep(Duration::from_millis(TTL_MS + 2_000)).await;
             assert!(!heartbeat.is_finished());

@@ -6,7 +6,9 @@ use rollcall_api::service::{
     Welcome, prelude::*,
 };
 use rollcall_node::process::service::NodeService;
-use rollcall_presence::{Activity, Device, Intent, ListChanges, ListKind, ManualStatus, Meta, Reason, UserId, Viewer};
+use rollcall_presence::{
+    Activity, Device, Intent, ListChanges, ListKind, ManualStatus, Meta, Reason, StatusWrite, UserId, Viewer,
+};
 use serde_json::Value;
 use std::{collections::HashMap, future::poll_fn};
 
@@ -165,5 +167,5 @@ impl Services for Stage {
 
 pub fn status(text: &str) -> Intent {
     let (status, text) = (ManualStatus::Online, Some(text.into()));
-    Intent::PutStatus { status, text, meta: Meta::empty(), expires_in_s: None }
+    Intent::PutStatus(StatusWrite::new(status, text, Meta::empty(), None))
 }

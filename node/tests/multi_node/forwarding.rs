@@ -13,8 +13,8 @@ use rollcall_node::{
     wire::{peer::PeerRequest, request::HomeRequest},
 };
 use rollcall_presence::{
-    Activity, Device, Intent, RequestKey, RoomId, SessionId, SessionKind, SessionUpdate, UserId, Viewer,
-    limits::KEYS_MAX, partition_of, partition_of_room,
+    Activity, Device, RequestKey, RoomId, SessionId, SessionSpec, SessionUpdate, UserId, Viewer, limits::KEYS_MAX,
+    partition_of, partition_of_room,
 };
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -24,14 +24,7 @@ use std::{
 /// A user with an active HTTP session.
 async fn http_session(stage: &Stage) -> (UserId, SessionId) {
     let (user, session) = (Stage::user_at(0, 0), SessionId::new("http").unwrap());
-    let open = Intent::OpenSession {
-        session: session.clone(),
-        device: Device::new("web").unwrap(),
-        activity: Activity::Active,
-        kind: SessionKind::Http,
-        held_by: None,
-        resume_hash: None,
-    };
+    let open = SessionSpec::Http(session.clone(), Device::new("web").unwrap(), Activity::Active.into()).into();
     stage.write(0, &user, open).await.unwrap();
     (user, session)
 }

@@ -7,9 +7,7 @@ use super::{
 };
 use rollcall_api::service::{Caller, ServiceError, prelude::*};
 use rollcall_node::{home::partition::HomePartition, wire::request::HomeRequest};
-use rollcall_presence::{
-    Activity, Device, Intent, ListKind, PartitionId, SessionId, SessionKind, UserId, partition_of,
-};
+use rollcall_presence::{Activity, Device, ListKind, PartitionId, SessionId, SessionSpec, UserId, partition_of};
 use std::sync::{Arc, atomic::Ordering};
 
 /// Two users whose home is node 0, in different partitions.
@@ -99,8 +97,7 @@ async fn a_panic_in_one_partition_does_not_stop_the_maintenance_of_the_others() 
     for user in [&alice, &neighbour] {
         // Leases are checked only for homes with deadlines, so open a session.
         let session = SessionId::new(&format!("of-{user}")).unwrap();
-        let (device, activity, kind) = (Device::new("web").unwrap(), Activity::Active, SessionKind::Http);
-        let open = Intent::OpenSession { session, device, activity, kind, held_by: None, resume_hash: None };
+        let open = SessionSpec::Http(session, Device::new("web").unwrap(), Activity::Active.into()).into();
         stage.write(0, user, open).await.unwrap();
         fail(&stage, user, || stage.group(0, user).breaks_confirming.store(true, Ordering::Relaxed)).await;
         stage.put(0, user, "well").await;

@@ -20,8 +20,8 @@ use rollcall_node::{
     },
 };
 use rollcall_presence::{
-    Activity, Device, Intent, ManualStatus, Meta, NodeInstance, NodeName, PartitionId, SessionId, SessionKind, UnixMs,
-    UserId,
+    Activity, Device, Intent, ManualStatus, Meta, NodeInstance, NodeName, PartitionId, SessionId, SessionSpec,
+    StatusWrite, UnixMs, UserId,
 };
 use std::{
     sync::{
@@ -200,18 +200,11 @@ pub fn open() -> Intent {
 
 /// The same, for a session with this id.
 pub fn open_as(session: SessionId) -> Intent {
-    Intent::OpenSession {
-        session,
-        device: Device::new("web").unwrap(),
-        activity: Activity::Active,
-        kind: SessionKind::Http,
-        held_by: None,
-        resume_hash: None,
-    }
+    SessionSpec::Http(session, Device::new("web").unwrap(), Activity::Active.into()).into()
 }
 
 /// An intent that changes the manual status, which adds an entry to the history.
 pub fn status(expires_in_s: u64) -> Intent {
     let (status, meta) = (ManualStatus::Dnd, Meta::empty());
-    Intent::PutStatus { status, text: None, meta, expires_in_s: Some(expires_in_s) }
+    Intent::PutStatus(StatusWrite::new(status, None, meta, Some(expires_in_s)))
 }

@@ -114,13 +114,7 @@ impl<R: Relations> Transaction<'_, R> {
                 }
                 Ok(CommandReply::Done)
             }
-            (StreamCommand::PutStatus(status, text, meta, expires_in_s), _) => {
-                self.execute(&Intent::PutStatus { status, text, meta, expires_in_s })
-            }
-            (StreamCommand::PutLastingStatus(status, text, meta, expires_in_s), _) => {
-                self.execute(&Intent::PutLastingStatus { status, text, meta, expires_in_s })
-            }
-            (StreamCommand::PutDismissingStatus(status), _) => Ok(self.put_dismissing_status(&status)),
+            (StreamCommand::PutStatus(write), _) => Ok(self.put_manual_status(write)),
             (StreamCommand::ClearStatus, _) => self.execute(&Intent::ClearStatus),
         }?;
         if let CommandReply::Session(opened) = &reply {

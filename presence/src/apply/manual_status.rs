@@ -3,11 +3,12 @@
 use super::{Relations, Transaction};
 use crate::{
     UnixMs,
+    command::StatusWrite,
     id::ScheduledStatusId,
     outcome::CommandReply,
     public::PublicPresence,
     record::StatusSetting,
-    scheduled::{DismissingStatus, PROTOCOL_WITH_BANNED_TEXT_REMOVAL, ScheduledStatuses},
+    scheduled::{PROTOCOL_WITH_BANNED_TEXT_REMOVAL, ScheduledStatuses},
     status::ManualStatus,
 };
 use alloc::boxed::Box;
@@ -15,11 +16,7 @@ use alloc::boxed::Box;
 impl<R: Relations> Transaction<'_, R> {
     /// Also dismisses the running scheduled statuses that `dismiss` names, or else all. Not into or out of invisibility: viewers would
     /// notice that an offline text disappears.
-    pub(super) fn choose_manual_status(
-        &mut self,
-        setting: StatusSetting,
-        dismiss: Option<&[ScheduledStatusId]>,
-    ) -> CommandReply {
+    fn choose_manual_status(&mut self, setting: StatusSetting, dismiss: Option<&[ScheduledStatusId]>) -> CommandReply {
         let is_visible = ![setting.status, self.record.setting.status].contains(&ManualStatus::Invisible);
         let reply = self.set_manual_status(setting);
         if is_visible {
@@ -31,14 +28,10 @@ impl<R: Relations> Transaction<'_, R> {
         reply
     }
 
-    pub(super) fn put_dismissing_status(&mut self, status: &DismissingStatus) -> CommandReply {
-        let DismissingStatus { status, text, meta, expires_in_s, show_offline, dismiss } = status.clone();
-        let setting = StatusSetting { status, text, meta, expires_at: self.expiry(expires_in_s), show_offline };
-        self.choose_manual_status(setting, Some(&dismiss))
-    }
-
-    pub(super) fn expiry(&self, expires_in_s: Option<u64>) -> Option<UnixMs> {
-        expires_in_s.map(|s| self.now.saturating_add(s.saturating_mul(1_000)))
+    pub(super) fn put_manual_status(&mut self, write: StatusWrite) -> CommandReply {
+        let StatusWrite { status, text, meta, expires_in_s, show_offline, dismiss } = write;
+        let expires_at = expires_in_s.map(|s| self.now.saturating_add(s.saturating_mul(1_000)));
+        self.choose_manual_status(StatusSetting { status, text, meta, expires_at, show_offline }, dismiss.as_deref())
     }
 
     /// Of a banned user, no text may remain or appear later, so their scheduled statuses are deleted too.

@@ -4,11 +4,12 @@ use super::{Relations, Transaction};
 use crate::{
     UnixMs,
     command::{EndCause, Intent},
-    displacement::{Displaceable, Opening},
-    dnd::QuietWindow,
+    displacement::{Displace, Displaceable},
+    gateway::StreamCommand,
     history::{Cause, SessionEnd},
     id::{RoomId, SessionId},
     last_session::LastSession,
+    opening::{Opening, SessionSpec},
     outcome::{Capacity, CommandReply, Rejection},
     record::{Activity, ConnectionRef, Session, SessionKind, SessionMeta, SessionUpdate},
     restrictions::Denial,
@@ -21,59 +22,42 @@ impl<R: Relations> Transaction<'_, R> {
         self.record.sessions.iter_mut().find(|s| s.id == *id).ok_or(Rejection::UnknownSession)
     }
 
-    /// Executes an intent that opens a session.
-    pub(super) fn open(&mut self, intent: &Intent) -> Result<CommandReply, Rejection> {
-        let now = self.now;
-        match intent.clone() {
-            Intent::OpenSession { session, device, activity, kind, held_by, resume_hash } => {
-                let attachment = u32::from(kind == SessionKind::WebSocket);
-                self.add_session(Session {
-                    activity,
-                    attachment,
-                    held_by,
-                    resume_hash,
-                    ..Session::new(session, device, kind, now)
-                })
+    pub(super) fn open(&mut self, opening: &Opening) -> Result<CommandReply, Rejection> {
+        let (Opening { session, displace, mut quiet_window }, now) = (opening.clone(), self.now);
+        self.displaceable = match displace {
+            Displace::InGrace(sessions) => sessions,
+            Displace::Idle => {
+                quiet_window.get_or_insert_default(); // as on the replicas: its encoding always has a window
+                self.oldest_unused_session().into_iter().collect()
             }
-            Intent::OpenSessionWithStatus { session, device, activity, session_status } => self.add_session(Session {
-                activity,
-                session_status,
-                ..Session::new(session, device, SessionKind::Http, now)
-            }),
-            Intent::OpenSessionWithMeta(session, device, update) => {
-                self.add_session(self.updated(Session::new(session, device, SessionKind::Http, now), *update))
+        };
+        let reply = match session {
+            SessionSpec::Http(id, device, update) => {
+                self.add_session(self.updated(Session::new(id, device, SessionKind::Http, now), update))
             }
-            _ => Ok(CommandReply::Done),
+            SessionSpec::WebSocket(id, device, activity, held_by, resume_hash) => {
+                let session = Session::new(id, device, SessionKind::WebSocket, now);
+                self.add_session(Session { activity, attachment: 1, held_by, resume_hash, ..session })
+            }
+            SessionSpec::Stream(stream, open) => self.execute_for_stream(stream, StreamCommand::Open(open)),
+        }?;
+        if let Some(window) = quiet_window {
+            self.advance_dnd(&window);
         }
+        Ok(reply)
     }
 
-    pub(super) fn open_displacing(
-        &mut self,
-        opening: &Opening,
-        displaceable: &[Displaceable],
-    ) -> Result<CommandReply, Rejection> {
-        self.displaceable = displaceable.to_vec();
-        self.execute(&opening.clone().into())
-    }
-
-    pub(super) fn open_displacing_idle(
-        &mut self,
-        opening: &Opening,
-        window: &QuietWindow,
-    ) -> Result<CommandReply, Rejection> {
+    fn oldest_unused_session(&self) -> Option<Displaceable> {
         let is_unused = |session: &&Session| {
             session.kind == SessionKind::WebSocket
                 && session.activity == Activity::Idle
                 && session.session_status.status == SessionStatusKind::Online
         };
-        let oldest = self.record.sessions.iter().find(is_unused).map(|session| Displaceable {
+        self.record.sessions.iter().find(is_unused).map(|session| Displaceable {
             session: session.id.clone(),
             attachment: session.attachment,
             last_contact: session.last_contact,
-        });
-        let reply = self.open_displacing(opening, oldest.as_slice())?;
-        self.advance_dnd(window);
-        Ok(reply)
+        })
     }
 
     pub(super) fn add_session(&mut self, opened: Session) -> Result<CommandReply, Rejection> {

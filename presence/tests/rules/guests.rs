@@ -8,7 +8,7 @@ use crate::{
 };
 use proptest::prelude::*;
 use rollcall_presence::{
-    Activity, EndCause, Intent, ManualStatus, Meta, SessionKind, UserRecord,
+    Activity, EndCause, Intent, ManualStatus, Meta, SessionSpec, StatusWrite, UserRecord,
     last_session::LastSession::{EndedAt, Never},
 };
 
@@ -34,24 +34,14 @@ proptest! {
 }
 
 fn put_status(status: ManualStatus) -> Intent {
-    Intent::PutStatus { status, text: None, meta: Meta::empty(), expires_in_s: None }
+    Intent::PutStatus(StatusWrite::new(status, None, Meta::empty(), None))
 }
 
 /// User 0 has had an invisible session, and user 1 only an imported last-seen time.
 fn visitor_and_imported_user() -> World {
-    let (mut world, activity, kind) = (World::new(), Activity::Active, SessionKind::Http);
+    let (mut world, activity) = (World::new(), Activity::Active);
     world.put(0, put_status(ManualStatus::Invisible));
-    world.put(
-        0,
-        Intent::OpenSession {
-            session: session(1),
-            device: device(0),
-            activity,
-            kind,
-            held_by: None,
-            resume_hash: None,
-        },
-    );
+    world.put(0, SessionSpec::Http(session(1), device(0), activity.into()).into());
     world
         .put(0, Intent::EndSession { session: session(1), attachment: None, cause: EndCause::Closed, last_contact: 0 });
     world.put(1, Intent::ImportLastSeen(1));

@@ -6,7 +6,7 @@ use crate::{
 };
 use proptest::prelude::*;
 use rollcall_presence::{
-    Command, CommandReply, Intent, KeyTable, Rejection, RequestKey, codec,
+    Command, CommandReply, Intent, KeyTable, Rejection, RequestKey, SessionSpec, codec,
     idempotency::KeyLookup,
     limits::{KEY_LIFETIME_MS, KEYS_MAX},
     request_key::WriteStamp,
@@ -89,14 +89,9 @@ fn the_latest_sixteen_keys_are_remembered() {
 #[test]
 fn a_deletion_retried_with_its_key_does_not_delete_the_recreated_user() {
     let mut world = World::new();
-    let open = Intent::OpenSession {
-        session: crate::step::session(1),
-        device: crate::step::device(0),
-        activity: rollcall_presence::Activity::Active,
-        kind: rollcall_presence::SessionKind::Http,
-        held_by: None,
-        resume_hash: None,
-    };
+    let open =
+        SessionSpec::Http(crate::step::session(1), crate::step::device(0), rollcall_presence::Activity::Active.into())
+            .into();
     let plain = |intent: &Intent| Step { user: 0, after_ms: 10, key: None, wish: Wish::Plain(intent.clone()) };
     world.act(&plain(&open));
     let deletion = world.act(&keyed(0, &Wish::Plain(Intent::DeleteUser), 1));
@@ -137,14 +132,14 @@ fn a_jump_of_the_time_expires_a_key_for_its_client_but_not_for_its_node() {
 fn a_deletion_keeps_stamps_and_tombstones_with_pinned_bytes() {
     let (mut world, session) = (World::new(), rollcall_presence::SessionId::new("s").unwrap());
     world.clock = 5;
-    let intent = Intent::OpenSession {
-        session: session.clone(),
-        device: crate::step::device(0),
-        activity: rollcall_presence::Activity::Active,
-        kind: rollcall_presence::SessionKind::WebSocket,
-        held_by: None,
-        resume_hash: None,
-    };
+    let intent = SessionSpec::WebSocket(
+        session.clone(),
+        crate::step::device(0),
+        rollcall_presence::Activity::Active,
+        None,
+        None,
+    )
+    .into();
     let open = Command { user: user(0), term: TERM, at: 5, key: Some(stamped(1, 7, 9)), intent };
     assert_eq!(codec::encode(&stamped(1, 7, 9)), [&[0, 7, 9][..], &codec::encode(&key((1, 1)))].concat());
     assert_eq!(codec::decode(&codec::encode(&open)), Ok(open.clone()));

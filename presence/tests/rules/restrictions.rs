@@ -57,7 +57,7 @@ fn the_commands_for_backends_keep_their_bytes() {
     golden(&Intent::Restrict(Restore(both)), "1e 03 0105 010607");
     golden(&Intent::ImportLastSeen(9), "1f 09");
     let claim = ProfileClaim { name: None, meta: Meta::empty(), issued_at_s: 9 };
-    golden(&Intent::MirrorProfile(claim, MissingClaims { name: true, keys: Vec::new() }), "20 00 027b7d 09 01 00");
+    golden(&Intent::ClaimProfile(claim, Some(MissingClaims { name: true, keys: Vec::new() })), "20 00 027b7d 09 01 00");
     golden(&CommandReply::Restrictions(both), "07 0105 010607");
     golden(&[Denial::Banned, Denial::Revoked, Denial::Undated].map(Rejection::Denied), "0600 0601 0602");
 }

@@ -3,8 +3,8 @@
 use proptest::{collection::vec, option, prelude::*};
 use rollcall_presence::{
     Activity, Audience, ConnectionRef, Device, EndCause, GroupId, Intent, ListChanges, ListKind, ManualStatus, Meta,
-    NodeInstance, NodeName, Privacy, Profile, RequestKey, SessionId, SessionKind, SessionStatus, SessionStatusKind,
-    UserId, groups::ActiveGroups,
+    NodeInstance, NodeName, Privacy, Profile, RequestKey, SessionId, SessionSpec, SessionStatus, SessionStatusKind,
+    SessionUpdate, StatusWrite, UserId, groups::ActiveGroups,
 };
 
 /// One step of a history. Its times are relative to the moment when it happens.
@@ -79,14 +79,23 @@ fn activity() -> impl Strategy<Value = Activity> {
     prop_oneof![Just(Activity::Active), Just(Activity::Idle)]
 }
 
+/// The id of the session that `intent` opens.
+pub(crate) fn opened_session(intent: &Intent) -> Option<&SessionId> {
+    let Intent::OpenSession(opening) = intent else { return None };
+    match &opening.session {
+        SessionSpec::Http(id, ..) | SessionSpec::WebSocket(id, ..) => Some(id),
+        SessionSpec::Stream(..) => None,
+    }
+}
+
 pub(crate) fn open_session() -> impl Strategy<Value = Intent> {
-    (0..5u8, 0..3u8, activity(), any::<bool>()).prop_map(|(id, on, activity, socket)| Intent::OpenSession {
-        session: session(id),
-        device: device(on),
-        activity,
-        kind: if socket { SessionKind::WebSocket } else { SessionKind::Http },
-        held_by: socket.then(|| connection(on)),
-        resume_hash: socket.then(|| resume_hash(id)),
+    (0..5u8, 0..3u8, activity(), any::<bool>()).prop_map(|(id, on, activity, socket)| {
+        Intent::from(match socket {
+            true => {
+                SessionSpec::WebSocket(session(id), device(on), activity, Some(connection(on)), Some(resume_hash(id)))
+            }
+            false => SessionSpec::Http(session(id), device(on), activity.into()),
+        })
     })
 }
 
@@ -104,7 +113,7 @@ fn end_held() -> impl Strategy<Value = Intent> {
 }
 
 fn set_activity() -> impl Strategy<Value = Intent> {
-    (0..5u8, activity()).prop_map(|(id, activity)| Intent::SetActivity { session: session(id), activity })
+    (0..5u8, activity()).prop_map(|(id, activity)| Intent::UpdateSession(session(id), activity.into()))
 }
 
 fn any_session_status() -> impl Strategy<Value = SessionStatus> {
@@ -115,24 +124,26 @@ fn any_session_status() -> impl Strategy<Value = SessionStatus> {
 
 fn open_carrying() -> impl Strategy<Value = Intent> {
     (0..5u8, 0..3u8, activity(), any_session_status()).prop_map(|(id, on, activity, session_status)| {
-        Intent::OpenSessionWithStatus { session: session(id), device: device(on), activity, session_status }
+        SessionSpec::Http(
+            session(id),
+            device(on),
+            SessionUpdate { session_status: Some(session_status), ..activity.into() },
+        )
+        .into()
     })
 }
 
 fn set_session_status() -> impl Strategy<Value = Intent> {
     (0..5u8, option::of(activity()), any_session_status()).prop_map(|(id, activity, session_status)| {
-        Intent::SetSessionStatus { session: session(id), activity, session_status }
+        Intent::UpdateSession(session(id), SessionUpdate { activity, session_status: Some(session_status), meta: None })
     })
 }
 
 fn put_status(status: impl Strategy<Value = ManualStatus>) -> impl Strategy<Value = Intent> {
     let text = option::of(prop_oneof![Just("lunch"), Just("in a call")]);
     let meta_of = prop_oneof![Just("{}"), Just(r#"{"game":"chess"}"#)];
-    (status, text, meta_of, option::of(1..60u64)).prop_map(|(status, text, json, expires_in_s)| Intent::PutStatus {
-        status,
-        text: text.map(Into::into),
-        meta: meta(json),
-        expires_in_s,
+    (status, text, meta_of, option::of(1..60u64)).prop_map(|(status, text, json, expires_in_s)| {
+        Intent::PutStatus(StatusWrite::new(status, text.map(Into::into), meta(json), expires_in_s))
     })
 }
 
@@ -249,7 +260,7 @@ pub(crate) fn hidden() -> impl Strategy<Value = Wish> {
 
 fn unlimited(intent: Intent) -> Intent {
     match intent {
-        Intent::PutStatus { status, text, meta, .. } => Intent::PutStatus { status, text, meta, expires_in_s: None },
+        Intent::PutStatus(write) => Intent::PutStatus(StatusWrite { expires_in_s: None, ..write }),
         other => other,
     }
 }

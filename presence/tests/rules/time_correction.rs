@@ -7,7 +7,8 @@ use crate::{
 };
 use proptest::prelude::*;
 use rollcall_presence::{
-    Activity, EndCause, Intent, ManualStatus, Meta, Reason, Rejection, SessionKind, UnixMs, limits::AHEAD_MAX_MS,
+    Activity, EndCause, Intent, ManualStatus, Meta, Reason, Rejection, SessionSpec, StatusWrite, UnixMs,
+    limits::AHEAD_MAX_MS,
 };
 
 const HOUR_MS: UnixMs = 3_600_000;
@@ -63,13 +64,11 @@ proptest! {
 }
 
 fn set_for(seconds: u64) -> Intent {
-    Intent::PutStatus { status: ManualStatus::Dnd, text: None, meta: Meta::empty(), expires_in_s: Some(seconds) }
+    Intent::PutStatus(StatusWrite::new(ManualStatus::Dnd, None, Meta::empty(), Some(seconds)))
 }
 
 fn open() -> Intent {
-    let (activity, kind) = (Activity::Active, SessionKind::Http);
-    let device = crate::step::device(0);
-    Intent::OpenSession { session: session(1), device, activity, kind, held_by: None, resume_hash: None }
+    SessionSpec::Http(session(1), crate::step::device(0), Activity::Active.into()).into()
 }
 
 #[test]
@@ -84,7 +83,7 @@ fn an_expiring_status_keeps_its_duration_and_time_continues_from_the_correction(
     assert_eq!(world.correct(right + 10), Some(right + HOUR_MS));
     assert_eq!(world.correct(right + 10), None);
     assert_eq!(world.put(2, set_for(2)).after.known().setting.expires_at, Some(right + 2_010));
-    let touched = world.put(0, Intent::SetActivity { session: session(1), activity: Activity::Idle });
+    let touched = world.put(0, Intent::UpdateSession(session(1), Activity::Idle.into()));
     let record = touched.after.known();
     assert_eq!(record.setting.expires_at, Some(right + 2_010));
     assert_eq!((record.shown.since, record.sessions[0].opened_at), (Some(right + 10), right + 10));
@@ -116,7 +115,7 @@ fn a_rejected_command_corrects_no_timestamps() {
     world.put(0, open());
     world.clock -= HOUR_MS;
     world.correct(world.clock);
-    let rejected = world.put(0, Intent::SetActivity { session: session(4), activity: Activity::Idle });
+    let rejected = world.put(0, Intent::UpdateSession(session(4), Activity::Idle.into()));
     assert_eq!(rejected.outcome.reply, Err(Rejection::UnknownSession));
     assert_eq!((rejected.after, rejected.outcome.rows.len()), (rejected.before, 0));
 }

@@ -12,7 +12,7 @@ use super::{
 use rollcall_cluster::{Cluster, ProposeError, Role};
 use rollcall_presence::{
     Activity, Command, Device, Intent, ListChanges, ListKind, ManualStatus, Meta, PartitionId, RequestKey, SessionId,
-    SessionKind, UserId, partition_of,
+    SessionSpec, StatusWrite, UserId, partition_of,
 };
 use std::{
     collections::BTreeMap,
@@ -48,7 +48,7 @@ pub(crate) fn users(partitions: u16) -> Vec<UserId> {
 
 fn put_status(text: &str) -> Intent {
     let (status, text) = (ManualStatus::Dnd, Some(text.into()));
-    Intent::PutStatus { status, text, meta: Meta::empty(), expires_in_s: None }
+    Intent::PutStatus(StatusWrite::new(status, text, Meta::empty(), None))
 }
 
 #[allow(clippy::expect_used, reason = "the input is a valid constant format")]
@@ -58,14 +58,7 @@ fn session(user: &UserId) -> SessionId {
 
 #[allow(clippy::expect_used, reason = "the input is a valid constant format")]
 fn open_session(user: &UserId) -> Intent {
-    Intent::OpenSession {
-        session: session(user),
-        device: Device::new("web").expect("a device"),
-        activity: Activity::Active,
-        kind: SessionKind::Http,
-        held_by: None,
-        resume_hash: None,
-    }
+    SessionSpec::Http(session(user), Device::new("web").expect("a device"), Activity::Active.into()).into()
 }
 
 /// A node that considers itself the home of a partition, and its term.
@@ -114,7 +107,7 @@ impl Client {
     pub(crate) async fn touch(&self) {
         for user in &self.users {
             let activity = Activity::Idle;
-            self.propose_with_retry(user, None, |_| Intent::SetActivity { session: session(user), activity }).await;
+            self.propose_with_retry(user, None, |_| Intent::UpdateSession(session(user), activity.into())).await;
         }
     }
 
@@ -172,7 +165,7 @@ impl Client {
     async fn toggle_activity(&mut self, user: &UserId) {
         let activity = if self.world.rng.percent(50) { Activity::Active } else { Activity::Idle };
         let Some(home) = self.home(user).await else { return };
-        self.propose(&home, user, None, Intent::SetActivity { session: session(user), activity }).await;
+        self.propose(&home, user, None, Intent::UpdateSession(session(user), activity.into())).await;
     }
 
     async fn read(&mut self, user: &UserId) {

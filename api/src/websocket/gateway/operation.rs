@@ -232,13 +232,7 @@ impl Executor {
             return client.error(id, &error.into()).await;
         }
         let command = match request {
-            ClientRequest::Write(Intent::PutStatus { status, text, meta, expires_in_s }, _) => {
-                StreamCommand::PutStatus(status, text, meta, expires_in_s)
-            }
-            ClientRequest::Write(Intent::PutLastingStatus { status, text, meta, expires_in_s }, _) => {
-                StreamCommand::PutLastingStatus(status, text, meta, expires_in_s)
-            }
-            ClientRequest::Write(Intent::PutDismissingStatus(status), _) => StreamCommand::PutDismissingStatus(status),
+            ClientRequest::Write(Intent::PutStatus(write), _) => StreamCommand::PutStatus(write),
             ClientRequest::Write(Intent::ClearStatus, _) => StreamCommand::ClearStatus,
             other => return client.execute(id, other).await,
         };

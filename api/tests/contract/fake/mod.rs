@@ -24,8 +24,8 @@ use rollcall_api::{
 use rollcall_presence::{
     Activity, CommandReply, Device, GroupId, HistoryEntry, Intent, ListKind, ManualStatus, MemberId, Meta, NodeName,
     PROTOCOL_VERSION, PartitionId, Privacy, Profile, PublicPresence, RequestKey, RoomId, SessionId, SessionKind,
-    SessionUpdate, StatusSetting, UnixMs, UserId, Viewer, dnd::DndChange, groups::ActiveGroups,
-    restrictions::UserToken,
+    SessionSpec, SessionUpdate, StatusSetting, StatusWrite, UnixMs, UserId, Viewer, dnd::DndChange,
+    groups::ActiveGroups, restrictions::UserToken,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -106,7 +106,7 @@ impl Fake {
     /// Sets a status with a `meta` of about `bytes`, directly in the service.
     pub(crate) fn describe_quietly(&self, user: &str, bytes: usize) {
         let meta = Meta::from_compact_json(format!("{{\"k\":\"{}\"}}", "x".repeat(bytes)), bytes + 16).unwrap();
-        let put = Intent::PutStatus { status: ManualStatus::Dnd, text: None, meta, expires_in_s: None };
+        let put = Intent::PutStatus(StatusWrite::new(ManualStatus::Dnd, None, meta, None));
         self.write_now(&UserId::new(user).unwrap(), put, None).unwrap();
     }
 
@@ -156,15 +156,12 @@ impl Fake {
 
     fn open(&self, user: &UserId, kind: SessionKind) -> Result<SessionId, ServiceError> {
         let session = SessionId::new(&format!("s-{}", self.next.fetch_add(1, Ordering::Relaxed))).unwrap();
-        let open = Intent::OpenSession {
-            session: session.clone(),
-            device: Device::new("bot").unwrap(),
-            activity: Activity::Active,
-            kind,
-            held_by: None,
-            resume_hash: None,
+        let (id, device, activity) = (session.clone(), Device::new("bot").unwrap(), Activity::Active);
+        let open = match kind {
+            SessionKind::WebSocket => SessionSpec::WebSocket(id, device, activity, None, None),
+            _ => SessionSpec::Http(id, device, activity.into()),
         };
-        self.write_now(user, open, None)?;
+        self.write_now(user, open.into(), None)?;
         Ok(session)
     }
 

@@ -24,7 +24,7 @@ use crate::{
 };
 use replica::MemoryDisk;
 use rollcall_presence::{
-    Activity, Device, Intent, ListChanges, ListKind, ManualStatus, Meta, SessionId, SessionKind, UserId,
+    Activity, Device, Intent, ListChanges, ListKind, ManualStatus, Meta, SessionId, SessionSpec, StatusWrite, UserId,
 };
 use std::{ops::Range, sync::Arc};
 
@@ -33,7 +33,7 @@ pub(crate) fn id(name: &str) -> UserId {
 }
 
 pub(crate) fn put_status(text: &str) -> Intent {
-    Intent::PutStatus { status: ManualStatus::Dnd, text: Some(text.into()), meta: Meta::empty(), expires_in_s: None }
+    Intent::PutStatus(StatusWrite::new(ManualStatus::Dnd, Some(text.into()), Meta::empty(), None))
 }
 
 pub(crate) fn change_list(list: ListKind, add: Vec<UserId>, remove: Vec<UserId>) -> Intent {
@@ -42,8 +42,7 @@ pub(crate) fn change_list(list: ListKind, add: Vec<UserId>, remove: Vec<UserId>)
 
 pub(crate) fn open(session: &str) -> Intent {
     let (session, device) = (SessionId::new(session).unwrap(), Device::new("web").unwrap());
-    let (activity, kind) = (Activity::Active, SessionKind::Http);
-    Intent::OpenSession { session, device, activity, kind, held_by: None, resume_hash: None }
+    SessionSpec::Http(session, device, Activity::Active.into()).into()
 }
 
 /// Ids of `len` bytes that share only a short prefix.

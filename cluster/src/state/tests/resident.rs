@@ -6,7 +6,7 @@ use crate::{
     state::{resident::budget::ResidentStats, rows::Rows, view::View},
     storage::metadata::StateHeader,
 };
-use rollcall_presence::{EndCause, Intent, ListKind, ManualStatus, Meta, SessionId, UserId};
+use rollcall_presence::{EndCause, Intent, ListKind, ManualStatus, Meta, SessionId, StatusWrite, UserId};
 use std::sync::Arc;
 
 fn with_budget(bytes: u64) -> (Arc<MemoryDisk>, Replica) {
@@ -111,8 +111,7 @@ fn unless_all_users_are_resident_hidden_ones_cost_the_reads_of_absent_ones() {
     [&offline, &invisible, &online].into_iter().for_each(|user| seen_and_offline(&mut replica, user));
     replica.run(5, &online, add(0..1_000));
     replica.restart();
-    let hide =
-        Intent::PutStatus { status: ManualStatus::Invisible, text: None, meta: Meta::empty(), expires_in_s: None };
+    let hide = Intent::PutStatus(StatusWrite::new(ManualStatus::Invisible, None, Meta::empty(), None));
     replica.run(5, &invisible, hide);
     [&invisible, &online].into_iter().for_each(|user| replica.run(5, user, open("b")));
     assert!(is_resident(&replica, &invisible) && !is_resident(&replica, &offline));

@@ -1,16 +1,21 @@
 //! Tests which ends of a session leave a tombstone.
 
 use super::{Replica, id, open};
-use rollcall_presence::{EndCause, Intent, SessionId, SessionKind, restrictions::RestrictionChange};
+use rollcall_presence::{
+    Activity, Device, EndCause, Intent, SessionId, SessionKind, SessionSpec, restrictions::RestrictionChange,
+};
 
 #[test]
 fn only_a_revoked_connection_leaves_a_tombstone_and_only_from_version_9() {
     let (user, session) = (id("alice"), SessionId::new("s").unwrap());
     let has_tombstone = |version, of, end: &Intent| {
-        let (mut replica, mut opening) = (Replica::new(1 << 20), open("s"));
-        if let Intent::OpenSession { kind, .. } = &mut opening {
-            *kind = of;
-        }
+        let mut replica = Replica::new(1 << 20);
+        let opening = match of {
+            SessionKind::WebSocket => {
+                SessionSpec::WebSocket(session.clone(), Device::unknown(), Activity::Active, None, None).into()
+            }
+            _ => open("s"),
+        };
         replica.run(version, &user, opening);
         replica.run(version, &user, end.clone());
         replica.restart();

@@ -26,8 +26,7 @@ use crate::{
 use ractor::{ActorId, ActorRef};
 use rollcall_cluster::{ReadError, View, spawn_boxed};
 use rollcall_presence::{
-    ConnectionRef, Intent, Rejection, SessionKind, UnixMs, UserId, UserRecord, displacement::Opening,
-    gateway::StreamCommand,
+    ConnectionRef, Intent, Rejection, SessionKind, UnixMs, UserId, UserRecord, gateway::StreamCommand,
 };
 use std::{sync::Arc, time::Duration};
 
@@ -274,7 +273,7 @@ impl Leader {
         let opens = match &mut message {
             UserMsg::Write { intent, .. } => {
                 self.complete_expiry(user, intent);
-                Opening::of(intent).is_some()
+                intent.opens_session()
             }
             other => matches!(other, UserMsg::Connect { .. }),
         };

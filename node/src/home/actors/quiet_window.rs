@@ -3,7 +3,6 @@
 use crate::time::quiet_hours;
 use rollcall_presence::{
     Intent, UnixMs, UserRecord,
-    displacement::Opening,
     dnd::{DndChange, DndRules},
 };
 
@@ -22,13 +21,10 @@ pub(super) fn with_quiet_window(mut intent: Intent, record: &UserRecord, now: Un
             }
         }
         (_, None) => {}
-        (Intent::AdvanceDnd(window) | Intent::OpenDisplacingIdle(_, window), Some(rules)) => *window = window_of(rules),
-        (Intent::OpenDisplacing(opening, displaceable), Some(rules)) => {
-            return Intent::OpenWithDnd(opening.clone(), std::mem::take(displaceable), window_of(rules));
-        }
+        (Intent::AdvanceDnd(window), Some(rules)) => *window = window_of(rules),
         (other, Some(rules)) => {
-            if let Some(opening) = Opening::of(other) {
-                return Intent::OpenWithDnd(Box::new(opening), Vec::new(), window_of(rules));
+            if let Some(opening) = other.make_opening() {
+                opening.quiet_window = Some(window_of(rules));
             }
         }
     }

@@ -24,10 +24,10 @@ use crate::{
 use ractor::{Actor, ActorProcessingErr, ActorRef, MessagingErr};
 use rollcall_cluster::{OnOutcome, ProposeError};
 use rollcall_presence::{
-    Command, CommandReply, ConnectionRef, Intent, Outcome, Rejection, RequestKey, SessionId, SessionKind, UserId,
+    Command, CommandReply, ConnectionRef, Intent, Outcome, Rejection, RequestKey, SessionId, SessionSpec, UserId,
     UserRecord,
-    displacement::{Displaceable, Opening},
-    dnd::QuietWindow,
+    displacement::{Displace, Displaceable},
+    opening::Opening,
     outcome::Capacity,
 };
 use std::sync::{
@@ -159,9 +159,7 @@ impl UserState {
             return;
         }
         tracing::trace!(target: "rollcall::path", hop = "UserState::propose");
-        if let Intent::SetActivity { session, .. }
-        | Intent::SetSessionStatus { session, .. }
-        | Intent::UpdateSession(session, _) = &intent
+        if let Intent::UpdateSession(session, _) = &intent
             && !self.changing.contains(session)
         {
             self.changing.push(session.clone());
@@ -225,7 +223,9 @@ impl UserState {
                 Err(HomeError::Rejected(Rejection::LimitExceeded { what: Capacity::Sessions, .. })),
             ) if wanted.conditions.displaces_idle && !reply.is_closed() => {
                 wanted.conditions.displaces_idle = false; // a second rejection is final
-                let intent = Intent::OpenDisplacingIdle(Box::new(opening(&at, &wanted)), QuietWindow::default());
+                let opening =
+                    Opening { session: session_spec(&at, &wanted), displace: Displace::Idle, quiet_window: None };
+                let intent = Intent::OpenSession(Box::new(opening));
                 self.propose(intent, None, AfterCommit::Connected { at, wanted, resumes: false, reply });
             }
             (AfterCommit::Reply(mut reply) | AfterCommit::Connected { mut reply, .. }, response) => {
@@ -271,15 +271,15 @@ impl UserState {
         let resumes = resumed.is_some();
         let intent = match resumed {
             Some((session, resume_hash)) => Intent::AttachSession { session, resume_hash, held_by: at.clone() },
-            None => opening(&at, &wanted).into(),
+            None => session_spec(&at, &wanted).into(),
         };
         self.propose(intent, None, AfterCommit::Connected { at, wanted, resumes, reply });
     }
 }
 
-fn opening(at: &ConnectionRef, wanted: &RequestedSession) -> Opening {
+fn session_spec(at: &ConnectionRef, wanted: &RequestedSession) -> SessionSpec {
     let (session, device, held_by) = (wanted.session.clone(), wanted.device.clone(), Some(at.clone()));
-    Opening::Plain(session, device, wanted.activity, SessionKind::WebSocket, held_by, Some(wanted.resume_hash))
+    SessionSpec::WebSocket(session, device, wanted.activity, held_by, Some(wanted.resume_hash))
 }
 
 fn changes_record(result: &Result<Arc<Outcome>, ProposeError>) -> bool {

@@ -4,27 +4,17 @@ use crate::home::replica::Replica;
 use rollcall_cluster::Pressure;
 use rollcall_presence::{
     Intent, ListChanges, ListKind, ManualStatus, UserId, UserRecord,
+    displacement::Displace,
     gateway::{Grant, LeaseCommand, StreamCommand},
 };
 
 /// The frequent writes that neither keep a session nor protect a user. Their history would take the last space of a disk.
 fn is_dispensable(intent: &Intent) -> bool {
     match intent {
-        Intent::SetActivity { .. }
-        | Intent::SetSessionStatus { .. }
-        | Intent::UpdateSession(..)
-        | Intent::PutProfile(_)
-        | Intent::ClaimProfile(_)
-        | Intent::MirrorProfile(..) => true,
-        Intent::PutStatus { status, .. } | Intent::PutLastingStatus { status, .. } => {
-            *status != ManualStatus::Invisible
-        }
-        Intent::PutDismissingStatus(put) => put.status != ManualStatus::Invisible,
+        Intent::UpdateSession(..) | Intent::PutProfile(_) | Intent::ClaimProfile(..) => true,
+        Intent::PutStatus(write) => write.status != ManualStatus::Invisible,
         Intent::Stream(_, command) => match &**command {
-            StreamCommand::PutStatus(status, ..) | StreamCommand::PutLastingStatus(status, ..) => {
-                *status != ManualStatus::Invisible
-            }
-            StreamCommand::PutDismissingStatus(put) => put.status != ManualStatus::Invisible,
+            StreamCommand::PutStatus(write) => write.status != ManualStatus::Invisible,
             other => matches!(other, StreamCommand::Update(_)),
         },
         _ => false,
@@ -41,10 +31,8 @@ pub(crate) fn has_room_for(replica: &Replica, user: &UserId, record: &UserRecord
 
 fn is_growth(replica: &Replica, user: &UserId, record: &UserRecord, intent: &Intent) -> bool {
     match intent {
-        Intent::OpenSession { .. }
-        | Intent::OpenSessionWithStatus { .. }
-        | Intent::OpenSessionWithMeta(..)
-        | Intent::Lease(LeaseCommand::Create(_) | LeaseCommand::Claim(_, Grant { epoch: 1, .. }))
+        Intent::OpenSession(opening) => opening.displace != Displace::Idle,
+        Intent::Lease(LeaseCommand::Create(_) | LeaseCommand::Claim(_, Grant { epoch: 1, .. }))
         | Intent::Restore(_) => true,
         Intent::Stream(stream, command) => {
             matches!(**command, StreamCommand::Open(_)) && !record.sessions.iter().any(|session| stream.owns(session))
@@ -59,11 +47,9 @@ fn is_growth(replica: &Replica, user: &UserId, record: &UserRecord, intent: &Int
             record.scheduled.entries().iter().all(|entry| entry.content.id != content.id)
         }
         Intent::ChangeGroups { add, .. } => !add.is_empty(),
-        Intent::PutProfile(_) | Intent::ClaimProfile(_) | Intent::MirrorProfile(..) => !record.has_profile,
+        Intent::PutProfile(_) | Intent::ClaimProfile(..) => !record.has_profile,
         // Rejecting the groups of a token would fail every request of a connected user.
-        Intent::PutStatus { .. }
-        | Intent::PutLastingStatus { .. }
-        | Intent::PutDismissingStatus(_)
+        Intent::PutStatus(_)
         | Intent::ChangeDnd(..)
         | Intent::PutPrivacy(_)
         | Intent::ImportLastSeen(_)

@@ -19,7 +19,7 @@ use rollcall_node::{
     },
 };
 use rollcall_presence::{
-    Device, EndCause, Intent, ListKind, MemberPhase, MemberState, Reason, SessionId, SessionKind, UserId, partition_of,
+    Device, EndCause, Intent, ListKind, MemberPhase, MemberState, Reason, SessionId, SessionSpec, UserId, partition_of,
     restrictions::RestrictionChange,
 };
 use std::{sync::atomic::Ordering, time::Duration};
@@ -208,14 +208,14 @@ async fn a_session_unknown_to_its_live_node_ends_after_its_grace_period() {
     let (alice, mut friend) = watched(&stage, 0).await;
     // This is what a node leaves behind that forgot a connection without ending its session.
     let at = rollcall_presence::ConnectionRef { instance: stage.nodes[2].instance.clone(), number: 0 };
-    let open = Intent::OpenSession {
-        session: SessionId::new("ghost").unwrap(),
-        device: Device::new("web").unwrap(),
-        activity: rollcall_presence::Activity::Active,
-        kind: SessionKind::WebSocket,
-        held_by: Some(at),
-        resume_hash: None,
-    };
+    let open = SessionSpec::WebSocket(
+        SessionId::new("ghost").unwrap(),
+        Device::new("web").unwrap(),
+        rollcall_presence::Activity::Active,
+        Some(at),
+        None,
+    )
+    .into();
     stage.write(0, &alice, open).await.unwrap();
     friend.until("online", |c| c.sees(&alice, "status", "online")).await;
     stage.make_home(partition_of(&alice, PARTITIONS), 1);
@@ -332,14 +332,7 @@ async fn until_seen(home: &HomePartition, user: &UserId) {
 }
 
 fn http(session: &SessionId) -> Intent {
-    Intent::OpenSession {
-        session: session.clone(),
-        device: Device::new("web").unwrap(),
-        activity: rollcall_presence::Activity::Active,
-        kind: SessionKind::Http,
-        held_by: None,
-        resume_hash: None,
-    }
+    SessionSpec::Http(session.clone(), Device::new("web").unwrap(), rollcall_presence::Activity::Active.into()).into()
 }
 
 #[tokio::test(start_paused = true)]

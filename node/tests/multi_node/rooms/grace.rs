@@ -9,8 +9,8 @@ use rollcall_api::{
     service::{Caller, prelude::*},
 };
 use rollcall_presence::{
-    Audience, EndCause, Intent, ManualStatus, MemberPhase, MemberState, Meta, PartitionId, Privacy, RoomId, UserId,
-    partition_of_room,
+    Audience, EndCause, Intent, ManualStatus, MemberPhase, MemberState, Meta, PartitionId, Privacy, RoomId,
+    StatusWrite, UserId, partition_of_room,
 };
 use std::time::Duration;
 
@@ -51,7 +51,7 @@ pub async fn member(stage: &Stage, at: usize, user: &UserId, room: &RoomId, is_l
 }
 
 async fn set_status(stage: &Stage, user: &UserId, status: ManualStatus) {
-    let intent = Intent::PutStatus { status, text: None, meta: Meta::empty(), expires_in_s: None };
+    let intent = Intent::PutStatus(StatusWrite::new(status, None, Meta::empty(), None));
     stage.write(0, user, intent).await.unwrap();
 }
 

@@ -5,7 +5,7 @@ use crate::multi_node::{
     stage::{DEADLINE, PARTITIONS, Stage},
 };
 use rollcall_api::{rooms::RoomEntry, service::prelude::*};
-use rollcall_presence::{Intent, ManualStatus, Meta, RoomId, partition_of_room};
+use rollcall_presence::{Intent, ManualStatus, Meta, RoomId, StatusWrite, partition_of_room};
 use std::{sync::atomic::Ordering, time::Duration};
 
 /// Waits until the room has this number of members.
@@ -34,8 +34,7 @@ async fn an_invisible_user_is_in_no_member_list_whatever_the_client_sends() {
     let held = home.confirming.lock().await;
     let checks = home.confirm_requests.load(Ordering::Relaxed);
     let is_requested = |times| home.confirm_requests.load(Ordering::Relaxed) >= checks + times;
-    let invisible =
-        Intent::PutStatus { status: ManualStatus::Invisible, text: None, meta: Meta::empty(), expires_in_s: None };
+    let invisible = Intent::PutStatus(StatusWrite::new(ManualStatus::Invisible, None, Meta::empty(), None));
     stage.write(0, &alice, invisible).await.unwrap();
     stage.until("the room's home is notified that alice is invisible", || is_requested(1)).await;
     let typing = Meta::from_compact_json("{\"typing\":true}".to_owned(), 100).unwrap();

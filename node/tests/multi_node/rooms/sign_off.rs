@@ -7,7 +7,9 @@ use crate::multi_node::{
 };
 use futures::FutureExt as _;
 use rollcall_api::service::{Delivery, Disconnect};
-use rollcall_presence::{EndCause, Intent, ListKind, ManualStatus, Meta, RoomId, UserId, partition_of_room};
+use rollcall_presence::{
+    EndCause, Intent, ListKind, ManualStatus, Meta, RoomId, StatusWrite, UserId, partition_of_room,
+};
 use std::{future::poll_fn, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -26,9 +28,7 @@ async fn exit(stage: &Stage, user: &UserId, client: Client, how: Exit) -> Option
             return None;
         }
         Exit::Revocation => Intent::EndSession { session, attachment: None, cause: EndCause::Closed, last_contact: 0 },
-        Exit::Invisibility => {
-            Intent::PutStatus { status: ManualStatus::Invisible, text: None, meta: Meta::empty(), expires_in_s: None }
-        }
+        Exit::Invisibility => Intent::PutStatus(StatusWrite::new(ManualStatus::Invisible, None, Meta::empty(), None)),
     };
     stage.write(0, user, intent).await.unwrap();
     Some(client)

@@ -7,8 +7,8 @@ use base16ct::lower::encode_string as hex;
 use rollcall_presence::{
     Activity, Audience, Cause, Command, CommandReply, Correction, EndCause, Entry, GatewayId, HistoryEntry, Intent,
     KeyTable, Ledger, ListChanges, ListKind, ManualStatus, Meta, Policy, Privacy, Profile, PublicPresence, Reason,
-    Rejection, Session, SessionEnd, SessionKind, SessionStatus, SessionStatusKind, SessionUpdate, Status,
-    StatusSetting, TrueStatus, UserRecord, codec,
+    Rejection, Session, SessionEnd, SessionKind, SessionSpec, SessionStatus, SessionStatusKind, SessionUpdate, Status,
+    StatusSetting, StatusWrite, TrueStatus, UserRecord, codec,
     command::HISTORY_AGE_NEVER,
     gateway::{Lease, LeaseCommand, OpenStream, StreamCommand, StreamRef},
     outcome::Capacity,
@@ -153,24 +153,28 @@ fn a_session_with_a_session_status() {
 fn an_entry_that_sets_a_session_status() {
     let (session, device, activity) = (session(1), device(0), Activity::Idle);
     golden(
-        &entry(Intent::OpenSessionWithStatus {
-            session: session.clone(),
-            device,
-            activity,
-            session_status: in_a_call(),
-        }),
+        &entry(
+            SessionSpec::Http(
+                session.clone(),
+                device,
+                SessionUpdate { session_status: Some(in_a_call()), ..activity.into() },
+            )
+            .into(),
+        ),
         "01010203040103626f620607000f02733103776562 01 01010463616c6c",
     );
     golden(
-        &entry(Intent::SetSessionStatus {
-            session: session.clone(),
-            activity: Some(activity),
-            session_status: in_a_call(),
-        }),
+        &entry(Intent::UpdateSession(
+            session.clone(),
+            SessionUpdate { activity: Some(activity), session_status: Some(in_a_call()), meta: None },
+        )),
         "01010203040103626f6206070010027331 0101 01010463616c6c",
     );
     golden(
-        &entry(Intent::SetSessionStatus { session, activity: None, session_status: SessionStatus::default() }),
+        &entry(Intent::UpdateSession(
+            session,
+            SessionUpdate { activity: None, session_status: Some(SessionStatus::default()), meta: None },
+        )),
         "01010203040103626f6206070010027331 00 0000",
     );
 }
@@ -178,25 +182,13 @@ fn an_entry_that_sets_a_session_status() {
 #[test]
 fn an_entry_that_opens_attaches_or_ends_a_session() {
     golden(
-        &entry(Intent::OpenSession {
-            session: session(1),
-            device: device(0),
-            activity: Activity::Active,
-            kind: SessionKind::Http,
-            held_by: None,
-            resume_hash: None,
-        }),
+        &entry(SessionSpec::Http(session(1), device(0), Activity::Active.into()).into()),
         "01010203040103626f62060700000273310377656200000000",
     );
     golden(
-        &entry(Intent::OpenSession {
-            session: session(1),
-            device: device(0),
-            activity: Activity::Idle,
-            kind: SessionKind::WebSocket,
-            held_by: Some(connection(1)),
-            resume_hash: Some([0xcd; 32]),
-        }),
+        &entry(
+            SessionSpec::WebSocket(session(1), device(0), Activity::Idle, Some(connection(1)), Some([0xcd; 32])).into(),
+        ),
         "01010203040103626f620607000002733103776562010101026e31010101cdcdcdcdcdcdcdcdcdcdcd \
             cdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcd",
     );
@@ -205,10 +197,7 @@ fn an_entry_that_opens_attaches_or_ends_a_session() {
         "01010203040103626f6206070001027331cdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcd \
             cdcdcdcdcdcdcdcdcd026e310101",
     );
-    golden(
-        &entry(Intent::SetActivity { session: session(1), activity: Activity::Idle }),
-        "01010203040103626f620607000202733101",
-    );
+    golden(&entry(Intent::UpdateSession(session(1), Activity::Idle.into())), "01010203040103626f620607000202733101");
     let end = |attachment, cause| Intent::EndSession { session: session(1), attachment, cause, last_contact: 9 };
     golden(&entry(end(None, EndCause::Closed)), "01010203040103626f6206070003027331000009");
     golden(&entry(end(Some(3), EndCause::Expired)), "01010203040103626f620607000302733101030109");
@@ -222,12 +211,12 @@ fn an_entry_that_opens_attaches_or_ends_a_session() {
 #[test]
 fn an_entry_that_changes_the_status() {
     golden(
-        &entry(Intent::PutStatus {
-            status: ManualStatus::Dnd,
-            text: Some("lunch".into()),
-            meta: meta(r#"{"a":1}"#),
-            expires_in_s: Some(60),
-        }),
+        &entry(Intent::PutStatus(StatusWrite::new(
+            ManualStatus::Dnd,
+            Some("lunch".into()),
+            meta(r#"{"a":1}"#),
+            Some(60),
+        ))),
         "01010203040103626f62060700040201056c756e6368077b2261223a317d013c",
     );
     golden(&entry(Intent::ClearStatus), "01010203040103626f6206070005");
@@ -401,9 +390,9 @@ fn gateways_session_meta_and_profile_claims() {
     let update = SessionUpdate { activity: Some(Activity::Idle), session_status: None, meta: Some(object.clone()) };
     let stream = |command| Intent::Stream(StreamRef { gateway, epoch: 2, number: -3 }, Box::new(command));
     let intents = vec![
-        Intent::OpenSessionWithMeta(session(1), device(0), Box::new(update.clone())),
-        Intent::UpdateSession(session(1), Box::default()),
-        Intent::ClaimProfile(ProfileClaim { name: Some("A".into()), meta: Meta::empty(), issued_at_s: 9 }),
+        SessionSpec::Http(session(1), device(0), update.clone()).into(),
+        Intent::UpdateSession(session(1), SessionUpdate::default()),
+        Intent::ClaimProfile(ProfileClaim { name: Some("A".into()), meta: Meta::empty(), issued_at_s: 9 }, None),
         Intent::Lease(LeaseCommand::Create(connection(2))),
         Intent::Lease(LeaseCommand::Attach(connection(2), Some(4))),
         Intent::Lease(LeaseCommand::Synced(4)),
@@ -411,7 +400,7 @@ fn gateways_session_meta_and_profile_claims() {
         stream(StreamCommand::Update(update)),
         stream(StreamCommand::End),
         stream(StreamCommand::Release),
-        stream(StreamCommand::PutStatus(ManualStatus::Away, None, Meta::empty(), Some(7))),
+        stream(StreamCommand::PutStatus(StatusWrite::new(ManualStatus::Away, None, Meta::empty(), Some(7)))),
         stream(StreamCommand::ClearStatus),
     ];
     let (meta, stream) =

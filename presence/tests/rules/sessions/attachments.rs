@@ -1,6 +1,9 @@
 //! A session is opened only once even if the request is repeated, and only the connection that holds it can report its end.
 
-use crate::{step::any_history, world::World};
+use crate::{
+    step::{any_history, opened_session},
+    world::World,
+};
 use proptest::prelude::*;
 use rollcall_presence::{CommandReply, Intent, Rejection, SessionKind};
 
@@ -10,7 +13,7 @@ proptest! {
         let mut world = World::new();
         for step in &history {
             let done = world.act(step);
-            let (Intent::OpenSession { session, .. }, Ok(_)) = (&done.command.intent, &done.outcome.reply) else { continue };
+            let (Some(session), Ok(_)) = (opened_session(&done.command.intent), &done.outcome.reply) else { continue };
             let Some(open) = done.after.known().session(session).cloned() else { continue };
             let revision = world.ledger.revision;
             let mut command = done.command.clone();

@@ -9,19 +9,24 @@ use rollcall_presence::{
     Activity::{self, Active, Idle},
     EndCause, Intent, Rejection,
     SessionKind::{self, Http, WebSocket},
-    SessionStatus, SessionStatusKind, codec,
-    displacement::Opening,
+    SessionSpec, SessionStatus, SessionStatusKind, SessionUpdate, codec,
+    displacement::Displace,
     dnd::QuietWindow,
     limits::KEY_LIFETIME_MS,
+    opening::Opening,
     outcome::Capacity,
 };
 
-fn opening(number: u8, kind: SessionKind, activity: Activity) -> Opening {
-    Opening::Plain(session(number), device(0), activity, kind, None, None)
+fn opening(number: u8, kind: SessionKind, activity: Activity) -> SessionSpec {
+    match kind {
+        WebSocket => SessionSpec::WebSocket(session(number), device(0), activity, None, None),
+        _ => SessionSpec::Http(session(number), device(0), activity.into()),
+    }
 }
 
 fn displacing(number: u8) -> Intent {
-    Intent::OpenDisplacingIdle(Box::new(opening(number, WebSocket, Active)), QuietWindow::default())
+    let session = opening(number, WebSocket, Active);
+    Intent::OpenSession(Box::new(Opening { session, displace: Displace::Idle, quiet_window: None }))
 }
 
 #[test]
@@ -33,7 +38,13 @@ fn only_idle_websockets_without_a_session_status_give_way_and_the_oldest_first()
         world.put(0, opening(number, kind, activity).into());
     }
     let session_status = SessionStatus { status: SessionStatusKind::Dnd, text: None };
-    world.put(0, Intent::SetSessionStatus { session: session(2), activity: None, session_status });
+    world.put(
+        0,
+        Intent::UpdateSession(
+            session(2),
+            SessionUpdate { activity: None, session_status: Some(session_status), meta: None },
+        ),
+    );
     for (number, displaced) in [(5, None), (6, Some(3)), (7, Some(4))] {
         let outcome = world.put(0, displacing(number)).outcome;
         assert_eq!(outcome.ended, Vec::from_iter(displaced.map(session)));
@@ -45,10 +56,10 @@ fn only_idle_websockets_without_a_session_status_give_way_and_the_oldest_first()
 
 #[test]
 fn the_intent_keeps_its_bytes() {
-    let opening = opening(1, WebSocket, Active);
-    let bytes: String = codec::encode(&opening).iter().map(|byte| format!("{byte:02x}")).collect();
-    let intent = Intent::OpenDisplacingIdle(Box::new(opening), QuietWindow { schedule_digest: 1, span: 2..3 });
-    golden(&intent, &format!("30 {bytes} 010203"));
+    let mut intent = displacing(1);
+    assert_eq!(codec::encode(&intent).last_chunk(), Some(&[0; 3]), "it always has a window");
+    intent.make_opening().unwrap().quiet_window = Some(QuietWindow { schedule_digest: 1, span: 2..3 });
+    golden(&intent, "30 00 027331 03776562 00010000 010203");
     assert_eq!(intent.min_protocol_version(), 10);
 }
 

@@ -2,9 +2,9 @@
 
 use crate::encoding::golden_bytes::golden;
 use rollcall_presence::{
-    Activity, Command, ConnectionRef, Device, GatewayId, Intent, Ledger, NodeInstance, SessionId, SessionKind,
-    SessionStatus, apply_to_lease,
-    displacement::{Displaceable, Opening},
+    Activity, Command, ConnectionRef, Device, GatewayId, Intent, Ledger, NodeInstance, SessionId, SessionSpec,
+    SessionStatus, SessionUpdate, apply_to_lease,
+    displacement::Displaceable,
     gateway::{
         Grant, Lease,
         LeaseCommand::{self, Attach, Claim, Create, Install, Synced},
@@ -71,11 +71,15 @@ fn the_additions_of_protocol_7_are_pinned() {
     golden(&(Install(at("a", 2), grant(4)), StreamCommand::Expire(3)), "04 01610102 040000 0603");
     let (id, device) = (|| SessionId::new("s").unwrap(), || Device::new("d").unwrap());
     let stream = StreamRef { gateway: GATEWAY, epoch: 2, number: 0 };
+    let with_status = SessionUpdate { session_status: Some(SessionStatus::default()), ..Activity::Idle.into() };
     for (opening, bytes) in [
-        (Opening::Plain(id(), device(), Activity::Idle, SessionKind::Http, None, None), "00 0173 0164 01000000"),
-        (Opening::WithStatus(id(), device(), Activity::Idle, SessionStatus::default()), "01 0173 0164 010000"),
-        (Opening::WithMeta(id(), device(), Box::default()), "02 0173 0164 000000"),
-        (Opening::Stream(stream, OpenStream { session: id(), device: None, activity: None }), "03 050200 0173 0000"),
+        (SessionSpec::Http(id(), device(), Activity::Idle.into()), "00 0173 0164 01000000"),
+        (SessionSpec::Http(id(), device(), with_status), "01 0173 0164 010000"),
+        (SessionSpec::Http(id(), device(), SessionUpdate::default()), "02 0173 0164 000000"),
+        (
+            SessionSpec::Stream(stream, OpenStream { session: id(), device: None, activity: None }),
+            "03 050200 0173 0000",
+        ),
     ] {
         let intent =
             Intent::from(opening).displacing(&[Displaceable { session: id(), attachment: 1, last_contact: 2 }]);

@@ -5,7 +5,7 @@ use crate::{
     step::{connection, device, session},
     world::World,
 };
-use rollcall_presence::{Activity, Intent, RoomId, SessionKind, limits::ROOM_REMOVALS_MAX};
+use rollcall_presence::{Activity, Intent, RoomId, SessionKind, SessionSpec, limits::ROOM_REMOVALS_MAX};
 
 fn room(number: usize) -> RoomId {
     RoomId::new(&format!("r{number}")).unwrap()
@@ -13,8 +13,11 @@ fn room(number: usize) -> RoomId {
 
 fn open(world: &mut World, id: u8, kind: SessionKind) {
     let (session, device, activity) = (session(id), device(0), Activity::Active);
-    let held_by = (kind == SessionKind::WebSocket).then(|| connection(id));
-    world.put(0, Intent::OpenSession { session, device, activity, kind, held_by, resume_hash: None });
+    let new = match kind {
+        SessionKind::WebSocket => SessionSpec::WebSocket(session, device, activity, Some(connection(id)), None),
+        _ => SessionSpec::Http(session, device, activity.into()),
+    };
+    world.put(0, new.into());
 }
 
 fn removal(world: &World, id: u8, of: usize) -> Option<u64> {

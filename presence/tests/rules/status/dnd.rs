@@ -7,8 +7,8 @@ use crate::{
     world::World,
 };
 use rollcall_presence::{
-    Activity, CommandReply, EndCause, Intent, ManualStatus, Meta, Reason, SessionKind, Status, UnixMs, UserRecord,
-    displacement::Opening,
+    Activity, CommandReply, EndCause, Intent, ManualStatus, Meta, Reason, SessionSpec, Status, StatusWrite, UnixMs,
+    UserRecord,
     dnd::{DndChange, DndRules, PROTOCOL_WITH_DND, Period, QuietWindow, Schedule, StoredDnd, Weekday},
 };
 use std::ops::Range;
@@ -33,8 +33,8 @@ pub(crate) fn change(change: DndChange) -> Intent {
     Intent::ChangeDnd(Box::new(change), QuietWindow::default())
 }
 
-pub(crate) fn opening() -> Opening {
-    Opening::Plain(session(1), device(0), Activity::Active, SessionKind::Http, None, None)
+pub(crate) fn opening() -> SessionSpec {
+    SessionSpec::Http(session(1), device(0), Activity::Active.into())
 }
 
 fn status(world: &mut World, intent: Intent) -> Status {
@@ -51,7 +51,7 @@ fn online_before_the_night() -> World {
 #[test]
 fn each_transition_is_recorded_once_and_leaves_the_manual_status() {
     let (mut world, text) = (online_before_the_night(), Some("Lisbon".into()));
-    world.put(0, Intent::PutStatus { status: ManualStatus::Online, text, meta: Meta::empty(), expires_in_s: None });
+    world.put(0, Intent::PutStatus(StatusWrite::new(ManualStatus::Online, text, Meta::empty(), None)));
     for (at, span, expected) in [(NIGHT.start, NIGHT, Status::Dnd), (NIGHT.end, NEXT_NIGHT, Status::Online)] {
         assert_eq!(world.users[0].known().next_dnd_transition(), Some(at));
         world.clock = at;
@@ -76,10 +76,9 @@ fn an_offline_user_causes_no_write_and_connects_as_dnd() {
     assert_eq!(world.users[0].known().next_dnd_transition(), None);
     world.clock = NEXT_NIGHT.start;
     assert!(!world.put(0, Intent::AdvanceDnd(window(NEXT_NIGHT))).outcome.record_changed);
-    assert_eq!(
-        status(&mut world, Intent::OpenWithDnd(Box::new(opening()), Vec::new(), window(NEXT_NIGHT))),
-        Status::Dnd
-    );
+    let mut open = Intent::from(opening());
+    open.make_opening().unwrap().quiet_window = Some(window(NEXT_NIGHT));
+    assert_eq!(status(&mut world, open), Status::Dnd);
 }
 
 #[test]

@@ -5,7 +5,7 @@ use crate::{
     world::World,
 };
 use proptest::prelude::*;
-use rollcall_presence::{Intent, StatusSetting};
+use rollcall_presence::{Intent, StatusSetting, StatusWrite};
 
 proptest! {
     #[test]
@@ -14,7 +14,7 @@ proptest! {
         for step in &history {
             let done = world.act(step);
             let set = done.after.known().setting;
-            if let (Intent::PutStatus { expires_in_s, .. }, None) = (&done.command.intent, &done.command.key) {
+            if let (Intent::PutStatus(StatusWrite { expires_in_s, .. }), None) = (&done.command.intent, &done.command.key) {
                 prop_assert_eq!(set.expires_at, expires_in_s.map(|s| done.outcome.at + s * 1_000));
             }
             let expire = |world: &World, due| {

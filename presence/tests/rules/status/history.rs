@@ -24,7 +24,7 @@ fn reason(done: &Done) -> Option<Reason> {
     let (was, is) = (done.before.known(), done.after.known());
     if was.setting != is.setting {
         return Some(match done.command.intent {
-            Intent::PutStatus { .. } => Reason::StatusSet,
+            Intent::PutStatus(_) => Reason::StatusSet,
             Intent::ClearStatus => Reason::StatusCleared,
             _ => Reason::StatusExpired,
         });

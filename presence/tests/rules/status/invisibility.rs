@@ -5,7 +5,7 @@ use crate::{
     world::World,
 };
 use proptest::{collection::vec, prelude::*};
-use rollcall_presence::{EndCause, Intent, ManualStatus, Meta, PublicPresence, SessionId, codec};
+use rollcall_presence::{EndCause, Intent, ManualStatus, Meta, PublicPresence, SessionId, StatusWrite, codec};
 
 pub(crate) const ALICE: usize = 0;
 
@@ -18,8 +18,7 @@ pub(crate) fn shown(world: &World) -> Vec<u8> {
 }
 
 fn turn_invisible(world: &mut World) {
-    let intent =
-        Intent::PutStatus { status: ManualStatus::Invisible, text: None, meta: Meta::empty(), expires_in_s: None };
+    let intent = Intent::PutStatus(StatusWrite::new(ManualStatus::Invisible, None, Meta::empty(), None));
     world.act(&step(Wish::Plain(intent)));
 }
 

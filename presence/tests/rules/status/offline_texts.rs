@@ -14,25 +14,23 @@ use proptest::{collection::vec, option, prelude::*, sample::select};
 use rollcall_presence::{
     BackupRecord, Intent,
     ManualStatus::{self, Away, Dnd, Invisible, Online},
-    Meta, PublicPresence, StatusSetting, UserRecord,
+    Meta, PublicPresence, StatusSetting, StatusWrite, UserRecord,
     dnd::DndChange,
     restored::BackupExtension,
 };
 
 fn lasting(status: ManualStatus, text: &str, expires_in_s: Option<u64>) -> Intent {
-    Intent::PutLastingStatus {
-        status,
-        text: Some(text.into()),
-        meta: meta(&format!(r#"{{"{text}":1}}"#)),
-        expires_in_s,
-    }
+    Intent::PutStatus(StatusWrite {
+        show_offline: true,
+        ..StatusWrite::new(status, Some(text.into()), meta(&format!(r#"{{"{text}":1}}"#)), expires_in_s)
+    })
 }
 
 /// The status picker of 0.3.0 copies a text that does not expire, and never sends `show_offline`.
 fn pick_invisible(world: &World) -> Intent {
     let StatusSetting { text, meta, expires_at, .. } = world.users[ALICE].known().setting;
     let (text, meta) = if expires_at.is_none() { (text, meta) } else { (None, Meta::empty()) };
-    Intent::PutStatus { status: Invisible, text, meta, expires_in_s: None }
+    Intent::PutStatus(StatusWrite::new(Invisible, text, meta, None))
 }
 
 fn any_dnd() -> impl Strategy<Value = Wish> {

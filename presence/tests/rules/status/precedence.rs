@@ -10,7 +10,8 @@ use crate::{
     world::World,
 };
 use rollcall_presence::{
-    Activity, Intent, ManualStatus, Meta, PublicPresence, SessionStatus, SessionStatusKind,
+    Activity, Intent, ManualStatus, Meta, PublicPresence, SessionSpec, SessionStatus, SessionStatusKind, SessionUpdate,
+    StatusWrite,
     dnd::DndChange,
     scheduled::{ScheduledContent, ScheduledStatusKind},
 };
@@ -66,7 +67,15 @@ impl Case {
         if let Some(activity) = self.session {
             let session_status = SessionStatus { status: self.session_status, text: Some("the session's".into()) };
             let (session, device) = (session(1), device(0));
-            world.put(ALICE, Intent::OpenSessionWithStatus { session, device, activity, session_status });
+            world.put(
+                ALICE,
+                SessionSpec::Http(
+                    session,
+                    device,
+                    SessionUpdate { session_status: Some(session_status), ..activity.into() },
+                )
+                .into(),
+            );
         }
         if !self.is_manual_later {
             self.put_manual(&mut world);
@@ -88,10 +97,8 @@ impl Case {
         // A user who turns invisible keeps the offline text of the previous manual status.
         for status in [ManualStatus::Online, self.manual] {
             let (text, meta) = (self.has_manual_text.then(|| "the manual one".into()), Meta::empty());
-            let intent = match self.manual_shows_offline {
-                true => Intent::PutLastingStatus { status, text, meta, expires_in_s: None },
-                false => Intent::PutStatus { status, text, meta, expires_in_s: None },
-            };
+            let write = StatusWrite::new(status, text, meta, None);
+            let intent = Intent::PutStatus(StatusWrite { show_offline: self.manual_shows_offline, ..write });
             world.put(ALICE, self.dismiss.map_or(intent.clone(), |ids| dismissing(intent, ids)));
         }
     }

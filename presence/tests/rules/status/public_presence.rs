@@ -1,7 +1,7 @@
 //! The public presence is a pure function of live sessions, setting and privacy. Its version rises exactly when its bytes change.
 
 use crate::{
-    step::any_history,
+    step::{any_history, opened_session},
     world::{Done, POLICY, World},
 };
 use proptest::prelude::*;
@@ -168,7 +168,7 @@ proptest! {
             let done = world.act(step);
             let (was, is) = (done.before.known().sessions.len(), done.after.known().sessions.len());
             prop_assert!(is <= POLICY.sessions_max as usize);
-            if let (Intent::OpenSession { session, .. }, None) = (&done.command.intent, &done.command.key) {
+            if let (Some(session), None) = (opened_session(&done.command.intent), &done.command.key) {
                 let full = was == POLICY.sessions_max as usize && done.before.known().session(session).is_none();
                 let rejected = matches!(done.outcome.reply, Err(Rejection::LimitExceeded { max: 3, .. }));
                 prop_assert_eq!(rejected, full);

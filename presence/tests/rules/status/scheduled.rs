@@ -13,13 +13,13 @@ use crate::{
 use proptest::{collection::vec, option, prelude::*, sample::select};
 use rollcall_presence::{
     BackupRecord, CommandReply, Intent, ManualStatus, Meta, PublicPresence, Reason, Rejection, ScheduledStatusId,
-    Status, UnixMs, UserRecord, codec,
+    Status, StatusWrite, UnixMs, UserRecord, codec,
     gateway::StreamCommand,
     last_session::LastSession,
     outcome::Capacity,
     restrictions::RestrictionChange,
     scheduled::{
-        DismissingStatus, InvalidEnd, PROTOCOL_WITH_SCHEDULED_STATUSES, Phase, ScheduledContent,
+        InvalidEnd, PROTOCOL_WITH_SCHEDULED_STATUSES, Phase, ScheduledContent,
         ScheduledStatusKind::{self, Away, Dnd, Online},
     },
 };
@@ -37,14 +37,9 @@ pub(super) fn put(content: ScheduledContent, starts_at: Option<UnixMs>) -> Inten
 
 /// Adds `dismiss` to a write of the manual status.
 pub(super) fn dismissing(write: Intent, ids: &[impl AsRef<str>]) -> Intent {
-    let show_offline = matches!(write, Intent::PutLastingStatus { .. });
-    let (Intent::PutStatus { status, text, meta, expires_in_s }
-    | Intent::PutLastingStatus { status, text, meta, expires_in_s }) = write
-    else {
-        panic!("not a manual status: {write:?}")
-    };
+    let Intent::PutStatus(write) = write else { panic!("not a manual status: {write:?}") };
     let dismiss = ids.iter().map(|id| ScheduledStatusId::new(id.as_ref()).unwrap()).collect();
-    Intent::PutDismissingStatus(Box::new(DismissingStatus { status, text, meta, expires_in_s, show_offline, dismiss }))
+    Intent::PutStatus(StatusWrite { dismiss: Some(dismiss), ..write })
 }
 
 fn leave(ends_at: UnixMs) -> ScheduledContent {
@@ -52,7 +47,7 @@ fn leave(ends_at: UnixMs) -> ScheduledContent {
 }
 
 fn manual(status: ManualStatus) -> Intent {
-    Intent::PutStatus { status, text: Some("manual".into()), meta: Meta::empty(), expires_in_s: None }
+    Intent::PutStatus(StatusWrite::new(status, Some("manual".into()), Meta::empty(), None))
 }
 
 fn presence(world: &World) -> PublicPresence {
@@ -285,8 +280,7 @@ fn a_write_by_a_wrong_clock_starts_and_erases_no_other_entry() {
 #[test]
 fn an_expiring_status_dismisses_nothing_and_a_write_does_not_wait_for_the_timer() {
     let mut world = World::new();
-    let expiring =
-        Intent::PutStatus { status: ManualStatus::Away, text: None, meta: Meta::empty(), expires_in_s: Some(1) };
+    let expiring = Intent::PutStatus(StatusWrite::new(ManualStatus::Away, None, Meta::empty(), Some(1)));
     let (expires_at, later) = (world.clock + 1_000, world.clock + 2_000);
     for intent in [opening().into(), expiring, put(content("a", Dnd, None, later + 9), None)] {
         world.put(ALICE, intent);
@@ -376,7 +370,7 @@ fn with_overridden_text() -> World {
     world.put(ALICE, opening().into());
     world.put(ALICE, put(content("a", Dnd, Some("In a meeting"), world.clock + 9_000), None));
     let (status, text) = (ManualStatus::Online, Some("manual".into()));
-    let write = Intent::PutStatus { status, text, meta: Meta::empty(), expires_in_s: Some(1) };
+    let write = Intent::PutStatus(StatusWrite::new(status, text, Meta::empty(), Some(1)));
     let shown = world.put(ALICE, dismissing(write, &["unknown"])).shown_after();
     assert_eq!((shown.status, shown.text.as_deref()), (Status::Dnd, Some("manual")));
     world
@@ -422,12 +416,14 @@ fn clearing_the_status_deletes_the_entries_only_during_a_ban() {
 #[test]
 fn a_dismissing_status_keeps_its_bytes() {
     let (status, text) = (ManualStatus::Away, Some("t".into()));
-    let intent =
-        dismissing(Intent::PutLastingStatus { status, text, meta: Meta::empty(), expires_in_s: Some(7) }, &["a"]);
+    let intent = dismissing(
+        Intent::PutStatus(StatusWrite { show_offline: true, ..StatusWrite::new(status, text, Meta::empty(), Some(7)) }),
+        &["a"],
+    );
     let bytes = "01 010174 027b7d 0107 01 010161";
     golden(&intent, &format!("2f {bytes}"));
     assert_eq!(intent.min_protocol_version(), 10);
-    let Intent::PutDismissingStatus(status) = intent else { unreachable!() };
-    golden(&StreamCommand::PutDismissingStatus(status), &format!("08 {bytes}"));
+    let Intent::PutStatus(status) = intent else { unreachable!() };
+    golden(&StreamCommand::PutStatus(status), &format!("08 {bytes}"));
     golden(&Phase::TextOverridden, "03");
 }

@@ -3,7 +3,7 @@
 use super::workload::{ClientState, Workload};
 use crate::lock;
 use rollcall_api::service::{Caller, ServiceError};
-use rollcall_presence::{Activity, Device, EndCause, Intent, SessionId, SessionKind, UserId};
+use rollcall_presence::{Activity, Device, EndCause, Intent, SessionId, SessionSpec, UserId};
 use std::{ops::Range, sync::Arc};
 
 /// The pause between two heartbeats, ms.
@@ -16,8 +16,7 @@ pub(super) fn new_session(workload: &Workload) -> (SessionId, Intent) {
     let (Ok(id), Ok(device)) = (SessionId::new(&format!("http{}", workload.unique())), Device::new("cli")) else {
         unreachable!("both are valid ids");
     };
-    let (session, activity, kind) = (id.clone(), Activity::Active, SessionKind::Http);
-    (id, Intent::OpenSession { session, device, activity, kind, held_by: None, resume_hash: None })
+    (id.clone(), SessionSpec::Http(id, device, Activity::Active.into()).into())
 }
 
 /// The intent that deletes a session.

@@ -43,8 +43,8 @@ fn status_marker(text: Option<&str>, meta: &Meta) -> Option<String> {
 
 /// The marker of a write, if it has one.
 pub(super) fn marker_of(intent: &Intent) -> Option<String> {
-    let Intent::PutStatus { text, meta, .. } = intent else { return None };
-    status_marker(text.as_deref(), meta)
+    let Intent::PutStatus(write) = intent else { return None };
+    status_marker(write.text.as_deref(), &write.meta)
 }
 
 /// The markers of the heartbeats whose state a presence shows.

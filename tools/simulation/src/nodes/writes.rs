@@ -6,7 +6,7 @@ use super::{
 };
 use crate::lock;
 use rollcall_api::service::Caller;
-use rollcall_presence::{CommandReply, Intent, ManualStatus, Meta, RequestKey, UserId};
+use rollcall_presence::{CommandReply, Intent, ManualStatus, Meta, RequestKey, StatusWrite, UserId};
 use std::ops::Range;
 
 /// How often a write that must succeed is tried.
@@ -30,7 +30,7 @@ impl Workload {
     /// A manual status with a unique text.
     pub(super) fn new_status(&self) -> Intent {
         let text = Some(format!("text{}", self.unique()).into());
-        Intent::PutStatus { status: ManualStatus::Online, text, meta: Meta::empty(), expires_in_s: None }
+        Intent::PutStatus(StatusWrite::new(ManualStatus::Online, text, Meta::empty(), None))
     }
 
     /// Sends a write to `server` once. Returns the reply if it was acknowledged.

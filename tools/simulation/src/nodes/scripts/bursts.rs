@@ -12,8 +12,8 @@ use crate::world::name;
 use futures::future::join_all;
 use rollcall_api::service::Caller;
 use rollcall_presence::{
-    Activity, Intent, ManualStatus, Meta, SessionId, SessionStatus, SessionStatusKind, SessionUpdate, UserId,
-    limits::KEYS_MAX, partition_of,
+    Activity, Intent, ManualStatus, Meta, SessionId, SessionStatus, SessionStatusKind, SessionUpdate, StatusWrite,
+    UserId, limits::KEYS_MAX, partition_of,
 };
 use rollcall_testkit::network::LinkFault;
 use std::{
@@ -79,7 +79,7 @@ async fn write(workload: &Workload, mut server: Option<Server>, user: &UserId, s
         1 => Some(SessionUpdate { activity, session_status: None, meta: meta(HEARTBEAT, &marker) }),
         _ => None,
     };
-    let intent = Intent::PutStatus { status: ManualStatus::Online, text: None, meta: status, expires_in_s: None };
+    let intent = Intent::PutStatus(StatusWrite::new(ManualStatus::Online, None, status, None));
     for _ in 0..KEYED_ATTEMPTS {
         let (at, key) = (server.take().or_else(|| workload.any_server())?, Some(key.clone()));
         let is_acknowledged = match update.clone() {

@@ -5,7 +5,7 @@ use rollcall_api::{
     rooms::RoomEntry,
     service::{ConnectRequest, Connection, Delivery, GroupScope, NewSession},
 };
-use rollcall_presence::{Activity, Device, Intent, ManualStatus, Meta, RoomId, UserId, Viewer};
+use rollcall_presence::{Activity, Device, Intent, ManualStatus, Meta, RoomId, StatusWrite, UserId, Viewer};
 use std::{future::poll_fn, sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout};
 
@@ -18,7 +18,7 @@ fn names() -> Option<(UserId, RoomId)> {
 
 fn status(is_invisible: bool) -> Intent {
     let status = if is_invisible { ManualStatus::Invisible } else { ManualStatus::Online };
-    Intent::PutStatus { status, text: None, meta: Meta::empty(), expires_in_s: None }
+    Intent::PutStatus(StatusWrite::new(status, None, Meta::empty(), None))
 }
 
 /// Stays in the room, from one connection to the next.

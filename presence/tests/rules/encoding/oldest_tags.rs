@@ -1,0 +1,73 @@
+//! An intent is encoded with the oldest tag that can carry it, and needs the protocol version of that tag.
+
+use super::golden_bytes::golden;
+use base16ct::lower::decode_vec as unhex;
+use rollcall_presence::{
+    Activity::Idle,
+    Device, GatewayId, Intent, ManualStatus, Meta, SessionId, SessionSpec, SessionStatus, SessionUpdate, StatusWrite,
+    codec,
+    dnd::QuietWindow,
+    gateway::{OpenStream, StreamCommand, StreamRef},
+    profile_claim::{MissingClaims, ProfileClaim},
+};
+
+const STREAM: StreamRef = StreamRef { gateway: GatewayId(5), epoch: 2, number: 0 };
+
+fn id() -> SessionId {
+    SessionId::new("s").unwrap()
+}
+
+fn open(update: SessionUpdate) -> Intent {
+    SessionSpec::Http(id(), Device::new("d").unwrap(), update).into()
+}
+
+fn decode(hex: &str) -> Option<Intent> {
+    codec::decode(&unhex(hex.replace(' ', "")).unwrap()).ok()
+}
+
+#[test]
+fn each_form_has_its_tag_and_protocol_version() {
+    let with_status = SessionUpdate { session_status: Some(SessionStatus::default()), ..Idle.into() };
+    let with_meta = SessionUpdate { meta: Some(Meta::empty()), ..Idle.into() };
+    let with_window = |mut intent: Intent| {
+        intent.make_opening().unwrap().quiet_window = Some(QuietWindow { schedule_digest: 1, span: 2..3 });
+        intent
+    };
+    let stream = |command| Intent::Stream(STREAM, Box::new(command));
+    let open_stream = stream(StreamCommand::Open(OpenStream { session: id(), device: None, activity: None }));
+    let plain = StatusWrite::new(ManualStatus::Away, None, Meta::empty(), Some(7));
+    let lasting = StatusWrite { show_offline: true, ..plain.clone() };
+    let dismissing = StatusWrite { dismiss: Some(Vec::new()), ..plain.clone() };
+    let claim = ProfileClaim { name: None, meta: Meta::empty(), issued_at_s: 9 };
+    for (intent, bytes, version) in [
+        (open(Idle.into()), "00 0173 0164 01 000000", 1),
+        (open(with_status.clone()), "0f 0173 0164 01 0000", 4),
+        (open(with_meta.clone()), "18 0173 0164 0101 00 01027b7d", 6),
+        (with_window(open(Idle.into())), "27 00 0173 0164 01 000000 00 010203", 8),
+        (with_window(open_stream), "27 03 050200 0173 0000 00 010203", 8),
+        (Intent::UpdateSession(id(), Idle.into()), "02 0173 01", 1),
+        (Intent::UpdateSession(id(), with_status), "10 0173 0101 0000", 4),
+        (Intent::UpdateSession(id(), with_meta), "19 0173 0101 00 01027b7d", 6),
+        (Intent::PutStatus(plain.clone()), "04 01 00 027b7d 0107", 1),
+        (Intent::PutStatus(lasting.clone()), "24 01 00 027b7d 0107", 8),
+        (Intent::PutStatus(dismissing.clone()), "2f 01 00 027b7d 0107 00 00", 10),
+        (stream(StreamCommand::PutStatus(plain)), "1c 050200 04 01 00 027b7d 0107", 6),
+        (stream(StreamCommand::PutStatus(lasting)), "1c 050200 07 01 00 027b7d 0107", 8),
+        (stream(StreamCommand::PutStatus(dismissing)), "1c 050200 08 01 00 027b7d 0107 00 00", 10),
+        (Intent::ClaimProfile(claim.clone(), None), "1a 00 027b7d 09", 6),
+        (Intent::ClaimProfile(claim, Some(MissingClaims::default())), "20 00 027b7d 09 0000", 7),
+        (Intent::RaiseRevision, "28", 9),
+    ] {
+        golden(&intent, bytes);
+        assert_eq!(intent.min_protocol_version(), version, "of {intent:?}");
+    }
+}
+
+#[test]
+fn a_newer_tag_decodes_to_the_same_value_and_an_unknown_one_fails() {
+    for bytes in ["18 0173 0164 0101 00 00", "1d 00 0173 0164 01 000000 00"] {
+        assert_eq!(decode(bytes), Some(open(Idle.into())));
+    }
+    assert_eq!(decode("19 0173 0101 00 00"), Some(Intent::UpdateSession(id(), Idle.into())));
+    assert_eq!(decode("fa"), None);
+}
