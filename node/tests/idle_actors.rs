@@ -62,7 +62,13 @@ async fn an_http_session_lives_on_heartbeats_without_an_actor() {
     let (home, alice) = (&single_home.home, UserId::new("alice").unwrap());
     let heartbeat = async |user: &str, activity| {
         let (user, session) = (UserId::new(user).unwrap(), SessionId::new("a-session").unwrap());
-        home.serve(HomeRequest::Heartbeat { user, session, activity, key: None }).await
+        home.serve(HomeRequest::Heartbeat {
+            user,
+            session,
+            update: rollcall_presence::SessionUpdate { activity, ..Default::default() },
+            key: None,
+        })
+        .await
     };
     let pass = |seconds| {
         for _ in 0..seconds {

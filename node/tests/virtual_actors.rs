@@ -12,7 +12,7 @@ use rollcall_node::{
     wire::request::{HomeError, HomeReply, HomeRequest},
 };
 use rollcall_presence::{
-    Activity, PartitionId, Rejection, SessionId, SessionStatus, SessionStatusKind, UserId, Visibility,
+    Activity, PartitionId, Rejection, SessionId, SessionStatus, SessionStatusKind, SessionUpdate, UserId, Visibility,
 };
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -31,12 +31,14 @@ fn session(number: usize) -> SessionId {
 }
 
 fn heartbeat(number: usize, activity: Option<Activity>) -> HomeRequest {
-    HomeRequest::Heartbeat { user: user(number), session: session(number), activity, key: None }
+    let update = SessionUpdate { activity, ..SessionUpdate::default() };
+    HomeRequest::Heartbeat { user: user(number), session: session(number), update, key: None }
 }
 
 fn heartbeat_with(number: usize, status: SessionStatusKind) -> HomeRequest {
-    let (user, session, session_status) = (user(number), session(number), SessionStatus { status, text: None });
-    HomeRequest::HeartbeatWithStatus { user, session, activity: None, session_status, key: None }
+    let update =
+        SessionUpdate { session_status: Some(SessionStatus { status, text: None }), ..SessionUpdate::default() };
+    HomeRequest::Heartbeat { user: user(number), session: session(number), update, key: None }
 }
 
 /// A home that has taken over users with one HTTP session each.

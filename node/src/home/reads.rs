@@ -11,12 +11,19 @@ use crate::{
     wire::{
         activity::ActivityReport,
         group_members::MembersRequest,
-        request::{CheckedUser, Grant, GroupViewer, HomeError, HomeReply, HomeRequest, Permission},
+        request::{CheckedUser, Grant, HomeError, HomeReply, HomeRequest, Permission},
     },
 };
 use parking_lot::RwLock;
 use rollcall_cluster::{NotHosted, ReadError, Subject, View, Viewed};
-use rollcall_presence::{ChangedRow, Intent, ListKind, Outcome, PublicPresence, Rejection, UserId, UserRecord, Viewer, limits::CONTACTS_MAX, limits::history_trim_batch, profile_claim::MissingClaims, restrictions::UserToken, visibility::{Visibility, shares_group, subject_allows, viewer_allows}};
+use rollcall_presence::{
+    ChangedRow, GroupId, Intent, ListKind, Outcome, PublicPresence, Rejection, UserId, UserRecord, Viewer,
+    limits::CONTACTS_MAX,
+    limits::history_trim_batch,
+    profile_claim::MissingClaims,
+    restrictions::UserToken,
+    visibility::{Visibility, shares_group, subject_allows, viewer_allows},
+};
 use std::{collections::BTreeMap, sync::Arc};
 
 impl From<NotHosted> for HomeError {
@@ -108,14 +115,10 @@ impl Reads {
 
     fn read_as(&self, request: &HomeRequest, stale: bool) -> Result<HomeReply, HomeError> {
         match request {
-            HomeRequest::Presences { viewer, subjects } => {
-                self.presences(&viewer.user, subjects, stale, |subject| self.allows(viewer, subject))
-            }
-            HomeRequest::GroupPresences { viewer, subjects } => {
-                self.presences(&viewer.viewer.user, subjects, stale, |subject| group_allows(viewer, subject))
-            }
-            HomeRequest::GroupProfile { viewer, user } => {
-                self.profile(&viewer.viewer.user, user, |subject| group_allows(viewer, subject))
+            HomeRequest::Presences { viewer, groups, subjects } => {
+                self.presences(&viewer.user, subjects, stale, |subject| {
+                    self.allows_by(viewer, groups.as_deref(), subject)
+                })
             }
             HomeRequest::Subscribe { viewer, subjects, .. } => self.grants(viewer, subjects, stale),
             HomeRequest::Status(user) => {
@@ -123,8 +126,8 @@ impl Reads {
                 let presence = PublicPresence::of(user, &record);
                 Ok(HomeReply::Status { setting: record.setting.clone(), presence, stale })
             }
-            HomeRequest::Profile { viewer, user } => {
-                self.profile(&viewer.user, user, |subject| self.allows(viewer, subject))
+            HomeRequest::Profile { viewer, groups, user } => {
+                self.profile(&viewer.user, user, |subject| self.allows_by(viewer, groups.as_deref(), subject))
             }
             HomeRequest::Activity(users) => {
                 let report = |record: &UserRecord| ActivityReport {
@@ -229,6 +232,14 @@ impl Reads {
         Ok(subject_allows(visibility, subject.id(), viewer, is_listed, subject.lists(ListKind::Blocks, &viewer.user)?))
     }
 
+    /// With `groups`, the subject's half of the decision where only a shared group could permit the view. Every rejection reads both lists.
+    fn allows_by(&self, viewer: &Viewer, groups: Option<&[GroupId]>, subject: &Subject<'_>) -> Result<bool, ReadError> {
+        let Some(groups) = groups else { return self.allows(viewer, subject) };
+        let is_shared = shares_group(&subject.groups()?, groups);
+        let is_blocked = subject.lists(ListKind::Blocks, &viewer.user)?;
+        Ok(subject_allows(Visibility::Contacts, subject.id(), viewer, is_shared, is_blocked))
+    }
+
     /// Whether `user` [allows](Self::allows) the viewer, and the user's record.
     pub(super) fn check_watch(
         &self,
@@ -267,19 +278,12 @@ impl Reads {
     /// Whether `request` depends on a visibility that is not known yet. Guessing would leak a presence, or hide a public one.
     pub(super) fn lacks_visibility_for(&self, request: &HomeRequest) -> bool {
         match request {
-            HomeRequest::Presences { viewer, .. }
+            HomeRequest::Presences { viewer, groups: None, .. }
             | HomeRequest::Subscribe { viewer, .. }
-            | HomeRequest::Profile { viewer, .. } => !viewer.service && !self.knows_visibility(),
+            | HomeRequest::Profile { viewer, groups: None, .. } => !viewer.service && !self.knows_visibility(),
             _ => false,
         }
     }
-}
-
-/// The subject's half of the decision where only a shared group could permit the view. Every rejection reads both lists.
-fn group_allows(of: &GroupViewer, subject: &Subject<'_>) -> Result<bool, ReadError> {
-    let is_shared = shares_group(&subject.groups()?, &of.groups);
-    let is_blocked = subject.lists(ListKind::Blocks, &of.viewer.user)?;
-    Ok(subject_allows(Visibility::Contacts, subject.id(), &of.viewer, is_shared, is_blocked))
 }
 
 /// The most contacts read at once. No realistic setting allows a user that many.
@@ -292,7 +296,6 @@ fn is_read(request: &HomeRequest) -> bool {
             request,
             HomeRequest::Privacy(_)
                 | HomeRequest::Profile { .. }
-                | HomeRequest::GroupProfile { .. }
                 | HomeRequest::List { .. }
                 | HomeRequest::History { .. }
                 | HomeRequest::Members(_)
@@ -313,7 +316,6 @@ pub fn may_be_stale(request: &HomeRequest) -> bool {
             | HomeRequest::Subscribe { .. }
             | HomeRequest::CheckBlocks { .. }
             | HomeRequest::CheckViewer { .. }
-            | HomeRequest::GroupPresences { .. }
             | HomeRequest::Restrictions(_)
             | HomeRequest::Activity(_)
     )

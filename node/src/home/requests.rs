@@ -16,15 +16,14 @@ use crate::{
     base::limits::{CONTACTS_WITH_OPEN_MAX, HOME_DEADLINE_MS},
     wire::{
         announcement::HeldSession,
-        grace::{GraceReply, GraceRequest, LossReport, LostConnection},
+        grace::{GraceReply, GraceRequest, LostConnection},
         request::{HomeError, HomeReply, HomeRequest, ListedSession, Open, Opened},
         user_state::UserState,
     },
 };
 use futures::{FutureExt as _, TryFutureExt as _};
 use rollcall_presence::{
-    Cause, CommandReply, EndCause, Intent, NodeInstance, RequestKey, SessionUpdate, UserId, UserRecord,
-    restrictions::UserToken,
+    Cause, CommandReply, EndCause, Intent, NodeInstance, RequestKey, UserId, UserRecord, restrictions::UserToken,
 };
 use std::{sync::Arc, time::Duration};
 use tokio::task::JoinSet;
@@ -53,24 +52,15 @@ impl HomePartition {
         token.iter().try_for_each(|token| self.reads.check_token(token))?;
         match request {
             HomeRequest::Write { user, intent, key } => self.write(user, intent, key).await,
-            HomeRequest::Heartbeat { user, session, activity, key } => {
-                let update = SessionUpdate { activity, ..Default::default() };
+            HomeRequest::Heartbeat { user, session, update, key } => {
                 self.heartbeat(user, Heartbeat { session, update, key }).await
-            }
-            HomeRequest::HeartbeatWithStatus { user, session, activity, session_status, key } => {
-                let update = SessionUpdate { activity, session_status: Some(session_status), meta: None };
-                self.heartbeat(user, Heartbeat { session, update, key }).await
-            }
-            HomeRequest::HeartbeatWithMeta(user, session, update, key) => {
-                self.heartbeat(user, Heartbeat { session, update: *update, key }).await
             }
             HomeRequest::Streams(gateway, from) => gateways::streams(self, gateway, from).await,
             HomeRequest::Open(open) => self.open_with_token(*open, token).await,
             HomeRequest::Activity(users) => self.activity(users).await,
             HomeRequest::ConnectedSessions(user) => self.connected_sessions(user).await,
             HomeRequest::Track { instance, users } => self.track(instance, users).await.map(HomeReply::Tracked),
-            HomeRequest::Lost(connections) => self.lost(connections, None).await,
-            HomeRequest::Losses(report) if report.is_repeat => self.lost(report.connections, Some(report.cause)).await,
+            HomeRequest::Lost { cause, connections } => self.lost(connections, cause).await,
             HomeRequest::Follow { user, at } => {
                 self.call(|reply| LeaderMsg::Follow { user, at, reply: Box::new(reply) }).await
             }
@@ -99,10 +89,7 @@ impl HomePartition {
                 let polling = async move { home.member_feed.serve_member_feed(*request).await };
                 in_task(polling.map_ok(|reply| HomeReply::MemberFeed(reply.map(Box::new)))).await
             }
-            HomeRequest::Disconnect { .. }
-            | HomeRequest::Losses(_)
-            | HomeRequest::Touch { .. }
-            | HomeRequest::Unsubscribe { .. } => {
+            HomeRequest::Disconnect { .. } | HomeRequest::Touch { .. } | HomeRequest::Unsubscribe { .. } => {
                 self.handle_message(request);
                 Ok(HomeReply::Done)
             }
@@ -113,13 +100,7 @@ impl HomePartition {
     /// Handles a request that needs no response. It takes effect before every request that is served after this call.
     pub fn handle_message(&self, request: HomeRequest) {
         self.mailbox.event(match request {
-            HomeRequest::Disconnect { user, at } => TermEvent::Disconnected { user, at, cause: None },
-            HomeRequest::Losses(LossReport { cause, is_repeat: false, connections }) => {
-                for LostConnection { user, at, .. } in connections {
-                    self.mailbox.event(TermEvent::Disconnected { user, at, cause: Some(cause) });
-                }
-                return;
-            }
+            HomeRequest::Disconnect { user, at, loss } => TermEvent::Disconnected { user, at, cause: loss.map(|(cause, _)| cause) },
             HomeRequest::Touch { user, session, at } => TermEvent::Touched { user, session, at },
             HomeRequest::Unsubscribe { instance, subjects } => return self.mailbox.unwatch(instance, subjects),
             other => {

@@ -579,12 +579,8 @@ fn reply_or_hint(reply: PeerReply) -> Result<PeerReply, Option<NodeName>> {
 
 /// Whether a request can safely be executed twice: reads, liveness signals, and writes with an idempotency key.
 fn is_idempotent(request: &HomeRequest) -> bool {
-    !matches!(
-        request.inner(),
-        HomeRequest::Write { key: None, .. }
-            | HomeRequest::Heartbeat { activity: Some(_), key: None, .. }
-            | HomeRequest::HeartbeatWithStatus { key: None, .. }
-            | HomeRequest::HeartbeatWithMeta(.., None)
-            | HomeRequest::Open(_)
-    )
+    match request.inner() {
+        HomeRequest::Heartbeat { update, key: None, .. } => update.is_empty(),
+        other => !matches!(other, HomeRequest::Write { key: None, .. } | HomeRequest::Open(_)),
+    }
 }

@@ -49,8 +49,8 @@ impl Homes {
                 Some(home) => self.backup_sections().read(home, backup, ticket).await,
                 None => PeerReply::NotLeader { leader: None },
             },
-            PeerRequest::Subscribe(_) | PeerRequest::Subscribes(_) => {
-                PeerReply::Subscribed(serve_subscribes(self.partitions(), peer_request.subscribes()).await)
+            PeerRequest::Subscribe(batches) => {
+                PeerReply::Subscribed(serve_subscribes(self.partitions(), &batches).await)
             }
             PeerRequest::FeedCursors { instance, cursors } => {
                 let checks = cursors.into_iter().map(|(id, cursor)| self.check_cursor(id, instance.clone(), cursor));

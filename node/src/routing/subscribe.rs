@@ -117,9 +117,9 @@ impl Homes {
             return;
         }
         let (requests, replies): (Vec<_>, Vec<_>) = items.into_iter().map(|share| (share.request, share.reply)).unzip();
-        let shared = PeerRequest::Subscribes(requests);
+        let shared = PeerRequest::Subscribe(requests);
         let mut grants = self.request_grants(&node, &shared).await.map(Vec::into_iter);
-        let PeerRequest::Subscribes(requests) = shared else { unreachable!("built above") };
+        let PeerRequest::Subscribe(requests) = shared else { unreachable!("built above") };
         for (request, reply) in requests.into_iter().zip(replies) {
             let own = grants.as_mut().map(|all| all.take(request.partitions.len()).collect()).map_err(|error| *error);
             let _ = reply.send((request, own));
@@ -143,10 +143,10 @@ impl Subscriber<'_> {
         let (request, grants) = match route {
             Route::InRound(response) => response.await.map_err(|_| HomeError::NoHome)?,
             Route::Direct(node, request) => {
-                let request = PeerRequest::Subscribe(request);
+                let request = PeerRequest::Subscribe(vec![request]);
                 let grants = self.homes.request_grants(&node, &request).await;
-                let PeerRequest::Subscribe(request) = request else { unreachable!("built above") };
-                (request, grants)
+                let PeerRequest::Subscribe(mut batches) = request else { unreachable!("built above") };
+                (batches.remove(0), grants)
             }
         };
         let (grants, waited) = match grants {

@@ -8,7 +8,7 @@ fn subscribe_batch(partitions: usize, subjects: usize) -> PeerRequest {
     let subjects = vec![KnownSubject { user: user("b"), version: Some(7) }; subjects];
     let partitions = vec![PartitionSubjects { partition: PartitionId(5), registration: Some(6), subjects }; partitions];
     let viewer = Viewer { user: user("a"), service: false };
-    PeerRequest::Subscribe(SubscribeBatch { instance: leader_term().instance, viewer, partitions })
+    PeerRequest::Subscribe(vec![SubscribeBatch { instance: leader_term().instance, viewer, partitions }])
 }
 
 fn unsubscribe_batch(partitions: usize, subjects: usize) -> PeerMessage {
@@ -30,8 +30,11 @@ fn batches_have_pinned_bytes() {
 #[test]
 fn shared_subscribes_have_pinned_bytes_and_one_size_limit() {
     let one = subscribe_batch(1, 1).subscribes()[0].clone();
-    let shared = |viewers| encode_request(&PeerRequest::Subscribes(vec![one.clone(); viewers]));
-    assert_eq!(hex(&shared(1)), "1501026e31020161000105010601016201070101");
+    let shared = |viewers| encode_request(&PeerRequest::Subscribe(vec![one.clone(); viewers]));
+    let batch = "026e3102016100010501060101620107";
+    assert_eq!(hex(&shared(2)), format!("1502{batch}{batch}0101"));
+    let of_one = base16ct::lower::decode_vec("1501026e31020161000105010601016201070101").unwrap();
+    assert_eq!(decode_request(&of_one), Some(subscribe_batch(1, 1)));
     let max = crate::base::limits::SUBJECTS_PER_REQUEST;
     assert_eq!(decode_request(&shared(max)).unwrap().subscribed_users(), max);
     assert_eq!(decode_request(&shared(max + 1)), None);

@@ -12,7 +12,7 @@ use super::{
     leader_term::LeaderTerm,
     member_feed::{FeedReply, FeedRequest},
     private_data::PrivateDataReply,
-    request::{CheckedUser, Grant, GroupViewer, HomeError, HomeReply, HomeRequest, ListedSession, Open, Opened},
+    request::{CheckedUser, Grant, HomeError, HomeReply, HomeRequest, ListedSession, Open, Opened},
     room::{Membership, RoomDelta, RoomMember, RoomReply, RoomReport, RoomRequest, RoomSize},
     user_state::UserState,
 };
@@ -92,14 +92,7 @@ pub(crate) fn restore(user: UserId, intent: Intent, key: Option<RequestKey>) -> 
 
 /// A heartbeat of an HTTP session.
 pub(crate) fn heartbeat(user: UserId, session: SessionId, update: SessionUpdate, key: Option<RequestKey>) -> Call<()> {
-    let request = match update {
-        SessionUpdate { meta: Some(_), .. } => HomeRequest::HeartbeatWithMeta(user, session, Box::new(update), key),
-        SessionUpdate { activity, session_status: Some(session_status), .. } => {
-            HomeRequest::HeartbeatWithStatus { user, session, activity, session_status, key }
-        }
-        SessionUpdate { activity, .. } => HomeRequest::Heartbeat { user, session, activity, key },
-    };
-    call!(request, HomeReply::Done | HomeReply::Written(_) => ())
+    call!(HomeRequest::Heartbeat { user, session, update, key }, HomeReply::Done | HomeReply::Written(_) => ())
 }
 
 /// Searches a partition for bans.
@@ -148,17 +141,6 @@ pub(crate) fn check_viewer(viewer: UserId, subjects: Vec<UserId>) -> Call<(AtRev
     )
 }
 
-/// The subjects' presences as far as a shared group permits them, and whether they are stale.
-pub(crate) fn group_presences(viewer: GroupViewer, subjects: Vec<UserId>) -> Call<(Vec<PublicPresence>, bool)> {
-    let request = HomeRequest::GroupPresences { viewer: Box::new(viewer), subjects };
-    call!(request, HomeReply::Presences { presences, stale } => (presences, stale))
-}
-
-/// The user's profile, if a shared group permits it.
-pub(crate) fn group_profile(viewer: GroupViewer, user: UserId) -> Call<Option<Profile>> {
-    call!(HomeRequest::GroupProfile { viewer: Box::new(viewer), user }, HomeReply::Profile(profile) => profile)
-}
-
 /// One poll of the member feed; `None` if the home has no such subscription.
 pub(crate) fn member_feed(request: FeedRequest) -> Call<Option<FeedReply>> {
     call!(HomeRequest::MemberFeed(Box::new(request)), HomeReply::MemberFeed(reply) => reply.map(|reply| *reply))
@@ -173,8 +155,13 @@ pub(crate) fn subscribe(instance: NodeInstance, viewer: Viewer, subjects: Vec<Us
 }
 
 /// The subjects' presences, and whether they are stale.
-pub(crate) fn presences(viewer: Viewer, subjects: Vec<UserId>) -> Call<(Vec<PublicPresence>, bool)> {
-    call!(HomeRequest::Presences { viewer, subjects }, HomeReply::Presences { presences, stale } => (presences, stale))
+pub(crate) fn presences(
+    viewer: Viewer,
+    groups: Option<Vec<GroupId>>,
+    subjects: Vec<UserId>,
+) -> Call<(Vec<PublicPresence>, bool)> {
+    let request = HomeRequest::Presences { viewer, groups, subjects };
+    call!(request, HomeReply::Presences { presences, stale } => (presences, stale))
 }
 
 /// The user's live sessions.
@@ -208,8 +195,8 @@ pub(crate) fn privacy(user: UserId) -> Call<Privacy> {
 }
 
 /// The user's profile, if the user allows the viewer.
-pub(crate) fn profile(viewer: Viewer, user: UserId) -> Call<Option<Profile>> {
-    call!(HomeRequest::Profile { viewer, user }, HomeReply::Profile(profile) => profile)
+pub(crate) fn profile(viewer: Viewer, groups: Option<Vec<GroupId>>, user: UserId) -> Call<Option<Profile>> {
+    call!(HomeRequest::Profile { viewer, groups, user }, HomeReply::Profile(profile) => profile)
 }
 
 /// Part of one of the user's lists.

@@ -6,7 +6,7 @@ use super::{
     room::{RoomReply, RoomRequest},
 };
 use bincode::{Decode, Encode};
-use rollcall_presence::{Cause, ConnectionRef, NodeInstance, NodeName, UnixMs, UserId};
+use rollcall_presence::{ConnectionRef, NodeInstance, NodeName, UnixMs, UserId};
 use std::collections::BTreeMap;
 
 /// A connection that was lost, and may have held a session.
@@ -17,16 +17,6 @@ pub struct LostConnection {
     pub at: ConnectionRef,
     /// When its client was last seen.
     pub last_contact: UnixMs,
-}
-
-/// Connections that were lost for the same cause.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct LossReport {
-    /// What happened to them.
-    pub cause: Cause,
-    /// Whether that was a grace period ago. Otherwise it was just now, and the report needs no response.
-    pub is_repeat: bool,
-    pub connections: Vec<LostConnection>,
 }
 
 /// A time for each cause that pauses grace periods, ms.

@@ -6,6 +6,7 @@ pub mod bans;
 pub mod batch;
 pub mod call;
 pub mod change_feed;
+mod encoding;
 pub mod grace;
 pub mod group_members;
 pub mod leader_term;

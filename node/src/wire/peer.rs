@@ -1,7 +1,7 @@
 //! The messages between nodes on the presence lane, each in an envelope with a version.
 //!
-//! Their bytes must never change: the order of the variants and a test with golden bytes keep them fixed. Bytes that do not decode
-//! completely and within the limits are rejected.
+//! Their bytes must never change: the tags in `encoding.rs`, or else the order of the variants, and tests with golden bytes keep them
+//! fixed. Bytes that do not decode completely and within the limits are rejected.
 
 use super::{
     announcement::{AnnouncementPage, Corrections, HeldSession},
@@ -34,7 +34,7 @@ enum EnvelopeKind {
 }
 
 /// A request to a node.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PeerRequest {
     /// For the home of a partition.
     Home { partition: PartitionId, request: HomeRequest },
@@ -47,8 +47,6 @@ pub enum PeerRequest {
         instance: NodeInstance,
         step: AnnouncementStep,
     },
-    /// Reserves its tag.
-    Compare(Retired),
     /// What the node reports about itself.
     Report,
     /// Gives the next home of a partition the times that only the current one knows.
@@ -72,26 +70,20 @@ pub enum PeerRequest {
         /// The ticket that came with the previous page; `None` for the first one.
         ticket: Option<u64>,
     },
-    /// Reserves its tag.
-    Recent(Retired),
     /// Remove all connections of a user on this node from a room.
     RemoveFromRoom { room: RoomId, user: UserId },
-    /// Reserves its tag.
-    RefreshRoomDevices(Retired),
     /// The node's current warnings.
     Warnings,
     /// Exchanges reports of settings.
     Settings(SettingsExchange),
     /// The replicas that are too far behind the node.
     LaggingReplicas,
-    /// For the homes of several partitions.
-    Subscribe(SubscribeBatch),
+    /// For the homes of several partitions, a batch for each viewer. The response has the partitions of one after the other.
+    Subscribe(Vec<SubscribeBatch>),
     /// Recent points.
     History(HistoryRequest),
     /// The node's disk usage and lags.
     Details,
-    /// Reserves its tag.
-    LocalMembers(Retired),
     /// The pauses of grace periods.
     Pauses {
         /// Whether the sender is overloaded, which pauses them.
@@ -105,8 +97,6 @@ pub enum PeerRequest {
         instance: NodeInstance,
         cursors: Vec<(PartitionId, FeedCursor)>,
     },
-    /// Like `Subscribe`, for several viewers. The response has the partitions of one after the other.
-    Subscribes(Vec<SubscribeBatch>),
     /// Close the sockets above the mean.
     Rebalance(RebalanceShare),
     /// The node's largest sources of load.
@@ -122,18 +112,14 @@ pub enum PeerRequest {
 impl PeerRequest {
     /// The batched subscribes in this request.
     pub(crate) fn subscribes(&self) -> &[SubscribeBatch] {
-        match self {
-            Self::Subscribe(batch) => std::slice::from_ref(batch),
-            Self::Subscribes(batches) => batches,
-            _ => &[],
-        }
+        if let Self::Subscribe(batches) = self { batches } else { &[] }
     }
 
     /// How many users this request subscribes to.
     pub(crate) fn subscribed_users(&self) -> usize {
         match self {
-            Self::Subscribe(_) | Self::Subscribes(_) => {
-                self.subscribes().iter().flat_map(|batch| &batch.partitions).map(|of| of.subjects.len()).sum()
+            Self::Subscribe(batches) => {
+                batches.iter().flat_map(|batch| &batch.partitions).map(|of| of.subjects.len()).sum()
             }
             Self::Home { request, .. } | Self::Replica { request, .. } | Self::Relay { request, .. } => match request {
                 HomeRequest::Subscribe { subjects, .. } => subjects.len(),
@@ -373,8 +359,7 @@ pub fn encode_request(request: &PeerRequest) -> Vec<u8> {
 #[must_use]
 pub fn decode_request(bytes: &[u8]) -> Option<PeerRequest> {
     match decode_envelope(EnvelopeKind::Request, bytes)? {
-        PeerRequest::Subscribe(subscribe) if !batch::fits(&subscribe.partitions) => reject_oversized(),
-        PeerRequest::Subscribes(subscribes) if !batch::fits(&subscribes) => reject_oversized(),
+        PeerRequest::Subscribe(subscribes) if !batch::fits(&subscribes) => reject_oversized(),
         PeerRequest::Opens { requests, .. } if requests.len() > OPENS_PER_REQUEST => reject_oversized(),
         request => Some(request),
     }

@@ -2,6 +2,8 @@
 
 #[path = "batch_tests.rs"]
 mod batches;
+#[path = "encoding_tests.rs"]
+mod tags;
 
 use super::*;
 use crate::wire::{
@@ -20,7 +22,7 @@ use crate::wire::{
 };
 use base16ct::lower::encode_string as hex;
 use rollcall_presence::{
-    Activity, Device, MemberId, Meta, PublicPresence, SessionStatus, Status, StatusSetting, Viewer,
+    Activity, Device, MemberId, Meta, PublicPresence, SessionStatus, SessionUpdate, Status, StatusSetting, Viewer,
 };
 
 fn user(name: &str) -> UserId {
@@ -173,10 +175,10 @@ fn replies() -> Vec<PeerReply> {
 fn messages() -> Vec<PeerMessage> {
     let partition = PartitionId(5);
     let viewer = Viewer { user: user("a"), service: false };
-    let request = HomeRequest::Presences { viewer, subjects: vec![user("b")] };
+    let request = HomeRequest::Presences { viewer, groups: None, subjects: vec![user("b")] };
     let session = SessionId::new("s").unwrap();
-    let (user_id, activity, session_status) = (user("a"), Some(Activity::Idle), SessionStatus::default());
-    let heartbeat = HomeRequest::HeartbeatWithStatus { user: user_id, session, activity, session_status, key: None };
+    let update = SessionUpdate { session_status: Some(SessionStatus::default()), ..Activity::Idle.into() };
+    let heartbeat = HomeRequest::Heartbeat { user: user("a"), session, update, key: None };
     let batch = |update| {
         PeerMessage::UpdateBatch(UpdateBatch {
             partition,
@@ -423,7 +425,8 @@ fn the_messages_of_protocol_6_have_pinned_bytes() {
     let open = Open { user: user("a"), at: at.clone(), wanted: None, follow: true, track: false, intent: None };
     check(HomeRequest::Open(Box::new(open)), "1b0161026e31020600010000");
     check(HomeRequest::Track { instance: instance.clone(), users: vec![user("a")] }, "1c026e3102010161");
-    check(HomeRequest::Lost(vec![LostConnection { user: user("a"), at, last_contact: 7 }]), "1d010161026e31020607");
+    let connections = vec![LostConnection { user: user("a"), at, last_contact: 7 }];
+    check(HomeRequest::Lost { cause: None, connections }, "1d010161026e31020607");
     let opened = Opened { session: None, resumed: true, contacts: Some((Vec::new(), 8)), state: None };
     check(HomeReply::Opened(Box::new(opened)), "15000101000800");
     check(HomeReply::Tracked(Vec::new()), "1600");
@@ -580,9 +583,8 @@ fn past_pauses_and_removals_from_rooms_have_pinned_bytes() {
 
 #[test]
 fn a_loss_report_has_pinned_bytes() {
-    use crate::wire::grace::{LossReport, LostConnection};
+    use crate::wire::grace::LostConnection;
     let at = rollcall_presence::ConnectionRef { instance: leader_term().instance, number: 6 };
     let connections = vec![LostConnection { user: user("a"), at, last_contact: 7 }];
-    let report = LossReport { cause: rollcall_presence::Cause::Slow, is_repeat: true, connections };
-    check(HomeRequest::Losses(report), "270401010161026e31020607");
+    check(HomeRequest::Lost { cause: Some(rollcall_presence::Cause::Slow), connections }, "270401010161026e31020607");
 }

@@ -7,7 +7,7 @@ use super::{
     activity::ActivityReport,
     bans::{BanSearch, FoundBans},
     change_feed::{ChangesReply, ChangesRequest},
-    grace::{GraceReply, GraceRequest, LossReport, LostConnection},
+    grace::{GraceReply, GraceRequest, LostConnection},
     group_members::{MembersReply, MembersRequest},
     member_feed::{FeedReply, FeedRequest},
     private_data::PrivateDataReply,
@@ -22,9 +22,9 @@ use bincode::{
     error::DecodeError,
 };
 use rollcall_presence::{
-    Activity, CommandReply, ConnectionRef, GatewayId, GroupId, HistoryEntry, Intent, ListKind, NodeInstance, Privacy,
-    Profile, PublicPresence, Rejection, RequestKey, Session, SessionId, SessionStatus, SessionUpdate, Status,
-    StatusSetting, UnixMs, UserId, Viewer,
+    Cause, CommandReply, ConnectionRef, GatewayId, GroupId, HistoryEntry, Intent, ListKind, NodeInstance, Privacy,
+    Profile, PublicPresence, Rejection, RequestKey, Session, SessionId, SessionUpdate, Status, StatusSetting, UnixMs,
+    UserId, Viewer,
     gateway::Lease,
     restrictions::{Restrictions, UserToken},
 };
@@ -35,14 +35,6 @@ pub struct CheckedUser {
     pub user: UserId,
     /// Whether the viewer blocks it.
     pub blocked: bool,
-}
-
-/// A viewer, with the groups that its own home has reported.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct GroupViewer {
-    pub viewer: Viewer,
-    /// Its groups, sorted.
-    pub groups: Vec<GroupId>,
 }
 
 /// A live session, as its user is shown it.
@@ -81,7 +73,7 @@ pub struct Opened {
     pub state: Option<UserState>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HomeRequest {
     /// Execute a write. The response is sent once it is durable.
     Write {
@@ -95,8 +87,8 @@ pub enum HomeRequest {
     Heartbeat {
         user: UserId,
         session: SessionId,
-        /// Its activity, if the client sent one.
-        activity: Option<Activity>,
+        /// The values that the client has sent with it.
+        update: SessionUpdate,
         /// The client's idempotency key.
         key: Option<RequestKey>,
     },
@@ -107,13 +99,14 @@ pub enum HomeRequest {
         /// When the session was seen.
         at: UnixMs,
     },
-    /// Reserves its tag.
-    Connect(Retired),
     /// A connection is gone. The grace period of its session begins.
     Disconnect {
         user: UserId,
         /// The connection.
         at: ConnectionRef,
+        /// Why it was lost, for the history, and when its client was last seen. Since
+        /// [`PROTOCOL_WITH_CAUSES`](rollcall_presence::history::PROTOCOL_WITH_CAUSES).
+        loss: Option<(Cause, UnixMs)>,
     },
     /// Return the user's contacts, and send later changes of them to this connection.
     Follow {
@@ -140,6 +133,8 @@ pub enum HomeRequest {
     /// The presences that the subjects allow the viewer to see.
     Presences {
         viewer: Viewer,
+        /// The viewer's groups, sorted. With them, a shared group must permit the view, in place of the contacts.
+        groups: Option<Vec<GroupId>>,
         /// The subjects, all of this partition.
         subjects: Vec<UserId>,
     },
@@ -149,8 +144,8 @@ pub enum HomeRequest {
     Status(UserId),
     /// The user's privacy setting.
     Privacy(UserId),
-    /// The user's profile, if the subject's half of the decision allows it.
-    Profile { viewer: Viewer, user: UserId },
+    /// The user's profile, if the subject's half of the decision allows it. `groups` is as in `Presences`.
+    Profile { viewer: Viewer, groups: Option<Vec<GroupId>>, user: UserId },
     /// Part of one of the user's lists.
     List {
         user: UserId,
@@ -172,8 +167,6 @@ pub enum HomeRequest {
         /// The most entries to return.
         limit: u32,
     },
-    /// Reserves its tag.
-    FollowManualStatuses(Retired),
     /// Return the presences of the partition's users that are shown with one of these statuses, in byte order.
     UsersByStatus {
         /// The statuses; offline users are never listed.
@@ -182,17 +175,6 @@ pub enum HomeRequest {
         after: Option<UserId>,
         /// The most users to return.
         limit: u32,
-    },
-    /// A heartbeat of an HTTP session that sets the session status.
-    HeartbeatWithStatus {
-        user: UserId,
-        session: SessionId,
-        /// Its activity, if the client sent one.
-        activity: Option<Activity>,
-        /// The new session status.
-        session_status: SessionStatus,
-        /// The client's idempotency key.
-        key: Option<RequestKey>,
     },
     /// About rooms whose home this is.
     Room(Box<RoomRequest>),
@@ -206,14 +188,6 @@ pub enum HomeRequest {
     MemberFeed(Box<FeedRequest>),
     /// Like `CheckBlocks`, and return the viewer's groups.
     CheckViewer { viewer: UserId, subjects: Vec<UserId> },
-    /// The presences that a shared group allows the viewer to see.
-    GroupPresences {
-        viewer: Box<GroupViewer>,
-        /// The subjects, all of this partition.
-        subjects: Vec<UserId>,
-    },
-    /// The user's profile, if a shared group allows the viewer to see it.
-    GroupProfile { viewer: Box<GroupViewer>, user: UserId },
     /// Remember a connection, and open or resume its session.
     Open(Box<Open>),
     /// Return the states of these users, all of this partition. Send the node their changes while they have a session or a connection.
@@ -223,9 +197,7 @@ pub enum HomeRequest {
         users: Vec<UserId>,
     },
     /// Repeats `Disconnect` for these connections, in case that message was lost or went to an earlier home.
-    Lost(Vec<LostConnection>),
-    /// A heartbeat of an HTTP session that sets its metadata.
-    HeartbeatWithMeta(UserId, SessionId, Box<SessionUpdate>, Option<RequestKey>),
+    Lost { cause: Option<Cause>, connections: Vec<LostConnection> },
     /// The lease of a gateway.
     Lease(GatewayId),
     /// A page of a gateway's open streams, from this number on.
@@ -242,9 +214,6 @@ pub enum HomeRequest {
     Bans(BanSearch),
     /// What only an export shows of a user.
     PrivateData(UserId),
-    /// `Disconnect` or `Lost`, with the cause for the history. Since
-    /// [`PROTOCOL_WITH_CAUSES`](rollcall_presence::history::PROTOCOL_WITH_CAUSES).
-    Losses(LossReport),
 }
 
 impl HomeRequest {
@@ -255,23 +224,18 @@ impl HomeRequest {
 
     /// Whether this is a write, or a heartbeat that carries state.
     pub(crate) fn is_write(&self) -> bool {
-        matches!(
-            self.inner(),
-            Self::Write { .. }
-                | Self::Heartbeat { activity: Some(_), .. }
-                | Self::HeartbeatWithStatus { .. }
-                | Self::HeartbeatWithMeta(..)
-        )
+        match self.inner() {
+            Self::Heartbeat { update, .. } => !update.is_empty(),
+            other => matches!(other, Self::Write { .. }),
+        }
     }
 
     /// The idempotency key of such a request.
     pub(crate) fn key_mut(&mut self) -> Option<&mut RequestKey> {
         match self {
             Self::WithToken(with) => with.request.key_mut(),
-            Self::Write { key, .. }
-            | Self::Heartbeat { activity: Some(_), key, .. }
-            | Self::HeartbeatWithStatus { key, .. }
-            | Self::HeartbeatWithMeta(.., key) => key.as_mut(),
+            Self::Write { key, .. } => key.as_mut(),
+            Self::Heartbeat { update, key, .. } if !update.is_empty() => key.as_mut(),
             _ => None,
         }
     }
@@ -349,7 +313,7 @@ pub enum HomeReply {
         /// Whether the home could not confirm its lease.
         stale: bool,
     },
-    /// To `Presences` and `GroupPresences`, in request order. A user that the viewer may not see looks like one that was never seen.
+    /// To `Presences`, in request order. A user that the viewer may not see looks like one that was never seen.
     Presences {
         /// One for each subject.
         presences: Vec<PublicPresence>,
@@ -365,7 +329,7 @@ pub enum HomeReply {
         stale: bool,
     },
     Privacy(Privacy),
-    /// To `Profile` and `GroupProfile`; `None` if there is none, or if the viewer may not see it.
+    /// To `Profile`; `None` if there is none, or if the viewer may not see it.
     Profile(Option<Profile>),
     List(Vec<(UserId, UnixMs)>),
     History(Vec<HistoryEntry>),
@@ -435,7 +399,7 @@ pub enum HomeError {
 
 /// What a home sends to a node that holds sockets. Each message about presences, decisions or contacts has the partition's revision, and
 /// is dropped if it is not newer than what the node has.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Update {
     /// A watched user's presence changed.
     Presence {
@@ -449,6 +413,8 @@ pub enum Update {
         subject: UserId,
         /// The viewers, and whether the subject allows each now.
         viewers: Vec<Permission>,
+        /// Whether the subject is in a group, which may still permit the view.
+        is_in_group: bool,
         /// The revision of the subject's partition.
         revision: u64,
     },
@@ -495,18 +461,8 @@ pub enum Update {
         /// The connection's number.
         number: u64,
     },
-    /// Reserves its tag.
-    Setting(Retired),
     /// A room has changed in which someone on this node is.
     Room(Box<RoomUpdate>),
-    /// Like `SubjectDecision`, for a subject that is in a group, which may still permit the view.
-    MemberDecision {
-        subject: UserId,
-        /// The viewers, and whether the subject's contacts and blocks allow each now.
-        viewers: Vec<Permission>,
-        /// The revision of the subject's partition.
-        revision: u64,
-    },
     /// A tracked user has changed.
     User(Box<UserState>),
     /// The user of an observer was banned, or had tokens revoked. Only the node knows whether its token is exempt.

@@ -2,6 +2,6 @@
 
 use bincode::{Decode, Encode};
 
-/// The content of a variant that only reserves its position, since tags are positional. It has no value, so it never decodes.
+/// The content of a variant that only reserves its position, in an enum with derived tags. It has no value, so it never decodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum Retired {}

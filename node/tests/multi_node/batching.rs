@@ -57,9 +57,7 @@ fn take_sent(stage: &Stage) -> Vec<(NodeName, Sent)> {
     let is_of_watches = |(_, sent): &(NodeName, Sent)| match sent {
         Sent::Request(request) => matches!(
             **request,
-            PeerRequest::Subscribe(_)
-                | PeerRequest::Subscribes(_)
-                | PeerRequest::Home { request: HomeRequest::Subscribe { .. }, .. }
+            PeerRequest::Subscribe(_) | PeerRequest::Home { request: HomeRequest::Subscribe { .. }, .. }
         ),
         Sent::Message(message) => matches!(**message, PeerMessage::Request { .. } | PeerMessage::Requests(_)),
     };
@@ -75,7 +73,8 @@ fn subscribe_batches(sent: &[(NodeName, Sent)]) -> Vec<&SubscribeBatch> {
     let requests =
         sent.iter().filter_map(|(_, sent)| if let Sent::Request(request) = sent { Some(request) } else { None });
     requests
-        .filter_map(|request| if let PeerRequest::Subscribe(batch) = &**request { Some(batch) } else { None })
+        .filter_map(|request| if let PeerRequest::Subscribe(batches) = &**request { Some(batches) } else { None })
+        .flatten()
         .collect()
 }
 
@@ -204,11 +203,11 @@ async fn a_presence_that_the_node_has_is_shown_only_to_viewers_that_the_home_all
 /// Sends node 0 a batch from [`HERE`] for one user of partition 0.
 async fn subscribe(stage: &Stage, user: &UserId, version: Option<u64>, registration: Option<u64>) -> PartitionGrants {
     let subjects = vec![KnownSubject { user: user.clone(), version }];
-    let request = PeerRequest::Subscribe(SubscribeBatch {
+    let request = PeerRequest::Subscribe(vec![SubscribeBatch {
         instance: stage.nodes[HERE].instance.clone(),
         viewer: Viewer { user: user.clone(), service: false },
         partitions: vec![PartitionSubjects { partition: PartitionId(0), registration, subjects }],
-    });
+    }]);
     let from = Peer { name: node_name(HERE), raft_id: 0, generation: 1 };
     let reply = stage.lane(0).on_request(&from, encode_request(&request)).await.unwrap();
     let Some(PeerReply::Subscribed(mut replies)) = decode_reply(&reply) else { panic!("{reply:?}") };
@@ -360,7 +359,7 @@ async fn the_viewers_of_a_request_share_one_lease_check_and_one_view_per_partiti
     }));
     let from = Peer { name: node_name(HERE), raft_id: 0, generation: 1 };
     let serve = |batches| {
-        let request = encode_request(&PeerRequest::Subscribes(batches));
+        let request = encode_request(&PeerRequest::Subscribe(batches));
         unconstrained(stage.lane(0).on_request(&from, request)).now_or_never().unwrap()
     };
     let groups = [0, 3].map(|partition| &stage.nodes[0].groups[partition]);

@@ -36,7 +36,7 @@ async fn fail(stage: &Stage, user: &UserId, breaking: impl FnOnce()) {
 fn break_its_actor(stage: &Stage, user: &UserId, times: u32) {
     stage.group(0, user).breaks.store(times, Ordering::Relaxed);
     let (home, session) = (home_of(stage, user).clone(), SessionId::new("unknown").unwrap());
-    let heartbeat = HomeRequest::Heartbeat { user: user.clone(), session, activity: None, key: None };
+    let heartbeat = HomeRequest::Heartbeat { user: user.clone(), session, update: Default::default(), key: None };
     tokio::spawn(async move { home.serve(heartbeat).await });
 }
 

@@ -193,7 +193,7 @@ impl LiveConnection {
                 Some(HomeRequest::Touch { user: user.clone(), session: held.id.clone(), at: last_contact }),
                 self.node.lost.record(LostConnection { user: user.clone(), at: self.at.clone(), last_contact }, cause),
             ),
-            _ => (None, HomeRequest::Disconnect { user: user.clone(), at: self.at.clone() }),
+            _ => (None, HomeRequest::Disconnect { user: user.clone(), at: self.at.clone(), loss: None }),
         };
         let requests = touch.into_iter().chain([disconnect]);
         let partition = self.node.homes.partition_of(&user);

@@ -99,7 +99,7 @@ impl Drop for ConnectionGuard {
             self.node.registry.forget(self.at.number);
             // The home may know the connection already, from the request or from an announcement of this node.
             let user = &self.outbox.viewer().user;
-            self.node.homes.send(user, HomeRequest::Disconnect { user: user.clone(), at: self.at.clone() });
+            self.node.homes.send(user, HomeRequest::Disconnect { user: user.clone(), at: self.at.clone(), loss: None });
         }
     }
 }

@@ -8,10 +8,7 @@ use crate::{
     base::limits::ENTRIES_PER_PAGE,
     routing::homes::Homes,
     time::clock::Clock,
-    wire::{
-        grace::{LossReport, LostConnection},
-        request::HomeRequest,
-    },
+    wire::{grace::LostConnection, request::HomeRequest},
 };
 use parking_lot::Mutex;
 use rollcall_cluster::spawn_boxed;
@@ -40,10 +37,8 @@ impl LostConnections {
     pub(crate) fn record(&self, connection: LostConnection, cause: Option<Cause>) -> HomeRequest {
         let cause = cause.filter(|_| self.homes.peers().protocol_version() >= PROTOCOL_WITH_CAUSES);
         self.lost.lock().push_back((self.clock.monotonic_ms(), connection.clone(), cause));
-        match cause {
-            Some(cause) => HomeRequest::Losses(LossReport { cause, is_repeat: false, connections: vec![connection] }),
-            None => HomeRequest::Disconnect { user: connection.user, at: connection.at },
-        }
+        let LostConnection { user, at, last_contact } = connection;
+        HomeRequest::Disconnect { user, at, loss: cause.map(|cause| (cause, last_contact)) }
     }
 
     /// Reports the connections that were lost a grace period ago. Call it on every tick.
@@ -54,10 +49,7 @@ impl LostConnections {
         }
         for ((partition, cause), lost) in due {
             for connections in lost.chunks(ENTRIES_PER_PAGE).map(<[_]>::to_vec) {
-                let request = match cause {
-                    Some(cause) => HomeRequest::Losses(LossReport { cause, is_repeat: true, connections }),
-                    None => HomeRequest::Lost(connections),
-                };
+                let request = HomeRequest::Lost { cause, connections };
                 spawn_boxed(self.homes.clone().request_until_served(partition, request));
             }
         }

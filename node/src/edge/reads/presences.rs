@@ -14,17 +14,23 @@ use crate::{
     time::clock::Clock,
     wire::{
         call::{self, Call},
-        request::{CheckedUser, GroupViewer, HomeError},
+        request::{CheckedUser, HomeError},
     },
 };
 use futures::future::{try_join, try_join_all};
 use rollcall_api::service::{Caller, GroupScope, ServiceError, VisiblePresence};
-use rollcall_presence::{PartitionId, Profile, PublicPresence, UserId, Viewer, visibility::viewer_allows};
+use rollcall_presence::{GroupId, PartitionId, Profile, PublicPresence, UserId, Viewer, visibility::viewer_allows};
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
 use tokio::time::{Instant, sleep};
+
+/// A viewer, with the sorted groups that its own home has reported.
+struct GroupViewer {
+    viewer: Viewer,
+    groups: Vec<GroupId>,
+}
 
 /// A request for presences at one home. Its response says whether they are stale.
 type PresenceCall = Call<(Vec<PublicPresence>, bool)>;
@@ -116,9 +122,10 @@ impl<'a> Reads<'a> {
     ) -> Result<Profile, ServiceError> {
         let is_allowed = viewer_allows(user, &of.viewer, *blocked);
         let mut profile =
-            self.request(user, call::profile(of.viewer.clone(), user.clone())).await?.filter(|_| is_allowed);
+            self.request(user, call::profile(of.viewer.clone(), None, user.clone())).await?.filter(|_| is_allowed);
         if profile.is_none() && !of.groups.is_empty() {
-            profile = self.request(user, call::group_profile(of.clone(), user.clone())).await?.filter(|_| is_allowed);
+            let call = call::profile(of.viewer.clone(), Some(of.groups.clone()), user.clone());
+            profile = self.request(user, call).await?.filter(|_| is_allowed);
         }
         Ok(profile.unwrap_or_else(Profile::empty))
     }
@@ -133,7 +140,7 @@ impl<'a> Reads<'a> {
         if let Some(early) = self.early_return(viewer, users).await? {
             return Ok(early);
         }
-        let reading = self.subjects(users, |subjects| call::presences(viewer.clone(), subjects));
+        let reading = self.subjects(users, |subjects| call::presences(viewer.clone(), None, subjects));
         if viewer.service {
             // No block binds a service.
             return reading.await;
@@ -153,8 +160,8 @@ impl<'a> Reads<'a> {
             all.iter_mut().zip(checked.subjects).filter(|(seen, _)| seen.presence.version == 0).collect();
         let users: Vec<UserId> = hidden.iter().map(|(_, subject)| subject.user.clone()).collect();
         let member = GroupViewer { viewer: viewer.clone(), groups: checked.groups };
-        let shared =
-            Box::pin(self.subjects(&users, |subjects| call::group_presences(member.clone(), subjects))).await?;
+        let by_group = |subjects| call::presences(viewer.clone(), Some(member.groups.clone()), subjects);
+        let shared = Box::pin(self.subjects(&users, by_group)).await?;
         // A replica may have missed that the viewer left. If its home cannot confirm otherwise, the users stay hidden.
         let is_confirmed = Box::pin(self.has_groups(&member, (!checked.stale).then_some(began))).await == Ok(true);
         for ((seen, subject), shared) in hidden.into_iter().zip(shared) {

@@ -449,10 +449,10 @@ impl ConnectionRegistry {
                     self.latency.begin(&outbox, user, version, at);
                 }
             }
-            Update::SubjectDecision { subject, viewers, revision } => {
+            Update::SubjectDecision { subject, viewers, is_in_group: false, revision } => {
                 self.decide(&subject, viewers, revision, decisions, |_| ());
             }
-            Update::MemberDecision { subject, viewers, revision } => {
+            Update::SubjectDecision { subject, viewers, is_in_group: true, revision } => {
                 self.decide(&subject, viewers, revision, decisions, Outbox::await_own_member);
             }
             Update::SubjectDeleted { subject: user, allowed, revision } => {

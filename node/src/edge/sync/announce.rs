@@ -122,7 +122,10 @@ impl Announcing<'_> {
         let ended = self.connections.iter().filter(|(number, _)| registry.outbox(*number).is_none());
         let disconnects = ended.map(|(number, user)| {
             let at = ConnectionRef { instance: registry.instance().clone(), number: *number };
-            PartitionRequest { partition: self.partition, request: HomeRequest::Disconnect { user: user.clone(), at } }
+            PartitionRequest {
+                partition: self.partition,
+                request: HomeRequest::Disconnect { user: user.clone(), at, loss: None },
+            }
         });
         homes.send_with_unsubscribes(disconnects.collect::<Vec<_>>());
     }

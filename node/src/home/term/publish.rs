@@ -38,10 +38,7 @@ fn watcher_updates(
     }
     if !viewers.is_empty() {
         let (subject, viewers) = (subject.clone(), viewers.clone());
-        updates.push(match groups {
-            Some(_) => Update::MemberDecision { subject, viewers, revision },
-            None => Update::SubjectDecision { subject, viewers, revision },
-        });
+        updates.push(Update::SubjectDecision { subject, viewers, is_in_group: groups.is_some(), revision });
     }
     if let Some(presence) = &outcome.presence {
         if is_sampled(revision, LATENCY_STRIDE) {

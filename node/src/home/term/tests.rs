@@ -200,8 +200,11 @@ fn an_entry_is_one_numbered_batch_per_watching_node_with_decisions_first() {
         |revision, viewers| AppliedCommand { outcome: Arc::new(change(revision)), record: None, viewers, groups: None };
     let commands = vec![command(1, revoked.clone()), command(2, Vec::new())];
     let presence = |revision| Update::Presence { presence: change(revision).presence.unwrap(), revision };
-    let updates =
-        vec![Update::SubjectDecision { subject: alice(), viewers: revoked, revision: 1 }, presence(1), presence(2)];
+    let updates = vec![
+        Update::SubjectDecision { subject: alice(), viewers: revoked, is_in_group: false, revision: 1 },
+        presence(1),
+        presence(2),
+    ];
     let sent = batches(home.on(TermEvent::Applied { commands, visibility: Visibility::Contacts }));
     assert_eq!(sent, [(node("n1"), 0, updates.clone()), (node("n2"), 1, updates)]);
 
