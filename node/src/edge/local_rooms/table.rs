@@ -3,12 +3,10 @@
 //! This node owns the memberships of its connections. It reports each change to the room's home, and announces all of them to a new home.
 //! A report and an announcement never overlap, so that an announcement is complete.
 
-use super::{
-    node_losses::NodeLosses,
-    room::{LocalRoom, RoomWork},
-};
+use super::room::{LocalRoom, RoomWork};
 use crate::{
     base::limits::{ROOM_EMPTY_MS, ROOMS_PER_MESSAGE_BYTES},
+    edge::rooms::node_losses::NodeLosses,
     wire::{
         leader_term::LeaderTerm,
         room::{AnnouncedRoom, InvisibleSession, RoomUpdate},

@@ -4,6 +4,7 @@
 mod handover;
 mod maintenance;
 pub(crate) mod members;
+pub(crate) mod node_losses;
 mod queries;
 mod read_rounds;
 mod removal;
