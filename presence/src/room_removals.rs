@@ -25,7 +25,8 @@ impl RoomRemovals {
         self.rooms.iter().find(|(of, _)| *of == fingerprint).map(|(_, number)| *number)
     }
 
-    pub(crate) fn add(&mut self, room: &RoomId) {
+    /// Stores a removal from `room`, under a new number.
+    pub fn add(&mut self, room: &RoomId) {
         let fingerprint = room_fingerprint(room);
         self.rooms.retain(|(of, _)| *of != fingerprint);
         self.count += 1;

@@ -188,7 +188,9 @@ fn spawn_tasks(node: &Arc<Node>, reporter: &Arc<Reporter>, on_fatal: &OnFatal) -
         partitions: node.homes.partitions().len() as u16,
         read_users: Arc::new(move |users| {
             let sync = sync.clone();
-            Box::pin(async move { sync.track(&users).await.ok() })
+            Box::pin(async move {
+                Some(sync.track(&users).await.ok()?.into_iter().map(|it| Arc::unwrap_or_clone(it.snapshot)).collect())
+            })
         }),
         fresh_nodes: Box::new(move || rooms.nodes_for_fresh_read()),
     });
@@ -227,7 +229,6 @@ async fn tick(node: Arc<Node>, home_sync: Arc<HomeSync>) {
         }
         node.homes.backup_sections().drop_idle();
         node.registry.delivered.tick(node.clock.monotonic_ms());
-        node.rooms.update_members();
         // Postponing this saves CPU time, but keeps the memory of closed connections.
         if !is_lagging || node.homes.peers().links().memory().pressure() != Pressure::Normal {
             node.watches.tick();
@@ -243,7 +244,7 @@ async fn maintain_rooms(node: Arc<Node>) {
     let mut ticks = aligned_interval(Duration::from_millis(ROOMS_CHECK_MS));
     loop {
         ticks.tick().await;
-        node.rooms.maintain_rooms();
+        node.rooms.tick();
     }
 }
 

@@ -142,7 +142,7 @@ impl PresenceLane for LaneServer {
             }
             Some(PeerMessage::SessionMoved { room, session }) => {
                 let holder = NodeInstance { node: from.name.clone(), generation: from.generation };
-                parts.node.rooms.release_moved_session(&room, &session, &holder);
+                parts.node.rooms.release_moved_session(room, session, holder);
             }
             Some(PeerMessage::Failed { partition, request_id, code }) => {
                 // The other node writes no more than 30 of these lines in ten seconds, and sends no more.

@@ -13,7 +13,7 @@ use super::{
     member_feed::{FeedReply, FeedRequest},
     private_data::PrivateDataReply,
     request::{CheckedUser, Grant, HomeError, HomeReply, HomeRequest, ListedSession, Open, Opened},
-    room::{Membership, RoomDelta, RoomMember, RoomReply, RoomReport, RoomRequest, RoomSize},
+    room::{RoomMember, RoomReply, RoomRequest, RoomSize},
     user_state::UserState,
 };
 use rollcall_presence::{
@@ -309,48 +309,6 @@ pub(crate) fn room(request: RoomRequest) -> Call<RoomReply> {
 pub(crate) fn room_of_nodes(request: RoomRequest, live: Vec<NodeInstance>) -> Call<(RoomReply, bool)> {
     let request = HomeRequest::Grace(Box::new(GraceRequest::Read { request, live }));
     boxed_call!(request, HomeReply::Grace, GraceReply::Read { reply, is_complete } => (reply, is_complete))
-}
-
-/// What a room's home did with a report.
-#[derive(Debug)]
-pub(crate) enum ReportResult {
-    /// See [`RoomReply::Reported`].
-    Accepted { membership: Option<Membership>, delta: RoomDelta, total: u64 },
-    /// The room has `max` members already.
-    Full { max: u64 },
-    /// A newer connection holds the session.
-    Outdated,
-    /// See [`RoomReply::Unconfirmed`].
-    Unconfirmed,
-}
-
-/// Reports a change of a room on this node.
-pub(crate) fn room_report(report: RoomReport, stream: Option<HeldSession>) -> RoomCall<ReportResult> {
-    let request = match stream {
-        Some(stream) => RoomRequest::StreamReport(report, stream),
-        None => RoomRequest::Report(report),
-    };
-    reporting(request)
-}
-
-/// The same for a join that resumes a membership.
-pub(crate) fn room_rejoin(report: RoomReport, stream: Option<HeldSession>) -> RoomCall<ReportResult> {
-    reporting(RoomRequest::Rejoin(report, stream))
-}
-
-/// The same for a member that has joined before.
-pub(crate) fn room_update(report: RoomReport, stream: Option<HeldSession>) -> RoomCall<ReportResult> {
-    reporting(RoomRequest::Update(report, stream))
-}
-
-fn reporting(request: RoomRequest) -> RoomCall<ReportResult> {
-    call!(
-     request,
-     RoomReply::Reported { membership, delta, total } => ReportResult::Accepted { membership, delta, total },
-        RoomReply::Full { max } => ReportResult::Full { max },
-        RoomReply::Outdated => ReportResult::Outdated,
-        RoomReply::Unconfirmed => ReportResult::Unconfirmed
-    )
 }
 
 /// A room's total, and a page of its listed members.

@@ -14,7 +14,7 @@ use crate::wire::{
     change_feed::{ChangesReply, ChangesRequest},
     request::Permission,
     room::{
-        AnnouncedMember, AnnouncedRoom, ChangedState, JoiningSession, KnownRoom, MemberChange, Membership,
+        AnnouncedMember, AnnouncedRoom, ChangedState, JoiningSession, KnownRoom, MemberChange, Membership, ReportKind,
         RoomAnnouncement, RoomDelta, RoomMember, RoomReply, RoomReport, RoomRequest, RoomSize, RoomSnapshot,
         RoomUpdate, RoomVersion,
     },
@@ -60,7 +60,8 @@ fn room_requests() -> Vec<RoomRequest> {
     let entering = JoiningSession { session: held.clone(), user: user("a"), device, state, not_before: 8 };
     let report = |change| {
         let (instance, known) = (instance.clone(), Some(VERSION));
-        RoomRequest::Report(RoomReport { instance, room: room(), order: 9, change, counted: 10, known })
+        let report = RoomReport { instance, room: room(), order: 9, change, counted: 10, known };
+        RoomRequest::Report { report, kind: ReportKind::Join, stream: None }
     };
     let own = vec![AnnouncedMember { session: held.clone(), shown: room_member() }];
     let rooms = vec![AnnouncedRoom { room: room(), order: 9, counted: 10, own, others: vec![room_member()] }];
@@ -78,6 +79,7 @@ fn room_requests() -> Vec<RoomRequest> {
             },
             invisible: Vec::new(),
             order: 9,
+            unconfirmed: Vec::new(),
         },
         RoomRequest::CatchUp { instance: instance.clone(), rooms: vec![KnownRoom { room: room(), known: None }] },
         RoomRequest::Forget { instance, rooms: vec![room()] },
@@ -443,7 +445,7 @@ fn the_messages_of_protocol_6_have_pinned_bytes() {
     let page =
         RoomAnnouncement { instance, leader_term: leader_term(), is_first: true, is_last: false, rooms: Vec::new() };
     check(
-        RoomRequest::Announce { page, invisible: vec![(room(), invisible)], order: 9 },
+        RoomRequest::Announce { page, invisible: vec![(room(), invisible)], order: 9, unconfirmed: Vec::new() },
         "0a026e3102026e310203040100000101720173070009",
     );
     check(RoomRequest::AllMembers(room(), None, 5), "0b01720005");
@@ -459,11 +461,19 @@ fn rejoins_keep_their_bytes() {
     let (leader_term, session) = (leader_term(), SessionId::new("s").unwrap());
     let (instance, change) = (leader_term.instance.clone(), MemberChange::Nothing);
     let report = RoomReport { instance: instance.clone(), room: room(), order: 9, change, counted: 8, known: None };
-    check(RoomRequest::Update(report.clone(), None), "12026e310201720900080000");
-    check(RoomRequest::Rejoin(report, None), "0e026e310201720900080000");
+    let held = HeldSession { id: session.clone(), attachment: 2 };
+    for (kind, stream, bytes) in [
+        (ReportKind::Join, None, "00026e3102017209000800"),
+        (ReportKind::Join, Some(held.clone()), "0c026e3102017209000800017302"),
+        (ReportKind::Rejoin, None, "0e026e310201720900080000"),
+        (ReportKind::Update, None, "12026e310201720900080000"),
+    ] {
+        let request = RoomRequest::Report { report: report.clone(), kind, stream };
+        assert_eq!(codec::decode(&codec::encode(&request)), Ok(request.clone()));
+        check(request, bytes);
+    }
     check(RoomRequest::Evict(room(), user("a")), "0f01720161");
     check(RoomRequest::Incomplete, "11");
-    let held = HeldSession { id: session.clone(), attachment: 2 };
     check(
         RoomRequest::Leave { instance: instance.clone(), room: room(), order: 9, session: held },
         "14026e3102017209017302",
@@ -472,7 +482,7 @@ fn rejoins_keep_their_bytes() {
     check(RoomReply::Evicted(leader_term.clone()), "0c026e31020304");
     let page = RoomAnnouncement { instance, leader_term, is_first: true, is_last: false, rooms: Vec::new() };
     check(
-        RoomRequest::AnnounceUnconfirmed(page, Vec::new(), 9, vec![session]),
+        RoomRequest::Announce { page, invisible: Vec::new(), order: 9, unconfirmed: vec![session] },
         "10026e3102026e310203040100000009010173",
     );
 }

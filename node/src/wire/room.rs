@@ -1,8 +1,8 @@
 //! The messages about rooms between the nodes that hold the sockets and the home of each room.
 
-use super::{announcement::HeldSession, leader_term::LeaderTerm, retired::Retired};
+use super::{announcement::HeldSession, leader_term::LeaderTerm};
 use bincode::{Decode, Encode};
-use rollcall_presence::{Device, MemberId, Meta, NodeInstance, RoomId, SessionId, UnixMs, UserId};
+use rollcall_presence::{Device, MemberId, Meta, NodeInstance, RoomId, SessionId, UnixMs, UserId, enum_codec};
 use sha2::{Digest, Sha256};
 
 /// The first protocol version with [`RoomRequest::Leave`].
@@ -148,7 +148,7 @@ pub struct InvisibleSession {
 }
 
 /// What a node reports about one of its sessions.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MemberChange {
     /// Nothing: only the number of counted members may have changed.
     Nothing,
@@ -156,11 +156,16 @@ pub enum MemberChange {
     Joins(JoiningSession),
     /// The session is not a listed member.
     Leaves(HeldSession),
-    /// Reserves its tag.
-    Hides(Retired),
     /// The session is an invisible member.
     JoinsInvisibly(InvisibleSession),
 }
+
+enum_codec!(MemberChange {
+    0 => Nothing,
+    1 => Joins(session),
+    2 => Leaves(session),
+    4 => JoinsInvisibly(session),
+});
 
 impl MemberChange {
     /// The session that is a member after this change.
@@ -279,13 +284,27 @@ pub struct RoomSize {
     pub room: RoomId,
 }
 
+/// What has caused a report.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReportKind {
+    /// A join that needs no earlier membership, or a leave.
+    Join,
+    /// A join with `resume`. It is `Unconfirmed` unless the session is still a listed member.
+    Rejoin,
+    /// A change of a member that has joined before. If the home lacks it, it may have been removed.
+    Update,
+}
+
 /// A request about rooms to their home.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RoomRequest {
     /// Something changed on a node. The node is notified of the room's changes from now on.
-    Report(RoomReport),
-    /// Reserves its tag.
-    AnnounceVisible(Retired),
+    Report {
+        report: RoomReport,
+        kind: ReportKind,
+        /// The stream that has requested it. The report is `Outdated` if the gateway has a newer connection.
+        stream: Option<HeldSession>,
+    },
     /// A node requests the updates that it has missed.
     CatchUp {
         /// The node.
@@ -315,12 +334,8 @@ pub enum RoomRequest {
     },
     /// How many are in each of these rooms.
     Totals(Vec<RoomId>),
-    /// Reserves its tag.
-    Remove(Retired),
     /// The node is stopping. Its counted members are about to be counted on other nodes.
     Stopping(NodeInstance),
-    /// Reserves its tag.
-    AnnounceInvisible(Retired),
     /// A node announces everything, because the home is new to it.
     Announce {
         /// The rooms and their visible members.
@@ -329,23 +344,17 @@ pub enum RoomRequest {
         invisible: Vec<(RoomId, InvisibleSession)>,
         /// Their order, as in [`RoomReport`].
         order: u64,
+        /// The sessions on this page whose removal the node may have missed.
+        unconfirmed: Vec<SessionId>,
     },
     /// Like `Members`, including the invisible ones.
     AllMembers(RoomId, Option<MemberId>, u32),
-    /// A `Report` of what this stream has requested. It is `Outdated` if the gateway has a newer connection.
-    StreamReport(RoomReport, HeldSession),
     /// Whether each of these sessions is missing from its room.
     Missing(Vec<(RoomId, SessionId)>),
-    /// A `Report` or `StreamReport` of a join that is `Unconfirmed` unless the session is still a listed member.
-    Rejoin(RoomReport, Option<HeldSession>),
     /// Removes the members of a user that no live node holds. The others cannot rejoin anymore.
     Evict(RoomId, UserId),
-    /// The fields of an `Announce`, and those of its sessions whose removal the node may have missed.
-    AnnounceUnconfirmed(RoomAnnouncement, Vec<(RoomId, InvisibleSession)>, u64, Vec<SessionId>),
     /// The next announcement lacks members whose sessions have moved, and may have yet to join again.
     Incomplete,
-    /// A `Report` or `StreamReport` of a member that has joined before. If the home lacks it, it may have been removed.
-    Update(RoomReport, Option<HeldSession>),
     /// Like `Totals`, with the first users of each room.
     Users(Vec<RoomId>),
     /// A connection leaves a room that it is not in, but an earlier connection of its session may be. Unlike a `Report`, this neither
@@ -356,10 +365,41 @@ pub enum RoomRequest {
         room: RoomId,
         /// As in [`RoomReport`].
         order: u64,
-        /// The session. That of a stream is checked as in `StreamReport`.
+        /// The session. That of a stream is checked as in `Report`.
         session: HeldSession,
     },
 }
+
+enum_codec!(RoomRequest {
+    0 => Report { report, kind: ReportKind::Join, stream: None },
+    2 => CatchUp { instance, rooms },
+    3 => Forget { instance, rooms },
+    4 => Members { room, after, limit },
+    5 => Largest { after, limit },
+    6 => Totals(rooms),
+    8 => Stopping(instance),
+    11 => AllMembers(room, after, limit),
+    12 => Report { report, kind: ReportKind::Join, stream: Some(stream) },
+    13 => Missing(members),
+    14 => Report { report, kind: ReportKind::Rejoin, stream },
+    15 => Evict(room, user),
+    16 => Announce { page, invisible, order, unconfirmed },
+    17 => Incomplete,
+    18 => Report { report, kind: ReportKind::Update, stream },
+    19 => Users(rooms),
+    20 => Leave { instance, room, order, session },
+}
+encode(encoder) {
+    Self::Announce { page, invisible, order, unconfirmed } if unconfirmed.is_empty() => {
+        (10u32, page, invisible, order).encode(encoder)
+    }
+}
+decode(decoder) {
+    10 => {
+        let (page, invisible, order) = Decode::decode(decoder)?;
+        Self::Announce { page, invisible, order, unconfirmed: Vec::new() }
+    }
+});
 
 /// The response of a home.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -399,7 +439,7 @@ pub enum RoomReply {
     AllMembers(u64, Vec<(RoomMember, bool)>),
     /// To `Missing`, in request order.
     Missing(Vec<bool>),
-    /// To `Rejoin`: the session is not a listed member, or may have been removed. Nothing has changed.
+    /// To the `Report` of a rejoin: the session is not a listed member, or may have been removed. Nothing has changed.
     Unconfirmed,
     /// To `Evict`: the home that has served it.
     Evicted(LeaderTerm),

@@ -11,13 +11,13 @@ use crate::{
     },
     edge::{
         gateway_link::link::StreamLink,
+        local_rooms::events::{Client, JoinKind, MemberKey, Place},
         node::Node,
         outboxes::{
             contact_changes::ContactChange,
             outbox::{Outbox, OutboxItem, PendingList},
             slot::WatchReason,
         },
-        rooms::members::{Join, JoiningConnection},
         rosters::following::{ConnectionGroups, change_group_scope, load_group_watches},
     },
     wire::{
@@ -40,7 +40,7 @@ use rollcall_api::{
     wire::EncodedPresence,
 };
 use rollcall_presence::{
-    ConnectionRef, Device, EndCause, GroupId, Intent, Meta, RoomId, Session, SessionUpdate, UnixMs, UserId,
+    ConnectionRef, EndCause, GroupId, Intent, Meta, RoomId, Session, SessionUpdate, UnixMs, UserId,
     gateway::StreamCommand,
 };
 use std::{
@@ -67,8 +67,6 @@ pub struct LiveConnection {
     pub(crate) session: Option<HeldSession>,
     /// `None` unless it is a stream of a gateway.
     pub(crate) stream: Option<StreamLink>,
-    /// The device of the session.
-    device: Option<Device>,
     reported_at: UnixMs,
     /// When the client was last seen, by the cluster's clock. The API goes by this machine's, which may be wrong.
     last_contact: UnixMs,
@@ -103,7 +101,6 @@ impl LiveConnection {
             outbox,
             stream,
             session: None,
-            device: None,
             reported_at,
             last_contact: reported_at,
             following: None,
@@ -121,13 +118,13 @@ impl LiveConnection {
     }
 
     /// Makes `session` that of this connection.
-    pub(crate) fn hold(&mut self, Session { id, attachment, device, .. }: Session) {
+    pub(crate) fn hold(&mut self, Session { id, attachment, .. }: Session) {
         let held = HeldSession { id, attachment: self.stream.as_ref().map_or(attachment, |stream| stream.at().epoch) };
         if self.stream.is_none() && attachment > 1 {
             self.node.lost.mass_drops.lock().record_resume(self.user());
         }
         self.node.registry.set_session(self.at.number, held.clone());
-        (self.session, self.device) = (Some(held), Some(device));
+        self.session = Some(held);
     }
 
     /// Reads the user's manual status into the outbox.
@@ -176,13 +173,13 @@ impl LiveConnection {
         }
         self.following = None;
         self.groups.close(&self.node.rosters, &self.outbox);
-        if let Some(stream) = self.stream.take() {
-            self.session = None; // it lives as long as the lease, unless the gateway closes the stream
-            stream.hold_members_if_disconnected(self.user(), self.at.number);
+        // The session of a stream lives as long as the lease, unless the gateway closes the stream.
+        self.session.take_if(|_| self.stream.is_some());
+        if !self.stream.take().is_some_and(|stream| stream.hold_members_if_disconnected(self.user(), self.at.number)) {
+            // The end of a socket's session is yet to be committed. Members that left before it would reveal that the user is not invisible.
+            let follows_session = self.session.is_some() || matches!(ending, Disconnect::Lost { .. });
+            self.node.rooms.leave_all_rooms(self.at.number, follows_session);
         }
-        // The end of a socket's session is yet to be committed. Members that left before it would reveal that the user is not invisible.
-        let follows_session = self.session.is_some() || matches!(ending, Disconnect::Lost { .. });
-        self.node.rooms.leave_all_rooms(self.user(), self.at.number, follows_session);
         let user = self.user().clone();
         let closing = matches!(ending, Disconnect::Closed).then(|| self.node.registry.closing());
         self.node.registry.forget(self.at.number);
@@ -227,7 +224,7 @@ impl LiveConnection {
         &mut self,
         room: RoomId,
         entry: Option<RoomEntry>,
-        join: Join,
+        join: JoinKind,
     ) -> Result<RoomList, ServiceError> {
         if !self.rooms().contains(&room) {
             self.node.admit_growth(self.is_restoring())?;
@@ -235,10 +232,11 @@ impl LiveConnection {
         if let Some(stream) = &self.stream {
             stream.confirm().await?;
         }
-        let device = self.device.clone().unwrap_or_else(Device::unknown);
-        let (number, outbox, session) = (self.at.number, &self.outbox, self.session.as_ref());
-        let joining = JoiningConnection { number, outbox, session, device: &device };
-        self.node.rooms.join_room(joining, room, entry, join).await
+        self.node.rooms.join_room(MemberKey(room, self.at.number), self.room_client(), entry, join).await
+    }
+
+    fn room_client(&self) -> Client {
+        Client { user: self.user().clone(), session: self.session.clone(), outbox: self.outbox.clone() }
     }
 }
 
@@ -430,30 +428,30 @@ impl Connection for LiveConnection {
     }
 
     fn join_room(&mut self, room: RoomId, entry: Option<RoomEntry>) -> ServiceFuture<'_, RoomList> {
-        Box::pin(async move { self.enter_room(room, entry, Join::Plain).await })
+        Box::pin(async move { self.enter_room(room, entry, JoinKind::Plain).await })
     }
 
     fn rejoin_room(&mut self, room: RoomId, entry: Option<RoomEntry>) -> ServiceFuture<'_, RoomList> {
-        Box::pin(async move { self.enter_room(room, entry, Join::Resume).await })
+        Box::pin(async move { self.enter_room(room, entry, JoinKind::Resume).await })
     }
 
     fn recreate_member(&mut self, room: RoomId, entry: Option<RoomEntry>) -> ServiceFuture<'_, RoomList> {
-        Box::pin(async move { self.enter_room(room, entry, Join::Recreate).await })
+        Box::pin(async move { self.enter_room(room, entry, JoinKind::Recreate).await })
     }
 
     fn observe_room(&mut self, room: RoomId, recreates: bool) -> ServiceFuture<'_, RoomList> {
-        let join = if recreates { Join::Recreate } else { Join::Plain };
+        let join = if recreates { JoinKind::Recreate } else { JoinKind::Plain };
         Box::pin(async move { self.enter_room(room, None, join).await })
     }
 
     fn set_room_state(&self, room: &RoomId, state: Meta) -> BoxFuture<'static, Result<(), ServiceError>> {
-        let (node, number, room) = (self.node.clone(), self.at.number, room.clone());
+        let (node, user, key) = (self.node.clone(), self.user().clone(), MemberKey(room.clone(), self.at.number));
         let confirming = self.stream.as_ref().map(StreamLink::confirm);
         Box::pin(async move {
             if let Some(confirming) = confirming {
                 confirming.await?;
             }
-            node.rooms.set_room_state(number, &room, state).await
+            node.rooms.set_room_state(key, &user, state).await
         })
     }
 
@@ -464,12 +462,12 @@ impl Connection for LiveConnection {
             {
                 return;
             }
-            self.node.rooms.leave_room(self.at.number, self.session.as_ref(), room).await;
+            self.node.rooms.leave_room(MemberKey(room.clone(), self.at.number), self.room_client()).await;
         })
     }
 
     fn rooms(&self) -> Vec<RoomId> {
-        self.node.registry.rooms().of_connection(self.at.number).iter().map(|room| room.id.clone()).collect()
+        self.node.registry.rooms().rooms_of(self.at.number, |place| matches!(place, Place::Member | Place::Observer))
     }
 
     fn require_groups(&mut self, rooms: Vec<(RoomId, GroupId)>) {

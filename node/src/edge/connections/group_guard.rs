@@ -4,7 +4,11 @@
 
 use crate::{
     base::limits::ROOMS_CHECK_MS,
-    edge::{node::Node, outboxes::outbox::Outbox},
+    edge::{
+        local_rooms::events::{ExitCause, MemberKey},
+        node::Node,
+        outboxes::outbox::Outbox,
+    },
 };
 use futures::future::join_all;
 use rollcall_cluster::spawn_boxed;
@@ -57,8 +61,8 @@ impl GuardTask {
     }
 
     fn has_members(&self) -> bool {
-        let rooms = self.node.registry.rooms();
-        self.required.borrow().iter().filter_map(|(id, _)| rooms.get(id)).any(|room| room.local(self.number).is_some())
+        let rooms = self.node.registry.rooms().rooms_of(self.number, |_| true);
+        self.required.borrow().iter().any(|(id, _)| rooms.contains(id))
     }
 
     fn forbidden(&self) -> Vec<RoomId> {
@@ -68,11 +72,11 @@ impl GuardTask {
     }
 
     async fn remove_from(&self, id: RoomId) {
-        let Some(room) = self.node.registry.rooms().get(&id) else { return };
-        let Some(_changing) = room.lock_member(self.number).await else { return };
-        // The user may have regained the room while another change held the lock.
-        if self.forbidden().contains(&id) {
-            self.node.rooms.expel(&room, self.number).await;
+        let key = MemberKey(id, self.number);
+        self.node.rooms.wait_for_requests(key.clone()).await;
+        // The user may have regained the room meanwhile.
+        if self.forbidden().contains(&key.0) {
+            self.node.rooms.exit(key, ExitCause::Removed).await;
         }
     }
 }

@@ -38,6 +38,7 @@ impl LiveConnection {
         let session = opened.session.ok_or(ServiceError::Internal)?;
         let is_new = session.id == new;
         self.hold(session);
+        self.session.iter().for_each(|held| self.node.rooms.renew_session(self.at.number, held));
         (self.is_resumed, self.opened_at) = (!is_new, self.node.clock.monotonic_ms());
         (self.following, self.dnd) = (None, None);
         self.groups.unfollow_all(&self.node.rosters, &self.outbox);

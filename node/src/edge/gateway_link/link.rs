@@ -3,7 +3,7 @@
 use super::{fence::Fence, partitions::Partitions};
 use crate::{
     base::limits::RETRY_AFTER_MS,
-    edge::{local_rooms::room::LocalRoom, node::Node},
+    edge::{node::Node, rooms::handover::HeldMembers},
     routing::majority,
     wire::{call, request::HomeError},
 };
@@ -29,7 +29,7 @@ pub(crate) struct GatewayLink {
     pub(crate) fence: Fence,
     pub(crate) partitions: Partitions,
     /// The members of the streams that were open when the connection ended.
-    pub(crate) members: Mutex<Vec<(Arc<LocalRoom>, u64)>>,
+    pub(crate) members: Mutex<HeldMembers>,
 }
 
 impl GatewayLink {
@@ -123,12 +123,14 @@ impl StreamLink {
             && matches!(majority::lease(&node.homes, *gateway).await, Ok(Some(lease)) if lease.epoch > *epoch)
     }
 
-    /// Takes over the room members of the stream's connection, if that ends because the gateway's has.
-    pub(crate) fn hold_members_if_disconnected(self, user: &UserId, connection: u64) {
+    /// Takes over the room members of the stream's connection, if that ends because the gateway's has. Returns whether it does.
+    pub(crate) fn hold_members_if_disconnected(self, user: &UserId, connection: u64) -> bool {
         let GatewayLink { node, gateway, epoch, members, .. } = &*self.gateway;
-        if !node.gateways.is_connected(&(*gateway, *epoch)) {
-            members.lock().extend(node.rooms.hold_members(user, connection).into_iter().map(|room| (room, connection)));
+        let is_disconnected = !node.gateways.is_connected(&(*gateway, *epoch));
+        if is_disconnected {
+            node.rooms.hold_members(user, connection, &mut members.lock());
         }
+        is_disconnected
     }
 }
 

@@ -10,7 +10,7 @@ pub(crate) mod surplus;
 use self::{admission::Admission, gateways::Gateways, lost::LostConnections, surplus::Surplus};
 use super::{
     registry::connections::{ConnectionLimits, ConnectionRegistry},
-    rooms::members::Rooms,
+    rooms::Rooms,
     rosters::{directory::GroupDirectory, following::Rosters},
     sync::HomeSync,
     watches::subscribe::Watches,
@@ -66,24 +66,26 @@ impl Node {
         limits: rollcall_config::Limits,
     ) -> Arc<Self> {
         let (this, count) = (homes.peers().this(), u16::try_from(homes.partitions().len()).unwrap_or(u16::MAX));
-        let registry = ConnectionRegistry::new(this.clone(), connection_limits(&limits), count);
-        let sync = HomeSync::new(homes.clone(), registry.clone(), clock.clone());
+        let registry = ConnectionRegistry::new(this.clone(), connection_limits(&limits), count, clock.clone());
         let grace = Arc::new(GraceClock::new(this, presence.grace_ms, clock.monotonic_ms()));
+        let rooms = Arc::new_cyclic(|rooms| Rooms {
+            sync: HomeSync::new(homes.clone(), registry.clone(), clock.clone(), Rooms::announcer(rooms.clone())),
+            clock: clock.clone(),
+            homes: homes.clone(),
+            registry: registry.clone(),
+            grace: grace.clone(),
+            grace_ms: presence.grace_ms,
+            rooms_max: limits.rooms,
+            observed_max: limits.observed_rooms,
+            node_losses: Default::default(),
+            is_stopping: false.into(),
+        });
         let turns = TURNS_PER_WORKER * Handle::current().metrics().num_workers();
         Arc::new(Self {
             lost: LostConnections::new(clock.clone(), homes.clone(), presence.grace_ms),
             watches: Watches::new(homes.clone(), registry.clone()),
-            rooms: Arc::new(Rooms {
-                clock: clock.clone(),
-                homes: homes.clone(),
-                registry: registry.clone(),
-                sync: sync.clone(),
-                grace: grace.clone(),
-                grace_ms: presence.grace_ms,
-                rooms_max: limits.rooms,
-                observed_max: limits.observed_rooms,
-                in_flight: homes.partitions().iter().map(|_| Default::default()).collect(),
-            }),
+            sync: rooms.sync.clone(),
+            rooms,
             rosters: Rosters {
                 directory: GroupDirectory::new(this.clone(), clock.clone(), count, limits.roster),
                 clock: clock.clone(),
@@ -102,7 +104,6 @@ impl Node {
             homes,
             registry,
             grace,
-            sync,
         })
     }
 

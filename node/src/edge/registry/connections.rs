@@ -4,11 +4,15 @@ use super::{delivery_counts::DeliveryCounts, delivery_latency::DeliveryLatency};
 use crate::{
     base::limits::{RETRY_AFTER_MS, is_oversized},
     edge::{
-        local_rooms::{room::Loss, table::LocalRooms, tracked_users::TrackedUsers},
+        local_rooms::{
+            events::{KnownUser, Loss},
+            table::LocalRooms,
+        },
         outboxes::{
             contact_changes::ContactChange, latest::KnownDecisions, outbox::Outbox, slot::Decision, subject::Subjects,
         },
     },
+    time::clock::Clock,
     wire::{
         announcement::HeldSession,
         request::{CheckedUser, Permission, Update},
@@ -108,7 +112,6 @@ pub struct ConnectionRegistry {
     table: Mutex<ConnectionTable>,
     subjects: Subjects,
     rooms: LocalRooms,
-    pub(crate) tracked: Arc<TrackedUsers>,
     /// For each partition: whether a presence was stored that no home has confirmed.
     pub(crate) unconfirmed: Vec<AtomicBool>,
     /// One reference is held here, and one more for each session that ends because its client closed it.
@@ -120,16 +123,15 @@ pub struct ConnectionRegistry {
 impl ConnectionRegistry {
     /// An empty registry for this node, `instance`, in a cluster with `partitions` partitions.
     #[must_use]
-    pub fn new(instance: NodeInstance, limits: ConnectionLimits, partitions: u16) -> Arc<Self> {
+    pub fn new(instance: NodeInstance, limits: ConnectionLimits, partitions: u16, clock: Arc<dyn Clock>) -> Arc<Self> {
         Arc::new(Self {
+            rooms: LocalRooms::new(&instance, partitions, clock),
             instance,
             limits,
             next: AtomicU64::new(1),
             partitions,
             table: Mutex::default(),
             subjects: Subjects::new(partitions),
-            rooms: LocalRooms::new(partitions),
-            tracked: TrackedUsers::new(partitions),
             unconfirmed: (0..partitions).map(|_| AtomicBool::new(false)).collect(),
             closing: Arc::new(()),
             delivered: DeliveryCounts::default(),
@@ -372,7 +374,7 @@ impl ConnectionRegistry {
     pub fn tracked_users(&self, partition: PartitionId) -> Vec<UserId> {
         let following =
             self.of_partition(partition).connections.into_iter().filter(|of| of.outbox.follows_manual_status());
-        let mut users = self.tracked.of_partition(partition);
+        let mut users = self.rooms.tracked.of_partition(partition);
         users.extend(following.map(|of| of.outbox.viewer().user.clone()));
         users.sort_unstable();
         users.dedup();
@@ -482,7 +484,7 @@ impl ConnectionRegistry {
                 }
             }
             Update::User(state) => {
-                self.tracked.mark_updated(&state.user);
+                self.rooms.tracked.mark_updated(&state.user);
                 self.set_user_state(*state);
             }
             Update::Room(update) => self.rooms.update(*update),
@@ -522,12 +524,15 @@ impl ConnectionRegistry {
         });
     }
 
-    /// Applies the state of a tracked user.
-    pub(crate) fn set_user_state(&self, UserState { user, revision, setting, connections, snapshot, dnd }: UserState) {
+    /// Applies the state of a tracked user, and returns what rooms need of it.
+    pub(crate) fn set_user_state(
+        &self,
+        UserState { user, revision, setting, connections, snapshot, dnd }: UserState,
+    ) -> KnownUser {
         for outbox in connections.into_iter().filter_map(|number| self.outbox(number)) {
             outbox.set_manual_status(setting.clone(), dnd.as_deref(), revision);
         }
-        self.tracked.set(&user, snapshot, revision);
+        self.rooms.tracked.set(&user, KnownUser { revision, snapshot: Arc::new(snapshot) })
     }
 
     /// Signals a connection to close.
@@ -537,7 +542,7 @@ impl ConnectionRegistry {
         }
         if reason == GoodbyeReason::Revoked {
             // A client that does not read delays the goodbye. Its members must not wait for that.
-            self.rooms().of_connection(number).iter().for_each(|room| room.mark_lost(number, Loss::Revoked));
+            self.rooms.lose_connection(number, Loss::Revoked);
         }
     }
 }
@@ -545,14 +550,14 @@ impl ConnectionRegistry {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::edge::outboxes::outbox_tests::user;
+    use crate::{edge::outboxes::outbox_tests::user, time::clock::SystemClock};
     use rollcall_presence::{NodeName, Viewer};
 
     #[test]
     fn a_contact_beyond_the_watch_limit_closes_only_the_newest_connection() {
         let instance = NodeInstance { node: NodeName::new("n1").unwrap(), generation: 1 };
         let limits = ConnectionLimits { node: 9, user: 9, watches_of_user: 9 };
-        let sockets = ConnectionRegistry::new(instance, limits, 1);
+        let sockets = ConnectionRegistry::new(instance, limits, 1, Arc::new(SystemClock::default()));
         let connect = |contacts: &[&str]| {
             let outbox = Outbox::new(Viewer { user: user("alice"), service: false });
             let at = sockets.admit(&outbox, 0).unwrap();

@@ -26,7 +26,7 @@ pub struct Resumption {
 impl ConnectionRegistry {
     /// Whether any connection, watch or room here concerns the home of a partition.
     pub fn has_any_of(&self, partition: PartitionId) -> bool {
-        self.subjects().watches(partition) || self.serves(partition) || self.rooms().has_any_of(partition)
+        self.subjects().watches(partition) || self.serves(partition) || self.rooms().lock(partition).has_rooms()
     }
 
     /// The connections and watched users of a partition, without viewers and contacts, so that the cost does not grow with the number of watches.

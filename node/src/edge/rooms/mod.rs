@@ -1,12 +1,13 @@
-//! What connections and backends do with rooms: joins, leaves, removals and queries, and the upkeep of members. The state is in
-//! `local_rooms`.
+//! What connections and backends do with rooms. `driver` runs the state machine of `local_rooms`, and the other files feed it.
 
-mod handover;
-mod maintenance;
-pub(crate) mod members;
+mod driver;
+pub(crate) mod handover;
+mod members;
 pub(crate) mod node_losses;
 mod queries;
 mod read_rounds;
 mod removal;
 mod staleness;
 mod tracking;
+
+pub(crate) use driver::Rooms;

@@ -1,7 +1,6 @@
 //! Tracks whether sessions of lost nodes may still be in their grace period, and so be missing from rooms. It is pure.
 
-use rollcall_presence::{NodeInstance, PartitionId};
-use std::collections::BTreeMap;
+use rollcall_presence::NodeInstance;
 
 /// What this node knows about lost nodes. A node that has just started knows nothing, so it begins unsettled.
 #[derive(Debug, Default)]
@@ -11,8 +10,6 @@ pub(crate) struct NodeLosses {
     knows_past: bool,
     /// When the last loss was noticed, while its grace period lasts.
     lost_at: Option<u64>,
-    /// When this node last dropped members of each partition that may yet join on another node, while their grace period lasts.
-    pub(crate) dropped_at: BTreeMap<PartitionId, u64>,
     /// The earliest time at which all grace periods can be over, ms of the monotonic clock.
     until: u64,
     /// Whether all homes have confirmed since then that they are over.
@@ -26,11 +23,10 @@ impl NodeLosses {
         if (has_peers && !self.knows_past) || self.live.iter().any(|node| !live.contains(node)) {
             (self.lost_at, self.knows_past, self.is_settled) = (Some(now), true, false);
         }
-        match self.lost_at.map_or(0, &remaining) {
+        match self.lost_at.map_or(0, remaining) {
             0 => self.lost_at = None,
             left => self.until = self.until.max(now + left),
         }
-        self.dropped_at.retain(|_, since| remaining(*since) > 0);
         live.clone_into(&mut self.live);
     }
 

@@ -1,8 +1,9 @@
 //! Serves the room queries of backends.
 
-use super::members::{Rooms, unavailable};
+use super::Rooms;
 use crate::{
     base::limits::{HOME_POLL_MS, HOME_WAIT_MS},
+    edge::local_rooms::reports::HOME_NOT_READY,
     wire::{
         call::{self, RoomCall},
         room::{RoomMember, RoomReply, RoomSize},
@@ -53,9 +54,7 @@ impl Rooms {
                 RoomReply::NotReady if began.elapsed() < Duration::from_millis(HOME_WAIT_MS) => {
                     tokio::time::sleep(Duration::from_millis(HOME_POLL_MS)).await;
                 }
-                RoomReply::NotReady => {
-                    return Err(unavailable("the room's new partition leader is still rebuilding the member list"));
-                }
+                RoomReply::NotReady => return Err(HOME_NOT_READY),
                 reply => return Ok((call.reply.extract(reply)?, !is_complete)),
             }
         }

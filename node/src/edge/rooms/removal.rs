@@ -3,10 +3,10 @@
 //! A removal is stored with the user's sessions, for the nodes and gateways that miss it. It then visits each live node once. A rejoin moves
 //! a member between nodes, and could slip past that. Rejoins are therefore rejected first, and each node waits for those in flight.
 
-use super::members::Rooms;
+use super::Rooms;
 use crate::{
     base::limits::HOME_WAIT_MS,
-    edge::local_rooms::room::{Departure, LocalRoom},
+    edge::local_rooms::events::{ExitCause, MemberKey},
     routing::peers::PeerError,
     wire::{
         call,
@@ -22,33 +22,9 @@ use std::{sync::Arc, time::Duration};
 impl Rooms {
     /// Removes all connections of a user on this node from a room.
     pub(crate) async fn remove_from_room(self: &Arc<Self>, id: &RoomId, user: &UserId) {
-        let mut removals = self.in_flight(id).write().await;
-        *removals += 1;
-        let Some(room) = self.registry.rooms().get(id) else { return };
-        let members =
-            Vec::from_iter(room.numbers_of(user).into_iter().filter_map(|it| Some((it, room.local(it)?.changing))));
-        drop(removals);
-        for (number, changing) in members {
-            let _changing = changing.lock().await;
-            self.expel(&room, number).await;
-        }
-    }
-
-    /// Removes a member against its will, and notifies its client. The caller holds the member's lock.
-    pub(crate) async fn expel(self: &Arc<Self>, room: &Arc<LocalRoom>, number: u64) {
-        let id = &room.id;
-        let outbox = room.local(number).and_then(|local| local.outbox);
-        self.registry.rooms().leave(number, id);
-        let departure = room.remove(number);
-        // Only now, so that the client gets no update of the room afterwards.
-        if let (Some(outbox), false) = (&outbox, matches!(departure, Departure::Absent)) {
-            outbox.notify_removed(id.clone());
-        }
-        match departure {
-            Departure::Listed(session) => self.report_left(room, session).await,
-            Departure::Counted => self.report_count(id).await,
-            Departure::Watcher | Departure::Absent => {}
-        }
+        let rooms = self.registry.rooms();
+        let numbers = rooms.lock(rooms.partition_of(id)).connections_of(id, user);
+        join_all(numbers.into_iter().map(|number| self.exit(MemberKey(id.clone(), number), ExitCause::Removed))).await;
     }
 
     /// Removes all connections of a user, on every node, from a room.
@@ -82,12 +58,9 @@ impl Rooms {
     }
 
     /// A removal does not wait for a draining node that it cannot reach, so such a node cannot confirm its members anymore.
-    pub(super) fn check_missed_removals(&self) {
-        let (peers, rooms) = (self.homes.peers(), self.registry.rooms());
-        if self.is_drained(&peers.this().node) && peers.reachable() != peers.live() {
-            let all = self.homes.partitions().iter().flat_map(|home| rooms.of_partition(home.id()));
-            all.flat_map(|room| room.reported_members()).for_each(|member| member.room.set_unconfirmed(member.number));
-        }
+    pub(super) fn may_miss_removals(&self) -> bool {
+        let peers = self.homes.peers();
+        self.is_drained(&peers.this().node) && peers.reachable() != peers.live()
     }
 
     /// Whether a node sends its clients away, as it does before an orderly stop.

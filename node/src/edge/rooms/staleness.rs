@@ -4,7 +4,7 @@
 //! users' homes know the latter, so they confirm it after this node starts and after each loss of a node. They do not know whether a
 //! resumed session has joined its rooms again, so each loss also takes a whole grace period.
 
-use super::members::Rooms;
+use super::Rooms;
 use crate::{
     base::{
         injected_bugs::{self, InjectedBug},
@@ -22,14 +22,14 @@ impl Rooms {
     /// The nodes whose members a fresh read must include. `None` if every read is stale.
     pub(crate) fn nodes_for_fresh_read(&self) -> Option<Vec<NodeInstance>> {
         let live = self.observe_live_nodes();
-        let is_settled = self.registry.rooms().node_losses.lock().is_settled()
-            || injected_bugs::is_active(InjectedBug::NodeLossesIgnored);
+        let is_settled =
+            self.node_losses.lock().is_settled() || injected_bugs::is_active(InjectedBug::NodeLossesIgnored);
         // An unreachable node may be dead, although it has not been declared so yet.
         (is_settled && self.homes.peers().reachable() == live).then_some(live)
     }
 
     fn observe_live_nodes(&self) -> Vec<NodeInstance> {
-        let mut losses = self.registry.rooms().node_losses.lock();
+        let mut losses = self.node_losses.lock();
         let live = self.homes.peers().live();
         let (placement, now) = (self.homes.peers().placement(), self.clock.monotonic_ms());
         // Another node may have been lost just before this one started. The sessions of a single node cannot resume before their homes
@@ -46,9 +46,9 @@ impl Rooms {
         let mut own_deaths = self.own_deaths();
         loop {
             let (live, now) = (self.observe_live_nodes(), self.clock.monotonic_ms());
-            let is_due = self.registry.rooms().node_losses.lock().needs_confirmation(now);
+            let is_due = self.node_losses.lock().needs_confirmation(now);
             if is_due && let Some(remaining_ms) = self.remaining_grace(&live).await {
-                self.registry.rooms().node_losses.lock().confirm(now, remaining_ms, self.clock.monotonic_ms());
+                self.node_losses.lock().confirm(now, remaining_ms, self.clock.monotonic_ms());
             }
             let latest = self.own_deaths();
             if std::mem::replace(&mut own_deaths, latest) != latest && !latest.1 {

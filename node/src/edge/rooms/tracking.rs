@@ -1,16 +1,12 @@
-//! Applies changes of users to their members: invisibility, device privacy, removals, ended sessions and deletion.
-//!
-//! A sign-off and invisibility both reach rooms on this path, after their commit. A faster path for either would let a contact in the
-//! same room tell them apart.
+//! Passes the changes of users on to their members, and reads the users whose changes do not arrive.
 
-use super::{members::Rooms, read_rounds::ReadRounds};
+use super::{Rooms, read_rounds::ReadRounds};
 use crate::{
     base::limits::GRACE_CHECK_MS,
-    edge::local_rooms::room::LocalRoom,
+    edge::local_rooms::events::Event,
     routing::{homes::Homes, majority::lease},
     wire::room::Orphan,
 };
-use rollcall_api::service::ServiceError;
 use rollcall_cluster::{aligned_sleep, spawn_boxed};
 use rollcall_presence::{GatewayId, NodeInstance, PartitionId, UserId};
 use std::{
@@ -18,10 +14,7 @@ use std::{
     sync::Arc,
     time::Duration,
 };
-use tokio::{
-    sync::{Mutex, OwnedMutexGuard},
-    task::JoinHandle,
-};
+use tokio::{sync::Mutex, task::JoinHandle};
 
 /// Users to read, each with its orphans in the rooms that this node is the home of.
 type DueUsers = BTreeMap<UserId, Vec<Orphan>>;
@@ -60,73 +53,12 @@ type Reads = BTreeMap<PartitionId, JoinHandle<()>>;
 impl Rooms {
     /// Updates members as soon as their users change. Never returns.
     pub(crate) async fn follow_users(self: Arc<Self>) {
+        let rooms = self.registry.rooms();
         loop {
-            self.registry.tracked.until_replaced().await;
-            self.update_members();
-        }
-    }
-
-    /// Updates the members whose users have changed. Call it on every tick too, which retries those that were busy or have failed.
-    pub(crate) fn update_members(self: &Arc<Self>) {
-        for (id, number) in self.registry.tracked.take_changed() {
-            if let Some(room) = self.registry.rooms().get(&id) {
-                self.update_member(room, number);
+            for (key, user) in rooms.tracked.next_changes().await {
+                self.on(rooms.partition_of(&key.0), Event::UserChanged(key, user));
             }
         }
-    }
-
-    fn update_member(self: &Arc<Self>, room: Arc<LocalRoom>, number: u64) {
-        let Some(local) = room.local(number) else { return };
-        match local.changing.try_lock_owned() {
-            Ok(changing) => self.update_locked_member(room, number, changing),
-            Err(_) => self.registry.tracked.mark_changed(&local.user),
-        }
-    }
-
-    /// Brings a member in line with the snapshot of its user. `changing` is the member's lock.
-    pub(super) fn update_locked_member(
-        self: &Arc<Self>,
-        room: Arc<LocalRoom>,
-        number: u64,
-        changing: OwnedMutexGuard<()>,
-    ) {
-        let Some(local) = room.local(number) else { return };
-        let Some(user) = self.registry.tracked.get(&local.user) else { return };
-        // An observer's session is not in the room, but its removals count.
-        let session = local.session.clone().or_else(|| self.registry.session(number));
-        if session.is_some_and(|session| user.removal(&session.id, &room.id).is_some()) {
-            let this = self.clone();
-            spawn_boxed(async move {
-                // The removal must not be acknowledged before the room's home knows of it.
-                let _in_flight = (changing, this.in_flight(&room.id).read().await);
-                this.expel(&room, number).await;
-            });
-            return;
-        }
-        if local.entry.is_none() {
-            return;
-        }
-        let wanted = local.clone().shown_as(&user);
-        if wanted.as_ref().is_some_and(|it| (it.is_hidden, &it.device) == (local.is_hidden, &local.device)) {
-            return;
-        }
-        let this = self.clone();
-        spawn_boxed(async move {
-            let is_obsolete = match wanted {
-                // The home rejects the member if a newer connection of the session has joined or left the room.
-                Some(wanted) => {
-                    let republished = this.republish(&room.id, number, wanted).await;
-                    republished == Err(ServiceError::UnknownSession) && local.loss.is_some()
-                }
-                None => true, // its session has ended
-            };
-            if is_obsolete {
-                this.discard_locked_member(&room, number, changing).await;
-            } else {
-                drop(changing);
-                this.registry.tracked.mark_changed(&local.user); // in case it has failed
-            }
-        });
     }
 
     /// Reads the users whose changes do not arrive: those of a home that this node is cut off from, and those of orphans. Never returns.
@@ -145,7 +77,7 @@ impl Rooms {
 
     /// A home sends the changes of users who were read once, so their orphans need not wait for a turn.
     async fn due_users(&self, rounds: &mut ReadRounds, reads: &Reads) -> BTreeMap<PartitionId, DueUsers> {
-        let tracked = &self.registry.tracked;
+        let tracked = &self.registry.rooms().tracked;
         let updated = Arc::new(tracked.take_updated(|user| !reads.contains_key(&self.homes.partition_of(user))));
         let (mut due, mut count) = (BTreeMap::<PartitionId, DueUsers>::new(), 0);
         for at in rounds.begin() {
@@ -170,7 +102,7 @@ impl Rooms {
         let users: Vec<UserId> = due.keys().cloned().collect();
         let Ok(snapshots) = self.sync.track(&users).await else { return }; // their next turn repeats it
         let mut findings = findings.lock().await;
-        for (orphans, snapshot) in due.into_values().zip(snapshots) {
+        for (orphans, snapshot) in due.into_values().zip(snapshots.into_iter().map(|user| user.snapshot)) {
             for orphan in orphans {
                 let mut user = snapshot.for_room(&orphan.room);
                 for gateway in snapshot.sessions.iter().filter_map(|session| session.id.gateway()) {

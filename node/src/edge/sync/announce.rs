@@ -190,7 +190,7 @@ impl HomeSync {
         else {
             return Err(HomeLost);
         };
-        self.announce_rooms(partition, &leader_term).await?;
+        (self.announce_rooms)(partition, leader_term.clone()).await.then_some(()).ok_or(HomeLost)?;
         // Before the viewers' blocks are checked, so that the partition's users do not wait for that.
         off_worker(|| self.on(partition, SyncEvent::Decided { leader_term: leader_term.clone(), number, stale }));
         self.check_observers(partition).await?;

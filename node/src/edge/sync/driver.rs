@@ -21,7 +21,7 @@ use crate::{
         resume::HomeDigest,
     },
 };
-use futures::FutureExt as _;
+use futures::{FutureExt as _, future::BoxFuture};
 use parking_lot::{Mutex, MutexGuard};
 use rollcall_cluster::{Pressure, Role, off_worker, panic_text, spawn_boxed};
 use rollcall_presence::{NodeName, PartitionId, UserId};
@@ -36,6 +36,9 @@ use std::{
 };
 use tokio::sync::Semaphore;
 
+/// Announces this node's room members to the home of a partition, and returns whether it has them all. Rooms are a higher layer.
+pub(crate) type AnnounceRooms = Box<dyn Fn(PartitionId, LeaderTerm) -> BoxFuture<'static, bool> + Send + Sync>;
+
 /// Keeps all homes informed about this node's connections and watches.
 pub struct HomeSync {
     /// One lock each, so that no partition holds up the batches of the others.
@@ -46,6 +49,7 @@ pub struct HomeSync {
     pub(crate) homes: Arc<Homes>,
     pub(crate) registry: Arc<ConnectionRegistry>,
     pub(crate) clock: Arc<dyn Clock>,
+    pub(super) announce_rooms: AnnounceRooms,
     announce_permits: Arc<Semaphore>,
     /// Whether this node was unreachable, paused or declared dead, and has not announced everything since.
     was_isolated: AtomicBool,
@@ -81,8 +85,12 @@ fn lock(sync: &Mutex<PartitionSync>) -> MutexGuard<'_, PartitionSync> {
 
 impl HomeSync {
     /// Nothing is announced yet.
-    #[must_use]
-    pub fn new(homes: Arc<Homes>, registry: Arc<ConnectionRegistry>, clock: Arc<dyn Clock>) -> Arc<Self> {
+    pub(crate) fn new(
+        homes: Arc<Homes>,
+        registry: Arc<ConnectionRegistry>,
+        clock: Arc<dyn Clock>,
+        announce_rooms: AnnounceRooms,
+    ) -> Arc<Self> {
         let (now, unix_ms) = (clock.monotonic_ms(), clock.unix_ms());
         let count = homes.partitions().len() as u64;
         let spread = |n: u64| crate::base::limits::COMPARE_INTERVAL_MS * n / count.max(1);
@@ -93,6 +101,7 @@ impl HomeSync {
             homes,
             registry,
             clock,
+            announce_rooms,
             announce_permits: Arc::new(Semaphore::new(ANNOUNCE_CONCURRENCY)),
             was_isolated: AtomicBool::new(false),
             ticked_at: [AtomicU64::new(now), AtomicU64::new(unix_ms)],
@@ -217,11 +226,6 @@ impl HomeSync {
         self.lock(partition).is_some_and(|sync| sync.is_lost())
     }
 
-    /// Whether this node may have missed that a connection of `user` was replaced.
-    pub(crate) fn may_have_missed_resume(&self, user: &UserId) -> bool {
-        self.may_have_been_absent() || self.is_cut_off(self.homes.partition_of(user))
-    }
-
     /// Whether the cluster may have run without this node, which has not caught up yet.
     pub(crate) fn may_have_been_absent(&self) -> bool {
         let since_tick = self.clock.monotonic_ms().saturating_sub(self.ticked_at[0].load(Ordering::Relaxed));
@@ -301,7 +305,7 @@ impl HomeSync {
                 "this node was declared dead; clients that lost their sessions will be instructed to reconnect"
             );
             self.mark_resumed(self.clock.monotonic_ms());
-            self.registry.rooms().set_outdated();
+            self.registry.rooms().declare_dead();
         }
     }
 

@@ -5,13 +5,11 @@
 //! and is pure; `driver` executes the effects, and receives the updates that homes send.
 
 mod announce;
-mod announce_rooms;
 mod comparison;
 pub(crate) mod driver;
 pub(crate) mod fence;
 mod partition_sync;
 mod stale_marks;
 mod tracking;
-mod withholding;
 
 pub(crate) use driver::HomeSync;

@@ -10,6 +10,7 @@ use crate::edge::{
     },
     registry::connections::{ConnectionLimits, ConnectionRegistry},
 };
+use crate::time::clock::SystemClock;
 use parking_lot::Mutex;
 use rollcall_api::service::Delivery;
 use rollcall_presence::{NodeInstance, NodeName, PartitionId, UserId, Viewer, partition_of};
@@ -28,7 +29,8 @@ fn users_of(partition: PartitionId) -> impl Iterator<Item = UserId> {
 /// Eight connections that watch two users of each of two partitions.
 fn connect() -> (Arc<ConnectionRegistry>, Vec<Watch>, StaleMarks) {
     let instance = NodeInstance { node: NodeName::new("n1").unwrap(), generation: 1 };
-    let registry = ConnectionRegistry::new(instance, ConnectionLimits { node: 9, user: 9, watches_of_user: 9 }, 2);
+    let limits = ConnectionLimits { node: 9, user: 9, watches_of_user: 9 };
+    let registry = ConnectionRegistry::new(instance, limits, 2, Arc::new(SystemClock::default()));
     let watch = |n: u8| {
         let outbox = Outbox::new(Viewer { user: user(&format!("viewer{n}")), service: false });
         registry.admit(&outbox, 0).unwrap();

@@ -20,8 +20,8 @@ use crate::{
         announcement::HeldSession,
         leader_term::LeaderTerm,
         room::{
-            KnownRoom, MemberChange, Orphan, RoomDelta, RoomReply, RoomReport, RoomRequest, RoomSize, RoomUpdate,
-            RoomVersion,
+            KnownRoom, MemberChange, Orphan, ReportKind, RoomDelta, RoomReply, RoomReport, RoomRequest, RoomSize,
+            RoomUpdate, RoomVersion,
         },
         user_state::UserSnapshot,
     },
@@ -269,13 +269,9 @@ impl PartitionRooms {
         updates: &mut RoomUpdates,
     ) -> RoomReply {
         match request {
-            RoomRequest::Announce { page, invisible, order } => {
+            RoomRequest::Announce { page, invisible, order, unconfirmed } => {
                 // A node that was declared dead may not know that yet.
-                let is_gone = is_gone(&page.instance);
-                self.announced(page, invisible, order, |_| is_gone, now, updates)
-            }
-            RoomRequest::AnnounceUnconfirmed(page, invisible, order, sessions) => {
-                let (is_gone, sessions) = (is_gone(&page.instance), BTreeSet::from_iter(sessions));
+                let (is_gone, sessions) = (is_gone(&page.instance), BTreeSet::from_iter(unconfirmed));
                 self.announced(page, invisible, order, |session| is_gone || sessions.contains(session), now, updates)
             }
             RoomRequest::Stopping(instance) => {
@@ -289,12 +285,9 @@ impl PartitionRooms {
                 RoomReply::Done
             }
             _ if !self.all_announced => RoomReply::NotReady,
-            RoomRequest::Rejoin(report, _) if !self.may_rejoin(&report) => RoomReply::Unconfirmed,
-            RoomRequest::Report(report) | RoomRequest::Rejoin(report, None) => self.report(report, now, max, updates),
-            RoomRequest::StreamReport(report, stream) | RoomRequest::Rejoin(report, Some(stream)) => {
-                self.stream_report(report, &stream, now, max, updates)
+            RoomRequest::Report { report, kind, stream } => {
+                self.checked_report(report, kind, stream, now, max, updates)
             }
-            RoomRequest::Update(report, stream) => self.update(report, stream, now, max, updates),
             RoomRequest::Leave { instance, room, order, session } => {
                 self.leave(ReportOrigin { instance: &instance, order, announcement: 0 }, room, session, now, updates)
             }
@@ -341,22 +334,23 @@ impl PartitionRooms {
         RoomReply::Done
     }
 
-    fn may_rejoin(&self, report: &RoomReport) -> bool {
-        let room = self.rooms.get(&report.room).zip(report.change.joining());
-        room.is_some_and(|(room, session)| room.may_rejoin(&session.id))
-    }
-
-    /// Applies a report that no join has caused, and that therefore confirms no member.
-    fn update(
+    /// Only a join confirms a member. A rejoin needs a confirmed one, and an update leaves any other unconfirmed.
+    fn checked_report(
         &mut self,
         report: RoomReport,
+        kind: ReportKind,
         stream: Option<HeldSession>,
         now: Moment,
         max: u32,
         updates: &mut RoomUpdates,
     ) -> RoomReply {
-        let unconfirmed = report.change.joining().filter(|_| !self.may_rejoin(&report));
-        let unconfirmed = unconfirmed.map(|session| (report.room.clone(), session.clone()));
+        let joining = report.change.joining();
+        let is_confirmed = self.rooms.get(&report.room).zip(joining).is_some_and(|(room, it)| room.may_rejoin(&it.id));
+        let unconfirmed = match kind {
+            ReportKind::Rejoin if !is_confirmed => return RoomReply::Unconfirmed,
+            ReportKind::Update if !is_confirmed => joining.map(|session| (report.room.clone(), session.clone())),
+            _ => None,
+        };
         let reply = match stream {
             Some(stream) => self.stream_report(report, &stream, now, max, updates),
             None => self.report(report, now, max, updates),

@@ -10,7 +10,7 @@ use crate::{
         announcement::HeldSession,
         leader_term::LeaderTerm,
         room::{
-            AnnouncedMember, AnnouncedRoom, InvisibleSession, JoiningSession, MemberChange, Membership,
+            AnnouncedMember, AnnouncedRoom, InvisibleSession, JoiningSession, MemberChange, Membership, ReportKind,
             RoomAnnouncement, RoomDelta, RoomMember, RoomReply, RoomReport, RoomRequest, RoomSnapshot, RoomVersion,
         },
     },
@@ -92,14 +92,18 @@ impl Home {
         let rooms = vec![AnnouncedRoom { room: room(), order: self.order, counted: 0, own, others }];
         let (instance, leader_term) = (node(from), self.leader_term.clone());
         let page = RoomAnnouncement { instance, leader_term, is_first: true, is_last: true, rooms };
-        assert_eq!(self.send(RoomRequest::Announce { page, invisible: Vec::new(), order: 0 }), RoomReply::Done);
+        assert_eq!(
+            self.send(RoomRequest::Announce { page, invisible: Vec::new(), order: 0, unconfirmed: Vec::new() }),
+            RoomReply::Done
+        );
         self.pass(0);
     }
 
     fn report(&mut self, from: &str, change: MemberChange, counted: u32) -> RoomReply {
         self.order += 1;
         let (instance, order, known) = (node(from), self.order, None);
-        self.send(RoomRequest::Report(RoomReport { instance, room: room(), order, change, counted, known }))
+        let report = RoomReport { instance, room: room(), order, change, counted, known };
+        self.send(RoomRequest::Report { report, kind: ReportKind::Join, stream: None })
     }
 
     fn enter(&mut self, from: &str, held: HeldSession) -> Membership {
@@ -444,7 +448,7 @@ fn outdated_announcements_do_not_list_an_invisible_member() {
     let (instance, leader_term) = (node("n3"), home.leader_term.clone());
     let page = RoomAnnouncement { instance, leader_term, is_first: true, is_last: true, rooms: Vec::new() };
     let invisible = vec![(room(), InvisibleSession { session: session("bob", 2), listed: Some(bob.clone()) })];
-    home.send(RoomRequest::Announce { page, invisible, order: 0 });
+    home.send(RoomRequest::Announce { page, invisible, order: 0, unconfirmed: Vec::new() });
     home.announce("n1", Vec::new(), vec![bob.clone()]);
     assert_eq!(home.rooms.counts().members, 0);
     home.announce("n2", vec![(session("bob", 1), bob)], Vec::new());
@@ -473,8 +477,15 @@ fn a_state_update_from_a_node_that_has_missed_a_removal_permits_no_rejoin() {
                 known: None,
             }
         };
-        assert!(matches!(home.send(RoomRequest::Update(report("n2", 1), None)), RoomReply::Reported { .. }));
-        assert_eq!(home.send(RoomRequest::Rejoin(report("n1", 2), None)) == RoomReply::Unconfirmed, is_removed);
+        assert!(matches!(
+            home.send(RoomRequest::Report { report: report("n2", 1), kind: ReportKind::Update, stream: None }),
+            RoomReply::Reported { .. }
+        ));
+        assert_eq!(
+            home.send(RoomRequest::Report { report: report("n1", 2), kind: ReportKind::Rejoin, stream: None })
+                == RoomReply::Unconfirmed,
+            is_removed
+        );
     }
 }
 
