@@ -59,6 +59,10 @@ pub(crate) type RoomUpdates = Vec<(Vec<NodeInstance>, RoomUpdate)>;
 struct KnownNode {
     /// The number of its latest announcement.
     announcement: u64,
+    /// The order of that announcement. It has replaced all earlier reports, so one that comes late must not take effect.
+    announced_order: u64,
+    /// The order of its latest report or announcement. An announcement that comes late must not undo that.
+    order: u64,
     /// Whether it has announced everything.
     has_announced: bool,
     /// Whether the last page of an announcement has arrived. A single report is no proof that the home has all its members.
@@ -412,7 +416,13 @@ impl PartitionRooms {
     fn report(&mut self, report: RoomReport, now: Moment, max: u32, updates: &mut RoomUpdates) -> RoomReply {
         let RoomReport { instance, room: id, order, change, counted, known } = report;
         let announcement = self.record_contact(&instance);
-        let counted = if self.nodes.get(&instance).is_some_and(|node| node.is_stopping) { 0 } else { counted };
+        let node = self.nodes.entry(instance.clone()).or_default();
+        // A leave keeps its order when it is repeated, and may be about a member of another node.
+        if order < node.announced_order && !matches!(change, MemberChange::Leaves(_)) {
+            return RoomReply::Outdated;
+        }
+        node.order = node.order.max(order);
+        let counted = if node.is_stopping { 0 } else { counted };
         let from = ReportOrigin { instance: &instance, order, announcement };
         let room = self.room(&id);
         let (before, on_node) = (room.counted(), room.counted_on(&instance));

@@ -93,7 +93,12 @@ impl Home {
         let (instance, leader_term) = (node(from), self.leader_term.clone());
         let page = RoomAnnouncement { instance, leader_term, is_first: true, is_last: true, rooms };
         assert_eq!(
-            self.send(RoomRequest::Announce { page, invisible: Vec::new(), order: 0, unconfirmed: Vec::new() }),
+            self.send(RoomRequest::Announce {
+                page,
+                invisible: Vec::new(),
+                order: self.order,
+                unconfirmed: Vec::new()
+            }),
             RoomReply::Done
         );
         self.pass(0);
@@ -448,7 +453,7 @@ fn outdated_announcements_do_not_list_an_invisible_member() {
     let (instance, leader_term) = (node("n3"), home.leader_term.clone());
     let page = RoomAnnouncement { instance, leader_term, is_first: true, is_last: true, rooms: Vec::new() };
     let invisible = vec![(room(), InvisibleSession { session: session("bob", 2), listed: Some(bob.clone()) })];
-    home.send(RoomRequest::Announce { page, invisible, order: 0, unconfirmed: Vec::new() });
+    home.send(RoomRequest::Announce { page, invisible, order: home.order, unconfirmed: Vec::new() });
     home.announce("n1", Vec::new(), vec![bob.clone()]);
     assert_eq!(home.rooms.counts().members, 0);
     home.announce("n2", vec![(session("bob", 1), bob)], Vec::new());

@@ -21,12 +21,12 @@ impl PartitionRooms {
         let unconfirmed = announcement.sessions(&invisible).filter(|(_, held)| is_unconfirmed(&held.id));
         let unconfirmed = Vec::from_iter(unconfirmed.map(|(id, held)| (id.clone(), held.clone())));
         let RoomAnnouncement { instance, leader_term, is_first, is_last, rooms } = announcement;
-        if leader_term != self.leader_term {
+        if leader_term != self.leader_term || self.nodes.get(&instance).is_some_and(|node| order < node.order) {
             return RoomReply::Outdated;
         }
         let node = self.nodes.entry(instance.clone()).or_default();
         node.announcement += u64::from(is_first);
-        node.lost_at = None;
+        (node.announced_order, node.order, node.lost_at) = (order, order, None);
         let (announcement, is_stopping) = (node.announcement, node.is_stopping);
         for mut announced in rooms {
             if is_stopping {
