@@ -159,8 +159,9 @@ impl PartitionMembers {
                 return self.cx.call(Call::ResendAfter(HOME_POLL_MS, sent.report));
             }
             Err(_) if is_leave => return self.cx.call(Call::ResendAfter(RETRY_AFTER_MS, sent.report)),
-            // If the report has taken effect, the announcement undoes it.
-            Err(error) if *error != HomeError::Busy => self.cx.call(Call::AnnounceSoon),
+            Err(HomeError::Busy) => {}
+            // The report, or an earlier copy of it, may yet take effect. The announcement undoes that.
+            Err(_) | Ok(RoomReply::NotReady) => self.cx.call(Call::AnnounceSoon),
             _ => {}
         }
         self.in_room(&sent.report.room.clone(), |room, cx| room.reported(sent, reply, cx));
