@@ -27,11 +27,11 @@ use crate::{
     },
 };
 use rollcall_presence::{
-    NodeInstance, RoomId, UnixMs, UserId,
+    MemberId, NodeInstance, RoomId, UnixMs, UserId,
     limits::ROOM_COUNTED_MAX,
     occupancy::{NamedRooms, Occupant},
 };
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use tokio::sync::watch;
 
 /// How many rooms there are at a home, and how many sessions are in them.
@@ -85,6 +85,8 @@ pub(crate) struct PartitionRooms {
     nodes: HashMap<NodeInstance, KnownNode>,
     /// Whether every node that this one reaches has announced its members.
     all_announced: bool,
+    /// Until then: the members that were taken from the lists of other nodes. A second list must not undo what has become of them.
+    relayed: HashSet<MemberId>,
     /// When it no longer waits for the others.
     waits_until: u64,
     /// When the nodes are next reminded to announce.
@@ -112,6 +114,7 @@ impl PartitionRooms {
             rooms,
             nodes,
             all_announced: false,
+            relayed: HashSet::new(),
             waits_until,
             remind_at: None,
             recent_leaves: RecentLeaves::default(),
@@ -523,6 +526,9 @@ impl PartitionRooms {
             let has_announced = |node: &NodeInstance| self.nodes.get(node).is_some_and(|node| node.has_announced);
             let is_complete = reachable().iter().all(has_announced);
             self.all_announced = is_complete || now.monotonic_ms >= self.waits_until;
+        }
+        if self.all_announced {
+            self.relayed = HashSet::new();
         }
         let mut has_changed = false;
         for (instance, node) in &mut self.nodes {

@@ -348,14 +348,8 @@ impl HomeRoom {
         }
     }
 
-    /// Applies what a node announces of this room. `others` are taken only while the home does not know all members yet, and only those
-    /// for which `is_awaited` is true.
-    pub(super) fn announced(
-        &mut self,
-        from: ReportOrigin<'_>,
-        announced: AnnouncedRoom,
-        is_awaited: impl Fn(&NodeInstance) -> bool,
-    ) {
+    /// Applies what a node announces of this room.
+    pub(super) fn announced(&mut self, from: ReportOrigin<'_>, announced: AnnouncedRoom) {
         self.count(from, announced.counted);
         for AnnouncedMember { session, shown } in announced.own {
             if self.is_outdated(from, &session) {
@@ -395,10 +389,7 @@ impl HomeRoom {
             }
         }
         for other in announced.others {
-            if is_awaited(&other.node)
-                && !self.members.contains_key(&other.member)
-                && !self.invisible.has_user(&other.user)
-            {
+            if !self.members.contains_key(&other.member) && !self.invisible.has_user(&other.user) {
                 self.insert(other, None, 0, 0);
             }
         }

@@ -44,7 +44,10 @@ impl PartitionRooms {
             } else {
                 self.nodes.iter().filter(|(_, node)| !node.has_announced).map(|(node, _)| node.clone()).collect()
             };
-            self.room(&id).announced(from, announced, |node| *node != instance && awaited.contains(node));
+            announced.others.retain(|it| {
+                it.node != instance && awaited.contains(&it.node) && self.relayed.insert(it.member.clone())
+            });
+            self.room(&id).announced(from, announced);
             self.publish_changes(&id, now, updates);
         }
         for (id, joining) in invisible {
