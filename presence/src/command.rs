@@ -4,6 +4,7 @@
 //! [`ENTRY_MAX_COMMANDS`](crate::limits::ENTRY_MAX_COMMANDS) commands and the limits that apply to them.
 
 mod encoding;
+mod opens;
 
 use crate::{
     PROTOCOL_WITH_CORRECTION, PROTOCOL_WITH_DELETIONS, PROTOCOL_WITH_FULL_SWEEP, PROTOCOL_WITH_GATEWAYS,
@@ -17,7 +18,6 @@ use crate::{
     id::{GroupId, RoomId, ScheduledStatusId, SessionId, UserId},
     last_session::PROTOCOL_WITH_GUESTS,
     limits,
-    meta::Meta,
     occupancy::OccupancyUpdate,
     opening::Opening,
     profile_claim::{MissingClaims, PROTOCOL_WITH_MISSING_CLAIMS, ProfileClaim},
@@ -27,7 +27,7 @@ use crate::{
     restrictions::{PROTOCOL_WITH_RESTRICTIONS, RestrictionChange},
     room_removals::PROTOCOL_WITH_ROOM_REMOVALS,
     scheduled::{PROTOCOL_WITH_DISMISS, PROTOCOL_WITH_SCHEDULED_STATUSES, ScheduledContent},
-    status::ManualStatus,
+    status_write::StatusWrite,
     webhook::{PROTOCOL_WITH_WEBHOOK_STATE, PROTOCOL_WITH_WEBHOOK_USERS, WebhookUpdate},
 };
 use alloc::{boxed::Box, vec::Vec};
@@ -186,39 +186,6 @@ pub enum EndCause {
     Expired = 1,
     /// The node that held it was declared dead.
     NodeLost = 2,
-}
-
-/// A new manual status.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct StatusWrite {
-    /// The new status.
-    pub status: ManualStatus,
-    /// Free text, at most 512 bytes.
-    pub text: Option<Box<str>>,
-    /// A free JSON object, at most 2,048 bytes.
-    pub meta: Meta,
-    /// Seconds until the manual status expires.
-    pub expires_in_s: Option<u64>,
-    /// Whether the text and the metadata stay while the user is offline.
-    pub show_offline: bool,
-    /// The running scheduled statuses to dismiss; `None` dismisses all. The text wins over those of the others.
-    pub dismiss: Option<Vec<ScheduledStatusId>>,
-}
-
-impl StatusWrite {
-    /// A status that is hidden while the user is offline, and dismisses all running scheduled statuses.
-    #[must_use]
-    pub fn new(status: ManualStatus, text: Option<Box<str>>, meta: Meta, expires_in_s: Option<u64>) -> Self {
-        Self { status, text, meta, expires_in_s, show_offline: false, dismiss: None }
-    }
-
-    fn min_protocol_version(&self) -> u16 {
-        match self {
-            Self { dismiss: Some(_), .. } => PROTOCOL_WITH_DISMISS,
-            Self { show_offline: true, .. } => PROTOCOL_WITH_DND,
-            _ => 1,
-        }
-    }
 }
 
 /// What a command does.

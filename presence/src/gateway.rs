@@ -6,10 +6,10 @@
 use crate::{
     UnixMs,
     codec::ExtendedFlag,
-    command::StatusWrite,
     id::{Device, GatewayId, SessionId},
     limits::LEASE_RESUMES_MAX,
     record::{Activity, ConnectionRef, Session, SessionKind, SessionUpdate, UserRecord},
+    status_write::StatusWrite,
 };
 use alloc::vec::Vec;
 use bincode::{

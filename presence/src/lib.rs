@@ -40,11 +40,12 @@ pub mod ring;
 pub mod room_removals;
 pub mod scheduled;
 pub mod status;
+mod status_write;
 pub mod visibility;
 pub mod webhook;
 
 pub use apply::{Relations, apply, gateway::apply_to_lease};
-pub use command::{Command, Correction, EndCause, Entry, Intent, ListChanges, ListKind, Policy, StatusWrite};
+pub use command::{Command, Correction, EndCause, Entry, Intent, ListChanges, ListKind, Policy};
 pub use groups::{GroupMark, UserGroups};
 pub use history::{Cause, HistoryEntry, Reason, SessionEnd};
 pub use id::{
@@ -71,6 +72,7 @@ pub use request_key::RequestKey;
 pub use restored::{BackupRecord, RestoreOutcome, RestorePart, RestoreProgress};
 pub use ring::{PartitionId, Ring, partition_of, partition_of_room};
 pub use status::{ManualStatus, SessionStatusKind, Status, TrueStatus};
+pub use status_write::StatusWrite;
 pub use visibility::{Viewer, Visibility};
 
 /// Milliseconds since the Unix epoch.

@@ -3,13 +3,13 @@
 use super::{Relations, Transaction};
 use crate::{
     UnixMs,
-    command::StatusWrite,
     id::ScheduledStatusId,
     outcome::CommandReply,
     public::PublicPresence,
     record::StatusSetting,
     scheduled::{PROTOCOL_WITH_BANNED_TEXT_REMOVAL, ScheduledStatuses},
     status::ManualStatus,
+    status_write::StatusWrite,
 };
 use alloc::boxed::Box;
 

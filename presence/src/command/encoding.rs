@@ -1,6 +1,7 @@
 //! The tags of intents on disk and on the wire. A tag and its fields never change, and golden-bytes tests check them.
 
-use super::{Intent, StatusWrite};
+use super::Intent;
+use crate::status_write::StatusWrite;
 use crate::{
     PROTOCOL_WITH_DISPLACEMENT, PROTOCOL_WITH_SESSION_META, PROTOCOL_WITH_SESSION_STATUS,
     displacement::{Displace, PROTOCOL_WITH_IDLE_DISPLACEMENT},

@@ -1,0 +1,39 @@
+//! The write of a manual status, by a user or through a gateway.
+
+use crate::{
+    dnd::PROTOCOL_WITH_DND, id::ScheduledStatusId, meta::Meta, scheduled::PROTOCOL_WITH_DISMISS, status::ManualStatus,
+};
+use alloc::{boxed::Box, vec::Vec};
+
+/// A new manual status.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StatusWrite {
+    /// The new status.
+    pub status: ManualStatus,
+    /// Free text, at most 512 bytes.
+    pub text: Option<Box<str>>,
+    /// A free JSON object, at most 2,048 bytes.
+    pub meta: Meta,
+    /// Seconds until the manual status expires.
+    pub expires_in_s: Option<u64>,
+    /// Whether the text and the metadata stay while the user is offline.
+    pub show_offline: bool,
+    /// The running scheduled statuses to dismiss; `None` dismisses all. The text wins over those of the others.
+    pub dismiss: Option<Vec<ScheduledStatusId>>,
+}
+
+impl StatusWrite {
+    /// A status that is hidden while the user is offline, and dismisses all running scheduled statuses.
+    #[must_use]
+    pub fn new(status: ManualStatus, text: Option<Box<str>>, meta: Meta, expires_in_s: Option<u64>) -> Self {
+        Self { status, text, meta, expires_in_s, show_offline: false, dismiss: None }
+    }
+
+    pub(crate) fn min_protocol_version(&self) -> u16 {
+        match self {
+            Self { dismiss: Some(_), .. } => PROTOCOL_WITH_DISMISS,
+            Self { show_offline: true, .. } => PROTOCOL_WITH_DND,
+            _ => 1,
+        }
+    }
+}
