@@ -4,9 +4,9 @@
 //! first asks the rooms' home which members it lacks, and the users' homes what has become of those.
 
 use super::{
+    appearance::Appearance,
     events::{Call, Context, Effect, MemberKey, Purpose, Responder, Review, Reviewer},
-    member::{Appearance, MemberState, Transition},
-    partition::PartitionMembers,
+    member::{MemberState, Transition},
     room::LocalRoom,
 };
 use crate::{
@@ -22,7 +22,7 @@ use crate::{
     },
 };
 use rollcall_presence::{RoomId, UserId};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 
 /// Why a member may have to be left out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,116 +57,111 @@ enum Step {
 }
 
 #[derive(Debug)]
-pub(super) struct Announcement {
+struct Announcement {
     number: u64,
     leader_term: LeaderTerm,
     responder: Responder,
     step: Step,
 }
 
-impl PartitionMembers {
-    /// Holds back reports from now on. An announcement in progress is given up.
-    pub(super) fn announce(&mut self, leader_term: LeaderTerm, responder: Responder) {
-        let number = self.cx.next_order();
-        self.announcement = Some(Announcement { number, leader_term, responder, step: Step::Draining });
+type Rooms = HashMap<RoomId, LocalRoom>;
+
+#[derive(Debug, Default)]
+pub(super) struct Announcer {
+    current: Option<Announcement>,
+    /// When an announcement last left out members that may yet join on another node, while their grace period lasts.
+    pub(super) incomplete_since: Option<u64>,
+}
+
+impl Announcer {
+    /// Whether reports have to wait.
+    pub(super) fn is_busy(&self) -> bool {
+        self.current.is_some()
     }
 
-    pub(super) fn begin_announcement_if_drained(&mut self) {
-        if let Some(Announcement { number, step: step @ Step::Draining, .. }) = &mut self.announcement
-            && self.reports_in_flight == 0
-        {
+    /// An announcement in progress is given up.
+    pub(super) fn announce(&mut self, leader_term: LeaderTerm, responder: Responder, cx: &mut Context) {
+        self.current = Some(Announcement { number: cx.next_order(), leader_term, responder, step: Step::Draining });
+    }
+
+    /// No report is in flight.
+    pub(super) fn drained(&mut self, cx: &mut Context) {
+        if let Some(Announcement { number, step: step @ Step::Draining, .. }) = &mut self.current {
             *step = Step::Preparing;
-            self.cx.call(Call::Prepare(*number));
+            cx.call(Call::Prepare(*number));
         }
     }
 
-    pub(super) fn continue_announcement(&mut self, number: u64, reply: Result<RoomReply, HomeError>) {
-        let Some(announcement) = self.announcement.take_if(|it| it.number == number) else { return };
+    pub(super) fn responded(
+        &mut self,
+        number: u64,
+        reply: Result<RoomReply, HomeError>,
+        rooms: &mut Rooms,
+        cx: &mut Context,
+    ) {
+        let Some(announcement) = self.current.take_if(|it| it.number == number) else { return };
         let Announcement { leader_term, responder, step, .. } = announcement;
         let next = match (step, reply) {
             (Step::Preparing, Ok(RoomReply::Done)) => {
-                let candidates = self.rooms.values().flat_map(candidates).collect();
-                Ok(Some(self.find_missing(number, candidates, 0)))
+                let candidates = rooms.values().flat_map(candidates).collect();
+                Ok(Some(find_missing(number, candidates, 0, rooms, cx)))
             }
             (Step::FindingMissing(mut candidates, checked), Ok(RoomReply::Missing(flags))) => {
                 for (candidate, is_missing) in candidates[checked..].iter_mut().zip(flags) {
                     candidate.doubt = is_missing.then_some(Reason::Missing);
                     if !is_missing {
-                        self.apply(&candidate.key, Transition::Release);
+                        apply(rooms, &candidate.key, Transition::Release);
                     }
                 }
-                Ok(Some(self.find_missing(number, candidates, checked + ENTRIES_PER_PAGE)))
+                Ok(Some(find_missing(number, candidates, checked + ENTRIES_PER_PAGE, rooms, cx)))
             }
-            (Step::FindingMissing(candidates, _), Ok(_)) => Ok(Some(self.review(number, candidates))),
-            (Step::Sending(messages), Ok(RoomReply::Done)) => Ok(send_next(number, messages, &mut self.cx)),
+            (Step::FindingMissing(candidates, _), Ok(_)) => Ok(Some(review(number, candidates, rooms, cx))),
+            (Step::Sending(messages), Ok(RoomReply::Done)) => Ok(send_next(number, messages, cx)),
             _ => Err(HomeError::OutcomeUnknown.into()),
         };
         match next {
-            Ok(Some(step)) => self.announcement = Some(Announcement { number, leader_term, responder, step }),
-            end => {
-                self.cx.effects.push(Effect::Respond(responder, end.map(|_| None)));
-                self.cx.reports.append(&mut self.held);
-            }
+            Ok(Some(step)) => self.current = Some(Announcement { number, leader_term, responder, step }),
+            end => cx.effects.push(Effect::Respond(responder, end.map(|_| None))),
         }
     }
 
-    fn apply(&mut self, MemberKey(id, number): &MemberKey, transition: Transition) {
-        self.in_room(id, |room, _| room.apply(*number, transition));
-    }
-
-    fn find_missing(&mut self, number: u64, candidates: Vec<Candidate>, checked: usize) -> Step {
-        let page = candidates.iter().skip(checked).take(ENTRIES_PER_PAGE);
-        let page = Vec::from_iter(page.map(|it| (it.key.0.clone(), it.session.id.clone())));
-        if page.is_empty() {
-            return self.review(number, candidates);
-        }
-        self.cx.call(Call::Home(Purpose::Announcement(number), RoomRequest::Missing(page)));
-        Step::FindingMissing(candidates, checked)
-    }
-
-    fn review(&mut self, number: u64, mut candidates: Vec<Candidate>) -> Step {
-        candidates.retain(|candidate| candidate.doubt.is_some());
-        // A newer connection counts only against a missing member. Otherwise it may be about to join, and takes the member over.
-        let missing = Vec::from_iter(candidates.iter().filter(|it| it.doubt == Some(Reason::Missing)));
-        missing.iter().for_each(|candidate| self.apply(&candidate.key, Transition::Doubt));
-        let sessions = missing.iter().map(|it| (it.user.clone(), it.session.clone())).collect();
-        let users = candidates.iter().map(|it| it.user.clone()).collect();
-        self.cx.call(Call::Review(Reviewer::Announcement(number), users, sessions));
-        Step::Reviewing(candidates)
-    }
-
-    /// Reads the users of withheld members, so that the next announcement can release them.
-    pub(super) fn review_withheld(&mut self, users: BTreeSet<UserId>) {
-        if !users.is_empty() {
-            self.cx.call(Call::Review(Reviewer::Tick, users, Vec::new()));
-        }
-    }
-
-    pub(super) fn reviewed(&mut self, reviewer: Reviewer, review: &Review) {
+    pub(super) fn reviewed(&mut self, reviewer: Reviewer, review: &Review, rooms: &mut Rooms, cx: &mut Context) {
         match reviewer {
             Reviewer::Tick if review.users.is_empty() => {
-                self.incomplete_since = Some(self.cx.now);
-                self.cx.call(Call::Home(Purpose::Notice, RoomRequest::Incomplete));
+                self.incomplete_since = Some(cx.now);
+                cx.call(Call::Home(Purpose::Notice, RoomRequest::Incomplete));
             }
-            Reviewer::Tick => self.cx.call(Call::AnnounceSoon),
+            Reviewer::Tick => cx.call(Call::AnnounceSoon),
             Reviewer::Announcement(number) => {
-                let Some(mut announcement) = self.announcement.take_if(|it| it.number == number) else { return };
+                let Some(mut announcement) = self.current.take_if(|it| it.number == number) else { return };
                 if let Step::Reviewing(candidates) = &announcement.step {
-                    let superseded =
-                        review.superseded.iter().map(|it| (&it.id, it.attachment)).collect::<BTreeSet<_>>();
+                    let superseded = BTreeSet::from_iter(review.superseded.iter().map(|it| (&it.id, it.attachment)));
                     for it in candidates {
-                        self.decide(it, review, superseded.contains(&(&it.session.id, it.session.attachment)));
+                        self.decide(
+                            it,
+                            review,
+                            superseded.contains(&(&it.session.id, it.session.attachment)),
+                            rooms,
+                            cx,
+                        );
                     }
                 }
-                let messages = self.messages(&announcement.leader_term);
-                announcement.step = send_next(number, messages, &mut self.cx).unwrap_or(announcement.step);
-                self.announcement = Some(announcement);
+                let messages = self.messages(&announcement.leader_term, rooms, cx);
+                announcement.step = send_next(number, messages, cx).unwrap_or(announcement.step);
+                self.current = Some(announcement);
             }
         }
     }
 
     /// Drops, withholds or releases a doubted member. One that was removed stays withheld until its user's snapshot removes it.
-    fn decide(&mut self, Candidate { key, user, session, doubt }: &Candidate, review: &Review, is_superseded: bool) {
+    fn decide(
+        &mut self,
+        Candidate { key, user, session, doubt }: &Candidate,
+        review: &Review,
+        is_superseded: bool,
+        rooms: &mut Rooms,
+        cx: &mut Context,
+    ) {
         let is_missing = *doubt == Some(Reason::Missing);
         let user = review.users.get(user).map(|user| &user.snapshot);
         let has_ended = user.is_some_and(|user| user.sessions.iter().all(|live| live.id != session.id));
@@ -174,21 +169,21 @@ impl PartitionMembers {
         // Without a response, a member that is not known to be missing is released, because a new home would drop it.
         let may_stay = user.map_or(!is_missing, |user| user.may_stay(&session.id, &key.0));
         if is_dropped {
-            self.in_room(&key.0, |room, cx| room.drop_member(key.1, cx));
+            rooms.entry(key.0.clone()).and_modify(|room| room.drop_member(key.1, cx));
         } else {
-            self.apply(key, if may_stay { Transition::Release } else { Transition::Withhold });
+            apply(rooms, key, if may_stay { Transition::Release } else { Transition::Withhold });
         }
         if is_dropped || user.is_none() {
-            self.incomplete_since = Some(self.cx.now);
+            self.incomplete_since = Some(cx.now);
         }
     }
 
     /// The announcement, in at least one page of limited size. Missed updates are fetched afterwards.
-    fn messages(&mut self, leader_term: &LeaderTerm) -> VecDeque<RoomRequest> {
+    fn messages(&self, leader_term: &LeaderTerm, rooms: &mut Rooms, cx: &mut Context) -> VecDeque<RoomRequest> {
         let (mut pages, mut bytes) = (vec![(Vec::new(), Vec::new())], 0);
         let (mut invisible, mut unconfirmed) = (Vec::new(), BTreeSet::new());
-        for room in self.rooms.values_mut().filter(|room| room.is_subscribed) {
-            let announced = room.announced(leader_term, &mut invisible, &mut self.cx);
+        for room in rooms.values_mut().filter(|room| room.is_subscribed) {
+            let announced = room.announced(leader_term, &mut invisible, cx);
             let doubted = room.members.values().filter(|member| !matches!(member.state, MemberState::Confirmed(_)));
             unconfirmed.extend(doubted.filter_map(|member| Some(member.state.appearance()?.session.id.clone())));
             if bytes > 0 && bytes + announced.size() > ROOMS_PER_MESSAGE_BYTES {
@@ -203,9 +198,9 @@ impl PartitionMembers {
             }
         }
         pages.extend(invisible.chunks(INVISIBLE_MEMBERS_PER_PAGE).map(|members| (Vec::new(), members.to_vec())));
-        let (last, order) = (pages.len() - 1, self.cx.next_order());
+        let (last, order) = (pages.len() - 1, cx.next_order());
         let pages = pages.into_iter().enumerate().map(|(at, (rooms, invisible))| {
-            let (instance, leader_term) = (self.cx.instance.clone(), leader_term.clone());
+            let (instance, leader_term) = (cx.instance.clone(), leader_term.clone());
             let page = RoomAnnouncement { instance, leader_term, is_first: at == 0, is_last: at == last, rooms };
             let unconfirmed =
                 page.sessions(&invisible).filter_map(|(_, it)| unconfirmed.get(&it.id).cloned()).collect();
@@ -213,6 +208,33 @@ impl PartitionMembers {
         });
         self.incomplete_since.map(|_| RoomRequest::Incomplete).into_iter().chain(pages).collect()
     }
+}
+
+fn apply(rooms: &mut Rooms, MemberKey(id, number): &MemberKey, transition: Transition) {
+    if let Some(room) = rooms.get_mut(id) {
+        room.apply(*number, transition);
+    }
+}
+
+fn find_missing(number: u64, candidates: Vec<Candidate>, checked: usize, rooms: &mut Rooms, cx: &mut Context) -> Step {
+    let page = candidates.iter().skip(checked).take(ENTRIES_PER_PAGE);
+    let page = Vec::from_iter(page.map(|it| (it.key.0.clone(), it.session.id.clone())));
+    if page.is_empty() {
+        return review(number, candidates, rooms, cx);
+    }
+    cx.call(Call::Home(Purpose::Announcement(number), RoomRequest::Missing(page)));
+    Step::FindingMissing(candidates, checked)
+}
+
+fn review(number: u64, mut candidates: Vec<Candidate>, rooms: &mut Rooms, cx: &mut Context) -> Step {
+    candidates.retain(|candidate| candidate.doubt.is_some());
+    // A newer connection counts only against a missing member. Otherwise it may be about to join, and takes the member over.
+    let missing = Vec::from_iter(candidates.iter().filter(|it| it.doubt == Some(Reason::Missing)));
+    missing.iter().for_each(|candidate| apply(rooms, &candidate.key, Transition::Doubt));
+    let sessions = missing.iter().map(|it| (it.user.clone(), it.session.clone())).collect();
+    let users = candidates.iter().map(|it| it.user.clone()).collect();
+    cx.call(Call::Review(Reviewer::Announcement(number), users, sessions));
+    Step::Reviewing(candidates)
 }
 
 fn send_next(number: u64, mut messages: VecDeque<RoomRequest>, cx: &mut Context) -> Option<Step> {

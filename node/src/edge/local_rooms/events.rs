@@ -2,7 +2,7 @@
 //!
 //! Outboxes and responders are only addresses to it: it passes them from events to effects.
 
-use super::reports::{Report, SentReport};
+use super::report::{Report, SentReport};
 use crate::{
     edge::outboxes::outbox::Outbox,
     wire::{

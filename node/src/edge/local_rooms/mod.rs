@@ -1,14 +1,16 @@
 //! The node's side of rooms: its own members, and its copy of each list.
 //!
-//! `partition` is a pure state machine, of which `announcement`, `room`, `requests`, `reports`, `member` and `mirror` are parts. `events`
-//! has its inputs and outputs. `table` holds one for each partition, and `edge::rooms` sends their requests.
+//! `partition` is a pure state machine, and `events` has its inputs and outputs. A member's way through it is in `requests` and then
+//! `reporting`. `table` holds one machine for each partition, and `edge::rooms` executes their calls.
 
 mod announcement;
+mod appearance;
 pub(crate) mod events;
 mod member;
 mod mirror;
 pub(crate) mod partition;
-pub(crate) mod reports;
+mod report;
+pub(crate) mod reporting;
 mod requests;
 mod room;
 pub(crate) mod table;

@@ -4,10 +4,10 @@
 //! Reports are concurrent, but never overlap with an announcement, so that an announcement is complete.
 
 use super::{
-    announcement::Announcement,
-    events::{Call, Context, Effect, Event, ExitCause, MemberKey, Purpose, Request},
+    announcement::Announcer,
+    events::{Call, Context, Effect, Event, ExitCause, MemberKey, Purpose, Request, Reviewer},
     member::Member,
-    reports::{Report, SentReport},
+    report::{Report, SentReport},
     requests::reject,
     room::LocalRoom,
 };
@@ -25,13 +25,11 @@ use std::collections::{BTreeSet, HashMap};
 #[derive(Debug)]
 pub(crate) struct PartitionMembers {
     pub(super) rooms: HashMap<RoomId, LocalRoom>,
-    pub(super) cx: Context,
-    pub(super) reports_in_flight: usize,
+    cx: Context,
+    reports_in_flight: usize,
     /// Reports that wait for the announcement, or for the `Forget` of their room.
-    pub(super) held: Vec<Report>,
-    pub(super) announcement: Option<Announcement>,
-    /// When an announcement last left out members that may yet join on another node, while their grace period lasts.
-    pub(super) incomplete_since: Option<u64>,
+    held: Vec<Report>,
+    announcer: Announcer,
     /// Rooms that the home sends updates of, although no one here is in them.
     unused: BTreeSet<RoomId>,
     /// The rooms of the `Forget` in flight. It must not overtake a report that subscribes this node again.
@@ -46,8 +44,7 @@ impl PartitionMembers {
             cx: Context::new(instance),
             reports_in_flight: 0,
             held: Vec::new(),
-            announcement: None,
-            incomplete_since: None,
+            announcer: Announcer::default(),
             unused: BTreeSet::new(),
             forgetting: BTreeSet::new(),
             is_catching_up: false,
@@ -61,7 +58,9 @@ impl PartitionMembers {
         while !self.cx.reports.is_empty() {
             std::mem::take(&mut self.cx.reports).into_iter().for_each(|report| self.send(report));
         }
-        self.begin_announcement_if_drained();
+        if self.reports_in_flight == 0 {
+            self.announcer.drained(&mut self.cx);
+        }
         std::mem::take(&mut self.cx.effects)
     }
 
@@ -104,7 +103,7 @@ impl PartitionMembers {
                 (room.is_behind, room.is_outdated) = (true, true);
                 room.doubt_all();
             }),
-            Event::Announce(leader_term, responder) => self.announce(leader_term, responder),
+            Event::Announce(leader_term, responder) => self.announcer.announce(leader_term, responder, &mut self.cx),
             Event::Tick(is_over) => self.tick(is_over),
             Event::SessionChecked(MemberKey(id, number), is_superseded) => {
                 self.in_room(&id, |room, cx| room.session_checked(number, is_superseded, cx));
@@ -117,16 +116,21 @@ impl PartitionMembers {
             Event::Response(Purpose::Forget, _) => {
                 // If the request was lost, the next update of such a room repeats it.
                 self.forgetting.clear();
-                self.cx.reports.append(&mut self.held);
+                self.release_held();
             }
-            Event::Response(Purpose::Announcement(number), reply) => self.continue_announcement(number, reply),
+            Event::Response(Purpose::Announcement(number), reply) => {
+                self.announcer.responded(number, reply, &mut self.rooms, &mut self.cx);
+                self.release_held();
+            }
             Event::Response(Purpose::Notice, _) => {}
             Event::Resend(report) => self.cx.reports.push(report),
-            Event::Reviewed(reviewer, review) => self.reviewed(reviewer, &review),
+            Event::Reviewed(reviewer, review) => {
+                self.announcer.reviewed(reviewer, &review, &mut self.rooms, &mut self.cx)
+            }
         }
     }
 
-    pub(super) fn in_room(&mut self, id: &RoomId, change: impl FnOnce(&mut LocalRoom, &mut Context)) {
+    fn in_room(&mut self, id: &RoomId, change: impl FnOnce(&mut LocalRoom, &mut Context)) {
         let Some(room) = self.rooms.get_mut(id) else { return };
         change(room, &mut self.cx);
         if room.members.is_empty() && !room.is_subscribed {
@@ -141,8 +145,14 @@ impl PartitionMembers {
         self.in_room(&id, change);
     }
 
+    fn release_held(&mut self) {
+        if !self.announcer.is_busy() {
+            self.cx.reports.append(&mut self.held);
+        }
+    }
+
     fn send(&mut self, report: Report) {
-        if self.announcement.is_some() || self.forgetting.contains(&report.room) {
+        if self.announcer.is_busy() || self.forgetting.contains(&report.room) {
             return self.held.push(report);
         }
         let mut is_in_flight = false;
@@ -168,10 +178,13 @@ impl PartitionMembers {
     }
 
     fn tick(&mut self, is_over: &dyn Fn(u64) -> bool) {
-        self.incomplete_since.take_if(|since| is_over(*since));
+        self.announcer.incomplete_since.take_if(|since| is_over(*since));
         let mut withheld = BTreeSet::new();
         self.rooms.values_mut().for_each(|room| room.tick(is_over, &mut withheld, &mut self.cx));
-        self.review_withheld(withheld);
+        if !withheld.is_empty() {
+            // If their homes respond, the next announcement can release the members.
+            self.cx.call(Call::Review(Reviewer::Tick, withheld, Vec::new()));
+        }
         self.forget_unused();
         self.catch_up();
     }

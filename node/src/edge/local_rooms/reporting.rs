@@ -2,21 +2,20 @@
 //! leaves before the home is told.
 
 use super::{
+    appearance::Appearance,
     events::{Call, Context, Effect, ExitCause, JoinKind, Place, Purpose, Request},
-    member::{Appearance, Connection, Member, Step, Transition},
-    requests::Progress,
+    member::{Connection, Member, Progress, Step, Transition},
+    report::{Report, SentReport, Subject},
     room::LocalRoom,
 };
 use crate::{
     base::limits::RETRY_AFTER_MS,
     wire::{
-        announcement::HeldSession,
         request::HomeError,
-        room::{JoiningSession, MemberChange, Membership, ReportKind, RoomReply, RoomReport, RoomRequest, RoomVersion},
+        room::{JoiningSession, MemberChange, Membership, ReportKind, RoomReply, RoomReport, RoomRequest},
     },
 };
 use rollcall_api::{rooms::RoomEntry, service::ServiceError};
-use rollcall_presence::RoomId;
 
 pub(crate) const HOME_NOT_READY: ServiceError = ServiceError::Unavailable {
     why: "the room's new partition leader is still rebuilding the member list",
@@ -25,48 +24,6 @@ pub(crate) const HOME_NOT_READY: ServiceError = ServiceError::Unavailable {
 
 pub(super) fn unconfirmed() -> ServiceError {
     ServiceError::Conflict("the membership cannot be resumed: get a new token, and join without `resume`".into())
-}
-
-#[derive(Debug)]
-pub(super) enum Subject {
-    /// The request in progress of a member.
-    Member,
-    /// Only the number of counted members.
-    Count,
-    /// A member has left. A repeated report keeps its `order`, so that it cannot undo a later join. If it `is_fenced`, a stream
-    /// whose gateway has a newer connection does not end the membership.
-    Left { session: HeldSession, order: u64, is_fenced: bool },
-    /// A connection has left a room that it was not in.
-    NeverJoined { session: HeldSession, order: u64 },
-}
-
-/// Something that the room's home has to learn. Its message is built when it is sent.
-#[derive(Debug)]
-pub(crate) struct Report {
-    pub(super) room: RoomId,
-    /// The connection whose request waits for it.
-    pub(super) number: Option<u64>,
-    pub(super) subject: Subject,
-    pub(super) began: u64,
-}
-
-impl Report {
-    pub(super) fn is_leave(&self) -> bool {
-        matches!(self.subject, Subject::Left { .. } | Subject::NeverJoined { .. })
-    }
-}
-
-/// A report in flight, with what its response needs.
-#[derive(Debug)]
-pub(crate) struct SentReport {
-    pub(super) report: Report,
-    /// Whether it fails if a new home takes long to learn the members. A sign-off does not, so invisibility must not either.
-    pub(super) has_deadline: bool,
-    wanted: Option<Appearance>,
-    is_of_stream: bool,
-    order: u64,
-    counted: u32,
-    known: Option<RoomVersion>,
 }
 
 /// How a member appears once its request is accepted. An observer does not.

@@ -2,25 +2,18 @@
 //!
 //! 1. Check with the user's home that no newer connection has the session, if this node may have missed that.
 //! 2. Read the user, who may be invisible or removed from the room. A plain join clears a removal, and any other request fails.
-//! 3. Report to the room's home: see `reports`.
+//! 3. Report to the room's home: see `reporting`.
 
 use super::{
-    events::{Call, Context, Effect, ExitCause, JoinKind, KnownUser, Operation, Outcome, Place, Request, Suspicion},
-    member::{Member, Step, Transition},
-    reports::{Report, Subject, unconfirmed},
+    events::{Call, Context, Effect, ExitCause, JoinKind, KnownUser, Operation, Place, Request, Suspicion},
+    member::{Member, Progress, Step, Transition},
+    report::{Report, Subject},
+    reporting::unconfirmed,
     room::LocalRoom,
 };
 use crate::wire::request::HomeError;
 use rollcall_api::service::ServiceError;
 use std::collections::VecDeque;
-
-/// What a step has made of the request in progress.
-pub(super) enum Progress {
-    Waits(Step),
-    Done(Outcome),
-    /// There is no request in progress.
-    Idle,
-}
 
 const NOT_IN_ROOM: Progress = Progress::Done(Err(ServiceError::NotInRoom));
 

@@ -1,11 +1,11 @@
 //! One room on this node: its copy of the home's list, the node's own members, and which of them have something to be sent.
 
 use super::{
+    appearance::Appearance,
     events::{Context, Effect, ExitCause, JoinKind, Loss, MemberKey, Place, Request},
-    member::{Appearance, Connection, Member, MemberState, Step, Transition},
+    member::{Connection, Member, MemberState, Progress, Step, Transition},
     mirror::{Changed, Mirror, Missed},
-    reports::{Report, Subject},
-    requests::Progress,
+    report::{Report, Subject},
 };
 use crate::{
     base::limits::{HOME_WAIT_MS, ROOM_THROTTLE_MS, ROOM_UNTHROTTLED_MAX},

@@ -3,7 +3,7 @@
 use super::Rooms;
 use crate::{
     base::limits::{HOME_POLL_MS, HOME_WAIT_MS},
-    edge::local_rooms::reports::HOME_NOT_READY,
+    edge::local_rooms::reporting::HOME_NOT_READY,
     wire::{
         call::{self, RoomCall},
         room::{RoomMember, RoomReply, RoomSize},
