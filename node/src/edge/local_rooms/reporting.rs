@@ -11,6 +11,7 @@ use super::{
 use crate::{
     base::limits::RETRY_AFTER_MS,
     wire::{
+        announcement::HeldSession,
         request::HomeError,
         room::{JoiningSession, MemberChange, Membership, ReportKind, RoomReply, RoomReport, RoomRequest},
     },
@@ -102,6 +103,11 @@ impl LocalRoom {
         let session = wanted.map(|wanted| &wanted.session).or(member.session.as_ref());
         // The session may be here already, under the number of a connection that was lost.
         let held = session.and_then(|session| self.holder(session)).map(|(_, held)| held).or(member.state.appearance());
+        // An earlier connection of a resumed session may be listed through another node, or have a join in flight.
+        let may_be_listed = |session: &HeldSession| match held {
+            Some(held) => !held.is_counted() || held.session.attachment < session.attachment,
+            None => session.is_resumed(),
+        };
         let change = match (wanted, session) {
             (Some(wanted), _) if wanted.is_invisible => {
                 MemberChange::JoinsInvisibly(wanted.invisible(&member.user, &self.id, &cx.instance))
@@ -113,10 +119,7 @@ impl LocalRoom {
                 state: wanted.entry.state.clone(),
                 not_before: self.past_memberships.get(&wanted.session.id).map_or(0, |since| since + 1),
             }),
-            // A resumed session may still be listed through the node that held it before.
-            (_, Some(session)) if held.map_or(session.is_resumed(), |held| !held.is_counted()) => {
-                MemberChange::Leaves(session.clone())
-            }
+            (_, Some(session)) if may_be_listed(session) => MemberChange::Leaves(session.clone()),
             _ => MemberChange::Nothing,
         };
         let count = |appearance: Option<&Appearance>| u32::from(appearance.is_some_and(Appearance::is_counted));
