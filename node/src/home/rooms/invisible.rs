@@ -25,7 +25,8 @@ impl InvisibleMember {
 
     /// Whether this was reported after the report `from`, which is about the connection of `session`.
     pub(super) fn is_newer_than(&self, from: ReportOrigin<'_>, session: &HeldSession) -> bool {
-        self.attachment > session.attachment || (self.node == *from.instance && self.order > from.order)
+        let is_later = self.node == *from.instance && self.order > from.order;
+        self.attachment > session.attachment || (self.attachment == session.attachment && is_later)
     }
 }
 

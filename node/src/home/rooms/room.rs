@@ -339,9 +339,8 @@ impl HomeRoom {
         let Some(member) = self.by_session.get(&session.id).or_else(unclaimed).cloned() else { return };
         let is_held = self.members.get(&member).and_then(|held| Some((held, held.session.as_ref()?)));
         let stays = is_held.is_some_and(|(held, known)| {
-            known.attachment > session.attachment
-                || (held.shown.node == *from.instance && held.order > from.order)
-                || (held.shown.node != *from.instance && known.attachment >= session.attachment)
+            let is_later = held.shown.node != *from.instance || held.order > from.order;
+            known.attachment > session.attachment || (known.attachment == session.attachment && is_later)
         });
         if !stays {
             self.remove(&member);
