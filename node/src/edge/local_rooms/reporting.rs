@@ -203,6 +203,9 @@ impl LocalRoom {
         if let Some(session) = session {
             match self.holder(&session).filter(|(holder, _)| *holder != number) {
                 Some((_, newer)) if newer.session.attachment > session.attachment => {
+                    // The home does not know the session of a counted member, and so has accepted this one.
+                    let subject = Subject::Left { session, order: cx.next_order(), is_fenced: false };
+                    cx.reports.push(Report { room: self.id.clone(), number: None, subject, began: cx.now });
                     return Progress::Done(Err(ServiceError::UnknownSession));
                 }
                 // The report has replaced the member of the session's earlier connection.
