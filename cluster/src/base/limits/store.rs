@@ -48,8 +48,8 @@ pub(crate) const SCAN_WINDOW_ROWS: usize = 64;
 /// How long a watermark waits for its sync on a disk with a WAL, ms. Only files that a power cut leaves too short, and that were written
 /// within this time, go unnoticed.
 pub(crate) const WATERMARK_LAG_MS: u64 = 100;
-/// Minimum interval between the starts of two batches (group commit) while the WAL is busy or throttled, ms. More changes then share a
-/// batch, and all the messages that follow from it.
+/// Minimum interval between the starts of two batches (group commit) while the WAL is busy or throttled, or the node lacks CPU time, ms.
+/// More changes then share a batch, and all the messages that follow from it.
 pub(crate) const BATCH_SPACING_MS: u64 = 2;
 /// A batch that takes longer than this, ms, makes the node give up its leaderships. Clients wait longer than this.
 pub(crate) const STALL_YIELD_MS: u64 = 2_000;
