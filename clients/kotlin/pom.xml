@@ -5,7 +5,7 @@
 
   <groupId>rollcall</groupId>
   <artifactId>rollcall-client</artifactId>
-  <version>0.6.0</version>
+  <version>0.7.0</version>
   <name>Rollcall client</name>
   <description>The Kotlin and Java client of the Rollcall presence server, for Android and the JVM</description>
   <licenses>

@@ -51,7 +51,7 @@ spec:
               type: RuntimeDefault
           containers:
             - name: backup
-              image: rollcall:0.6.0
+              image: rollcall:0.7.0
               imagePullPolicy: IfNotPresent
               terminationMessagePolicy: FallbackToLogsOnError
               securityContext:

@@ -12,4 +12,4 @@ resources:
 # Build the image with deploy/dist or deploy/Dockerfile, push it to your registry, and set newName.
 images:
   - name: rollcall
-    newTag: 0.6.0
+    newTag: 0.7.0

@@ -67,7 +67,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: rollcall
-          image: rollcall:0.6.0
+          image: rollcall:0.7.0
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
