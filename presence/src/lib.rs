@@ -25,6 +25,7 @@ pub mod idempotency;
 pub mod last_session;
 pub mod ledger;
 pub mod limits;
+pub mod message_codec;
 mod meta;
 pub mod occupancy;
 pub mod opening;
