@@ -139,6 +139,7 @@ async fn join_with_retry(
                 Err(_) => "timed out".to_owned(),
                 Ok(Err(JoinFailure::WrongKey { address })) => return Err(StartError::WrongKey { address }),
                 Ok(Err(JoinFailure::Unreachable { reason, .. })) => reason,
+                Ok(Err(failure @ JoinFailure::EarlierRelease { .. })) => failure.to_string(),
                 Ok(Ok(response)) => match MembershipResponse::opened(&response) {
                     Some(MembershipResponse::Accepted(accepted)) => return Ok(JoinOutcome::Admitted(accepted)),
                     Some(MembershipResponse::Rejected(rejection)) => {
@@ -201,7 +202,7 @@ pub(crate) async fn verify_cluster(
         while let Some((address, response)) = responses.next().await {
             match response {
                 Err(JoinFailure::WrongKey { address }) => return Err(StartError::WrongKey { address }),
-                Err(JoinFailure::Unreachable { .. }) => {}
+                Err(JoinFailure::Unreachable { .. } | JoinFailure::EarlierRelease { .. }) => {}
                 Ok(response) => match MembershipResponse::opened(&response) {
                     Some(MembershipResponse::Rejected(rejection @ JoinRejection::WrongCluster { .. })) => {
                         return Err(start_error(params, address, rejection));

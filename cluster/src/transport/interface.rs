@@ -65,7 +65,17 @@ pub enum JoinFailure {
         /// The address that was contacted.
         address: String,
     },
+    /// The node there runs a release with another link protocol.
+    #[error("the node at {address} runs Rollcall 0.6.0 or older: {UPGRADE_ADVICE}")]
+    EarlierRelease {
+        /// The address that was contacted.
+        address: String,
+    },
 }
+
+/// What an operator must do about a node of an earlier release.
+pub const UPGRADE_ADVICE: &str = "this release cannot run together with it. Stop all nodes that still run it, upgrade them and start \
+    them again; see docs/operations/upgrade.md";
 
 /// The links to other nodes, as this node uses them.
 pub trait PeerLink: Send + Sync + 'static {
@@ -116,6 +126,11 @@ pub trait PeerLink: Send + Sync + 'static {
 
     /// Sets the members of `cluster_id`, which may include this node. Links to other nodes end.
     fn set_members(&self, cluster_id: &str, members: Vec<PeerAddress>);
+
+    /// The members that ran Rollcall 0.6.0 or older when they were last dialed.
+    fn earlier_releases(&self) -> Vec<NodeName> {
+        Vec::new()
+    }
 
     /// Replaces the cluster keys. Any of them is accepted. Open links stay open.
     fn replace_keys(&self, _keys: &[Vec<u8>]) {}
