@@ -6,7 +6,7 @@
 //! Each module is a layer, and uses only those below it. From the top: `lifecycle`, `recovery`, `membership`, `replicas`, `health`,
 //! `raft`, `transport`, `state`, `storage`, `protocol` and `base`. Start at [`Cluster`].
 //!
-//! Public functions return boxed futures. An `async fn` would be compiled again in every crate that awaits it, and openraft, tonic and
+//! Public functions return boxed futures. An `async fn` would be compiled again in every crate that awaits it, and openraft, rustls and
 //! sled with it.
 #![cfg_attr(not(test), deny(clippy::expect_used))]
 
@@ -83,7 +83,7 @@ pub use storage::{
     start_error::{DISK_SNAPSHOTS_RUNBOOK, StartError},
 };
 pub use transport::{
-    Dial, KeepAlive, Peers, PeersError, PeersOptions, TlsPem,
+    Dial, Peers, PeersError, PeersOptions, TlsPem,
     interface::{
         GroupSnapshot, GroupSnapshotResponse, JoinFailure, LeaderVote, LinkError, NoPeers, NoPresence, Peer,
         PeerAddress, PeerHandler, PeerLink, PresenceLane,

@@ -14,18 +14,20 @@ use crate::{
     state::{format, stream::Chunk},
     storage::metadata::{BatchRow, LogMetadata, MetadataRow, StateHeader, StoredIdentity},
     transport::{
-        frame::Messages,
-        handshake::HandshakeMessage,
+        frame::FrameDecoder,
+        handshake::{Hello, HelloReply},
         wire::{self, RaftLaneRequest, SnapshotDescriptor},
     },
 };
 use bincode::{Decode, Encode};
-use bytes::Bytes;
+use bytes::BytesMut;
 use rollcall_presence::{HistoryEntry, KeyTable, Profile, UserRecord, codec};
+use tokio_util::codec::Decoder as _;
 
-/// Reads a frame of a link: its messages, and their bodies as requests, responses and greetings.
+/// Reads the decrypted bytes of a lane: its frames, and their bodies as requests, responses and handshakes.
 pub fn peer_frame(bytes: &[u8]) {
-    for message in Messages::of(Bytes::copy_from_slice(bytes)).flatten() {
+    let (mut decoder, mut received) = (FrameDecoder::new(bytes.len()), BytesMut::from(bytes));
+    while let Ok(Some(message)) = decoder.decode(&mut received) {
         peer_message(&message.body);
     }
     peer_message(bytes);
@@ -44,7 +46,8 @@ fn peer_message(body: &[u8]) {
         assert!(wire::decode_snapshot_response(&wire::encode_snapshot_response(&response)).is_ok());
     }
     control(body);
-    assert_round_trip::<HandshakeMessage>(body);
+    assert_round_trip::<Hello>(body);
+    assert_round_trip::<HelloReply>(body);
 }
 
 /// Reads a control request or response, both as it came and inside an envelope.

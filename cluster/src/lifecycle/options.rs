@@ -68,7 +68,7 @@ pub struct Options {
     /// The keys with which nodes prove that they may be members, at least one. Any of them is accepted, and the first that another node
     /// accepts is used there.
     pub cluster_keys: Vec<Vec<u8>>,
-    /// Certificates for the links to peers. Without them the links are not encrypted.
+    /// Certificates that peers must have besides a cluster key.
     pub peer_tls: Option<TlsPem>,
     /// How long the replicas of a dead node wait for its return before they are rebuilt elsewhere, ms.
     pub replace_after_ms: u64,

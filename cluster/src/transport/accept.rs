@@ -1,162 +1,161 @@
-//! Accepts the streams that peers open: performs the handshake, and starts serving requests.
+//! Accepts the connections that peers open: performs the handshake, and starts serving the lane.
 //!
-//! A reader never waits for a response: requests beyond the limit are rejected. Messages that need no response are delivered in the order
-//! in which they were sent, before later requests. A node without the cluster key, or that is not admitted, reaches nothing behind the
-//! handshake.
+//! A caller without the cluster key, or that is not admitted, reaches nothing behind the handshake. Handshakes are limited in duration and
+//! number. At the limit the oldest one ends, so that idle callers cannot lock the peers out.
 
 use super::{
-    dial::{AbortOnDrop, DialFailure, next_handshake_message, nonce},
-    frame::Messages,
-    grpc::{Acceptor, ConnectionInfo, ConnectionOrigin},
-    handshake::{Challenge, HandshakeMessage, HandshakeRejection, Hello, Lane, Prover},
+    connection::Connection,
+    frame::{FrameKind, LaneMessage},
+    handshake::{self, HandshakeError, HandshakeRejection, Hello, HelloReply, Lane, Welcome},
     interface::Peer,
-    limits::{HANDSHAKE_MAX_MS, JOIN_MAX_MS, PRESENCE_QUEUE_MAX_BYTES, PRESENCE_QUEUE_MAX_MESSAGES, PROTOCOL},
+    keys::{Prover, SessionBinding},
+    limits::{
+        BACKOFF_MIN_MS, CONNECTIONS_MAX, HANDSHAKE_MAX_MS, HANDSHAKES_MAX, JOIN_MAX_MS, PRESENCE_QUEUE_MAX_MESSAGES,
+    },
     link_context::{Accepted, LinkContext},
-    outbox::{Incoming, LaneOutbox, OutboxStream},
-    server::{LaneServer, response},
+    local_addresses::is_same_machine,
+    outbox::LaneOutbox,
+    server::LaneServer,
     snapshots,
 };
-use std::{sync::Arc, time::Duration};
-use tokio::sync::OwnedSemaphorePermit;
-use tonic::Status;
+use std::{collections::VecDeque, net::SocketAddr, sync::Arc, time::Duration};
+use tokio::{
+    net::{TcpListener, TcpStream},
+    sync::{Semaphore, oneshot},
+    time::{sleep, timeout},
+};
 
-impl Acceptor for LinkContext {
-    fn opened(self: Arc<Self>, incoming: Incoming, connection: ConnectionInfo) -> Result<OutboxStream, Status> {
-        let permit = Arc::clone(&self.handshakes).try_acquire_owned();
-        let permit = permit.map_err(|_| Status::resource_exhausted("too many concurrent handshakes"))?;
-        let (outbox, stream) = LaneOutbox::new(PRESENCE_QUEUE_MAX_MESSAGES, PRESENCE_QUEUE_MAX_BYTES);
-        let context = Arc::clone(&self);
-        let accepted = self.tasks.spawn(async move { accept(context, (incoming, connection), outbox, permit).await });
-        accepted.ok_or_else(|| Status::unavailable("this node is shutting down"))?;
-        Ok(stream)
+/// Accepts connections until this future is dropped.
+pub(crate) async fn listen(context: Arc<LinkContext>, listener: TcpListener) {
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    // Dropping a sender ends its handshake.
+    let mut handshakes = VecDeque::<oneshot::Sender<()>>::new();
+    while let Ok(permit) = Arc::clone(&permits).acquire_owned().await {
+        let Ok((stream, from)) = listener.accept().await else {
+            // Most likely the process has no free file descriptors. Trying again at once would only waste CPU time.
+            sleep(Duration::from_millis(BACKOFF_MIN_MS)).await;
+            continue;
+        };
+        handshakes.retain(|handshake| !handshake.is_closed());
+        if handshakes.len() >= HANDSHAKES_MAX {
+            handshakes.pop_front();
+        }
+        let (handshake, evicted) = oneshot::channel();
+        handshakes.push_back(handshake);
+        let shared = Arc::clone(&context);
+        context.tasks.spawn(async move {
+            shared.accept(stream, from, evicted).await;
+            drop(permit);
+        });
     }
 }
 
-async fn accept(
-    context: Arc<LinkContext>,
-    (mut incoming, connection): (Incoming, ConnectionInfo),
-    outbox: Arc<LaneOutbox>,
-    permit: OwnedSemaphorePermit,
-) {
-    let abort_guard = AbortOnDrop(Arc::clone(&outbox));
-    let admitted = tokio::time::timeout(Duration::from_millis(HANDSHAKE_MAX_MS), context.admit(&mut incoming, &outbox));
-    let (lane, peer) = match admitted.await {
-        Ok(Ok(admitted)) => admitted,
-        Ok(Err(DialFailure::Rejected(reason))) => {
-            outbox.push_handshake(HandshakeMessage::Rejected(reason).encoded());
-            return finish(incoming, abort_guard).await;
-        }
-        Ok(Err(_)) | Err(_) => return,
-    };
-    drop(permit);
-    match lane {
-        Lane::Join => context.handle_join(&mut incoming, connection.origin, &outbox).await,
-        Lane::Snapshot => {
-            let _registration = context.register_stream(&peer, lane, &outbox);
-            snapshots::receive(&context, &peer, &mut incoming, &outbox).await;
-        }
-        Lane::Raft | Lane::Presence => {
-            let _registration = context.register_stream(&peer, lane, &outbox);
-            let server = LaneServer::new(&context, &peer, lane);
-            let reason = server.run(&mut incoming, &outbox, &connection.received_bytes).await;
-            tracing::debug!(peer = %peer.name, ?lane, "incoming lane closed: {reason}");
-        }
-    }
-    finish(incoming, abort_guard).await;
-}
+/// Registers a lane for as long as it lives.
+struct LaneRegistration<'a>(&'a LinkContext, u64);
 
-/// Flushes the queued messages. The other side closes the stream once it has read them.
-async fn finish(mut incoming: Incoming, abort_guard: AbortOnDrop) {
-    abort_guard.0.finish();
-    let read = async { while let Ok(Some(_)) = incoming.message().await {} };
-    let _ = tokio::time::timeout(Duration::from_millis(HANDSHAKE_MAX_MS), read).await; // the other side may be gone, or too slow
-}
-
-/// Registers a stream for as long as it lives.
-struct StreamRegistration<'a>(&'a LinkContext, u64);
-
-impl Drop for StreamRegistration<'_> {
+impl Drop for LaneRegistration<'_> {
     fn drop(&mut self) {
         self.0.accepted.lock().retain(|accepted| accepted.serial != self.1);
     }
 }
 
 impl LinkContext {
-    async fn admit(&self, incoming: &mut Incoming, outbox: &LaneOutbox) -> Result<(Lane, Peer), DialFailure> {
-        let HandshakeMessage::Hello(hello) = next_handshake_message(incoming).await? else {
-            return Err(DialFailure::ProtocolViolation);
+    async fn accept(&self, stream: TcpStream, from: SocketAddr, evicted: oneshot::Receiver<()>) {
+        let is_local = stream.local_addr().is_ok_and(|to| is_same_machine(from.ip(), to.ip()));
+        let admitted = tokio::select! {
+            admitted = timeout(Duration::from_millis(HANDSHAKE_MAX_MS), self.admit(stream)) => admitted,
+            _ = evicted => return,
         };
-        if hello.protocol != PROTOCOL {
-            return Err(DialFailure::Rejected(HandshakeRejection::Protocol { theirs: PROTOCOL }));
-        }
-        let nonce = nonce().ok_or(DialFailure::ProtocolViolation)?;
-        let challenge = Challenge { cluster_id: self.cluster_id(), from: (&self.me).into(), nonce };
-        outbox.push_handshake(HandshakeMessage::Challenge(challenge.clone()).encoded());
-        let HandshakeMessage::Proof(proof) = next_handshake_message(incoming).await? else {
-            return Err(DialFailure::ProtocolViolation);
-        };
-        let peer = Peer::from(hello.from.clone());
-        let keys = self.keys.all();
-        let key = keys.iter().find(|key| key.verify(Prover::Dialer, &hello, &challenge, &proof));
-        let admitted = match key {
-            Some(key) => self.rejection(&hello, &challenge, &peer).map_or(Ok(key), Err),
-            None => Err(HandshakeRejection::WrongKey),
-        };
-        let key = admitted.map_err(|reason| {
-            // If a transient rejection persists, the dialing node logs it.
-            if !reason.is_transient() && self.is_new_rejection(&peer.name, &reason) {
-                tracing::warn!(peer = %peer.name, raft_id = peer.raft_id, "rejected a peer connection; error sent to the peer: {reason}");
+        match admitted {
+            Ok(Ok((connection, hello))) => self.serve(connection, hello.lane, &hello.from, is_local).await,
+            Ok(Err(failure @ (HandshakeError::Tls(_) | HandshakeError::EarlierRelease)))
+                if self.incoming_failures.is_new(&from.ip().to_string(), &failure) =>
+            {
+                tracing::warn!(address = %from, "{failure}");
             }
-            DialFailure::Rejected(reason)
-        })?;
-        self.clear_rejection(&peer.name);
-        if let Some(member) = self.member(&peer.name).filter(|_| hello.lane != Lane::Snapshot) {
+            // A rejection is logged already, and a health check or a port scan is not worth a warning.
+            Ok(Err(_)) | Err(_) => {}
+        }
+    }
+
+    async fn admit(&self, stream: TcpStream) -> Result<(Connection, Hello), HandshakeError> {
+        let (stream, session) = self.tls.accept(stream).await?;
+        let mut connection = Connection::new(stream, PRESENCE_QUEUE_MAX_MESSAGES);
+        let hello: Hello = handshake::receive(&mut connection).await?;
+        let reply = self.reply_to(&hello, &session);
+        handshake::send(&connection, FrameKind::Response, &reply);
+        let Err(reason) = reply else {
+            connection.set_authenticated(hello.lane.silence_max_ms());
+            return Ok((connection, hello));
+        };
+        let (Peer { name, raft_id, .. }, failure) = (hello.from, HandshakeError::Rejected(reason.clone()));
+        // If a transient rejection persists, the dialing node logs it.
+        if !reason.is_transient() && self.incoming_failures.is_new(name.as_str(), &failure) {
+            tracing::warn!(peer = %name, raft_id, "rejected a peer connection; error sent to the peer: {reason}");
+        }
+        connection.close().await;
+        Err(failure)
+    }
+
+    fn reply_to(&self, hello: &Hello, session: &SessionBinding) -> HelloReply {
+        let keys = self.keys.all();
+        let key = keys.iter().find(|key| hello.proofs.iter().any(|proof| key.verify(Prover::Dialer, session, proof)));
+        let key = key.ok_or(HandshakeRejection::WrongKey)?;
+        if hello.lane != Lane::Join {
+            let cluster_id = self.cluster_id();
+            if hello.to.as_ref() != Some(&self.me.name) {
+                return Err(HandshakeRejection::WrongNode(self.me.name.clone()));
+            }
+            if cluster_id.is_empty() || cluster_id != hello.cluster_id {
+                return Err(HandshakeRejection::WrongCluster { theirs: cluster_id });
+            }
+            if !self.handler.admits(&hello.from) {
+                return Err(HandshakeRejection::NotAdmitted);
+            }
+        }
+        Ok(Welcome { from: self.me.clone(), proof: key.proof(Prover::Acceptor, session) })
+    }
+
+    async fn serve(&self, mut connection: Connection, lane: Lane, peer: &Peer, is_local: bool) {
+        if let Some(member) = self.member(&peer.name).filter(|_| lane != Lane::Snapshot) {
             member.contacted.notify_waiters();
         }
-        outbox.push_handshake(HandshakeMessage::Welcome(key.proof(Prover::Acceptor, &hello, &challenge)).encoded());
-        Ok((hello.lane, peer))
+        let registration = (lane != Lane::Join).then(|| self.register_lane(peer, lane, connection.outbox()));
+        match lane {
+            Lane::Join => {
+                let serving = self.serve_join(&mut connection, is_local);
+                let _ = timeout(Duration::from_millis(JOIN_MAX_MS), serving).await; // the dialer retries
+            }
+            Lane::Snapshot => snapshots::receive(self, peer, &mut connection).await,
+            Lane::Raft | Lane::Presence => {
+                let Err(reason) = LaneServer::new(self, peer, lane).run(&mut connection).await;
+                tracing::debug!(peer = %peer.name, ?lane, "incoming lane closed: {reason}");
+            }
+        }
+        drop(registration);
+        connection.close().await;
     }
 
-    /// Why a node is rejected although it has the key.
-    fn rejection(&self, hello: &Hello, challenge: &Challenge, peer: &Peer) -> Option<HandshakeRejection> {
-        if hello.lane == Lane::Join {
-            return None;
-        }
-        if hello.to.as_ref() != Some(&self.me.name) {
-            return Some(HandshakeRejection::WrongNode(self.me.name.clone()));
-        }
-        if challenge.cluster_id.is_empty() || challenge.cluster_id != hello.cluster_id {
-            return Some(HandshakeRejection::WrongCluster { theirs: challenge.cluster_id.clone() });
-        }
-        (!self.handler.admits(peer)).then_some(HandshakeRejection::NotAdmitted)
-    }
-
-    fn register_stream(&self, peer: &Peer, lane: Lane, outbox: &Arc<LaneOutbox>) -> StreamRegistration<'_> {
+    fn register_lane(&self, peer: &Peer, lane: Lane, outbox: &Arc<LaneOutbox>) -> LaneRegistration<'_> {
         let serial = self.next_serial();
         let mut accepted = self.accepted.lock();
         if lane != Lane::Snapshot {
-            // A peer has one stream for each lane. An earlier one is dead, although that was not noticed yet.
+            // A peer has one connection for each lane. An earlier one is dead, although that was not noticed yet.
             let before = accepted.iter().filter(|before| before.peer == peer.name && before.lane == lane);
             before.for_each(|before| before.outbox.abort_because("replaced by a newer lane"));
         }
         accepted.push(Accepted { serial, peer: peer.name.clone(), lane, outbox: Arc::clone(outbox) });
-        StreamRegistration(self, serial)
+        LaneRegistration(self, serial)
     }
 
-    async fn handle_join(&self, incoming: &mut Incoming, origin: ConnectionOrigin, outbox: &LaneOutbox) {
-        let reply = async {
-            let frame = incoming.message().await.ok().flatten()?;
-            let message = Messages::of(frame).next()?.ok()?;
-            let request = message.body.into();
-            let reply = match origin {
-                ConnectionOrigin::Local => self.handler.join(request),
-                ConnectionOrigin::Remote => self.handler.join_from_remote(request),
-            };
-            Some(response(message.id, reply.await))
+    async fn serve_join(&self, connection: &mut Connection, is_local: bool) {
+        let Ok(LaneMessage { id, body, .. }) = connection.receive().await else { return };
+        let mut handling = if is_local { self.handler.join(body) } else { self.handler.join_from_remote(body) };
+        let response = tokio::select! {
+            response = &mut handling => response,
+            // This sends keep-alives. The request is completed even if the dialer has left.
+            _ = connection.receive() => handling.await,
         };
-        let reply = tokio::time::timeout(Duration::from_millis(JOIN_MAX_MS), reply).await;
-        if let Some(response) = reply.ok().flatten() {
-            let _ = outbox.push(response); // a node that disconnected retries
-        }
+        let _ = connection.outbox().push_local(LaneMessage::response(id, response), None); // the dialer retries
     }
 }

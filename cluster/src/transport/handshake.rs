@@ -1,17 +1,21 @@
-//! The handshake of a lane. Both nodes identify themselves and prove that they have the cluster key, without sending the key.
+//! The handshake of a lane, inside TLS. In one round trip, both nodes identify themselves and prove that they have the cluster key.
 //!
-//! The dialer's greeting has a nonce, and the challenge in response has another one. Each side authenticates with an HMAC-SHA-256 over the
-//! whole exchange. The dialer authenticates first, so a node without the key learns nothing. Tests pin the bytes.
+//! The dialer goes first. A caller without the key therefore receives no proof against which it could test guesses, and not even the node's
+//! name. Tests pin the bytes.
 
-use super::{interface::Peer, limits::PROTOCOL};
+use super::{
+    connection::{Connection, LaneEnd},
+    frame::{FrameKind, LaneMessage},
+    interface::{Peer, UPGRADE_ADVICE},
+    keys::Proof,
+    limits::{SILENCE_MAX_MS, TRANSFER_SILENCE_MAX_MS},
+};
 use bincode::{Decode, Encode};
-use hmac::{Hmac, KeyInit, Mac};
-use rollcall_presence::{NodeName, codec};
-use sha2::{Digest, Sha256};
-use std::fmt;
+use rollcall_presence::{NodeName, codec, message_codec};
+use std::io;
 use thiserror::Error;
 
-/// The purpose of a stream. The numbers are part of the protocol.
+/// The purpose of a connection. The numbers are part of the protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub(crate) enum Lane {
     /// Raft requests and control requests.
@@ -19,69 +23,52 @@ pub(crate) enum Lane {
     /// Messages of the layer above.
     Presence,
     Snapshot,
-    /// The join request of a node.
+    /// One request to an address, which need not be a member's.
     Join,
 }
 
-/// The first frame.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+impl Lane {
+    /// How long the other side may be silent.
+    pub(crate) fn silence_max_ms(self) -> u64 {
+        match self {
+            Self::Raft | Self::Presence => SILENCE_MAX_MS,
+            Self::Snapshot | Self::Join => TRANSFER_SILENCE_MAX_MS,
+        }
+    }
+}
+
+/// The dialer's first message.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Hello {
-    /// The version of the protocol. It is the first field in every version.
-    pub(crate) protocol: u16,
-    /// The purpose of the stream.
     pub(crate) lane: Lane,
     /// The cluster id, as the dialer knows it.
     pub(crate) cluster_id: String,
-    /// The node that the dialer expects; `None` in a join request.
+    /// The node that the dialer expects; `None` on the join lane.
     pub(crate) to: Option<NodeName>,
-    /// The dialing node.
-    pub(crate) from: WirePeer,
-    /// Random, and never used before.
-    pub(crate) nonce: [u8; 32],
+    pub(crate) from: Peer,
+    /// One for each cluster key that the dialer accepts.
+    pub(crate) proofs: Vec<Proof>,
 }
+message_codec!(Hello { lane, cluster_id, to, from, proofs });
+message_codec!(Peer { name, raft_id, generation });
 
-/// The response to the dialer's greeting.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Challenge {
-    /// The cluster id, as the accepting node knows it.
-    pub(crate) cluster_id: String,
-    /// The accepting node.
-    pub(crate) from: WirePeer,
-    /// Random, and never used before.
-    pub(crate) nonce: [u8; 32],
+/// The accepting node is the one that the dialer expects, and the lane is open.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Welcome {
+    pub(crate) from: Peer,
+    /// For a key that the dialer has proved.
+    pub(crate) proof: Proof,
 }
+message_codec!(Welcome { from, proof });
 
-/// A node instance in its encoded form.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct WirePeer {
-    name: NodeName,
-    raft_id: u64,
-    generation: u64,
-}
+/// The response to a [`Hello`].
+pub(crate) type HelloReply = Result<Welcome, HandshakeRejection>;
 
-impl From<&Peer> for WirePeer {
-    fn from(peer: &Peer) -> Self {
-        Self { name: peer.name.clone(), raft_id: peer.raft_id, generation: peer.generation }
-    }
-}
-
-impl From<WirePeer> for Peer {
-    fn from(form: WirePeer) -> Self {
-        Self { name: form.name, raft_id: form.raft_id, generation: form.generation }
-    }
-}
-
-/// Why a stream was rejected. Nothing was exchanged over it. The numbers are part of the protocol.
-#[derive(Debug, Clone, PartialEq, Eq, Error, Encode, Decode)]
+/// Why a connection was rejected. Nothing was exchanged over it.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(crate) enum HandshakeRejection {
-    /// The other node uses a different link protocol version.
-    #[error("the remote node uses link protocol version {theirs}, not {PROTOCOL}")]
-    Protocol {
-        /// Its version.
-        theirs: u16,
-    },
-    /// The other node has a different cluster key.
-    #[error("the cluster keys do not match")]
+    /// The other node has a different cluster key, or something between the two terminates TLS.
+    #[error("the cluster keys do not match, or a proxy between the nodes terminates TLS")]
     WrongKey,
     /// The other node belongs to another cluster.
     #[error(
@@ -98,10 +85,13 @@ pub(crate) enum HandshakeRejection {
     /// The other node does not know this node as a member with this identity.
     #[error("the remote node does not recognize this node's identity as a member")]
     NotAdmitted,
-    /// The other node has no room for another stream.
-    #[error("the remote node has reached its connection limit")]
-    Busy,
 }
+message_codec!(enum HandshakeRejection {
+    0 => WrongKey,
+    1 => WrongCluster { theirs },
+    2 => WrongNode(name),
+    3 => NotAdmitted,
+});
 
 impl HandshakeRejection {
     /// Whether this rejection is expected and temporary while a node joins or restarts: one side has not learned of the change yet.
@@ -110,76 +100,58 @@ impl HandshakeRejection {
     }
 }
 
-/// One step of the handshake. The numbers are part of the protocol.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) enum HandshakeMessage {
-    /// From the dialer.
-    Hello(Hello),
-    /// From the accepting node.
-    Challenge(Challenge),
-    /// Proof that the dialer has the key.
-    Proof([u8; 32]),
-    /// Proof that the accepting node has the key. The lane is open.
-    Welcome([u8; 32]),
+/// Why a lane could not be opened, as either side sees it. No request was sent.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub(crate) enum HandshakeError {
+    /// There is no connection, or it ended.
+    #[error("{0}")]
+    Unreachable(String),
+    #[error("handshake rejected: {0}")]
     Rejected(HandshakeRejection),
+    #[error(
+        "TLS handshake with a peer failed: {0}; set peer.certificate on both nodes or on neither, with currently valid \
+         certificates from a CA in peer.authorities"
+    )]
+    Tls(String),
+    /// The other side speaks HTTP/2, as the links of those releases did.
+    #[error("a peer runs Rollcall 0.6.0 or older: {UPGRADE_ADVICE}")]
+    EarlierRelease,
+    /// The other side speaks another protocol, or none.
+    #[error(
+        "the server at this address did not respond as a Rollcall peer ({0}); use the other node's peer.listen \
+         address, not its http.listen address"
+    )]
+    NotAPeer(&'static str),
 }
 
-impl HandshakeMessage {
-    #[must_use]
-    pub(crate) fn encoded(&self) -> Vec<u8> {
-        codec::encode(self)
-    }
-}
-
-/// The cluster key, hashed to one HMAC block. It is never printed.
-#[derive(Clone)]
-pub(crate) struct ClusterKey([u8; 64]);
-
-impl fmt::Debug for ClusterKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("ClusterKey")
-    }
-}
-
-/// The side that authenticates. A proof of one side is invalid for the other, so it cannot be sent back as a response.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Prover {
-    Dialer,
-    Acceptor,
-}
-
-impl ClusterKey {
-    /// Derives the key from these bytes.
-    #[must_use]
-    pub(crate) fn new(bytes: &[u8]) -> Self {
-        let mut block = [0; 64];
-        block[..32].copy_from_slice(&Sha256::digest(bytes));
-        Self(block)
-    }
-
-    fn mac(&self, prover: Prover, hello: &Hello, challenge: &Challenge) -> Hmac<Sha256> {
-        let role: &[u8] = match prover {
-            Prover::Dialer => b"rollcall link 1 dialler",
-            Prover::Acceptor => b"rollcall link 1 acceptor",
-        };
-        let mut mac = Hmac::<Sha256>::new(&self.0.into());
-        for part in [role, &codec::encode(hello), &codec::encode(challenge)] {
-            mac.update(&(part.len() as u64).to_le_bytes());
-            mac.update(part);
+impl From<io::Error> for HandshakeError {
+    fn from(error: io::Error) -> Self {
+        use rustls::{AlertDescription::NoApplicationProtocol, Error};
+        match error.get_ref().and_then(|cause| cause.downcast_ref()) {
+            Some(Error::InvalidMessage(_)) => Self::NotAPeer("it does not use TLS"),
+            Some(Error::NoApplicationProtocol | Error::AlertReceived(NoApplicationProtocol)) => {
+                Self::NotAPeer("it uses another protocol")
+            }
+            Some(alert @ Error::AlertReceived(_)) => Self::Tls(format!("the other side rejected this node ({alert})")),
+            Some(other) => Self::Tls(other.to_string()),
+            None if error.kind() == io::ErrorKind::InvalidData => Self::NotAPeer("it sent a malformed frame"),
+            None => Self::Unreachable(error.to_string()),
         }
-        mac
     }
+}
 
-    /// Proof that `prover` has this key.
-    #[must_use]
-    pub(crate) fn proof(&self, prover: Prover, hello: &Hello, challenge: &Challenge) -> [u8; 32] {
-        self.mac(prover, hello, challenge).finalize().into_bytes().into()
-    }
+/// Queues one side's message of the handshake.
+pub(crate) fn send(connection: &Connection, kind: FrameKind, message: &impl Encode) {
+    let message = LaneMessage::new(kind, 0, codec::encode(message));
+    let _ = connection.outbox().push_local(message, None); // the queue is empty
+}
 
-    /// Whether `proof` shows that `prover` has this key. The check runs in constant time.
-    #[must_use]
-    pub(crate) fn verify(&self, prover: Prover, hello: &Hello, challenge: &Challenge, proof: &[u8; 32]) -> bool {
-        self.mac(prover, hello, challenge).verify_slice(proof).is_ok()
+/// Receives the other side's message of the handshake.
+pub(crate) async fn receive<T: Decode<()>>(connection: &mut Connection) -> Result<T, HandshakeError> {
+    match connection.receive().await {
+        Ok(message) => codec::decode(&message.body).map_err(|_| HandshakeError::NotAPeer("its handshake is malformed")),
+        Err(LaneEnd::Lost(error)) => Err(error.into()),
+        Err(end) => Err(HandshakeError::Unreachable(end.to_string())),
     }
 }
 
@@ -187,42 +159,18 @@ impl ClusterKey {
 mod tests {
     use super::*;
 
-    fn peer(name: &str) -> WirePeer {
-        WirePeer { name: NodeName::new(name).unwrap(), raft_id: 7, generation: 2 }
-    }
-
-    fn said() -> (Hello, Challenge) {
-        let to = Some(NodeName::new("b").unwrap());
-        let hello =
-            Hello { protocol: 1, lane: Lane::Presence, cluster_id: "c1".into(), to, from: peer("a"), nonce: [1; 32] };
-        (hello, Challenge { cluster_id: "c1".into(), from: peer("b"), nonce: [2; 32] })
-    }
-
     #[test]
     fn the_wire_format_is_pinned() {
-        let (hello, challenge) = said();
-        let hello = HandshakeMessage::Hello(hello).encoded();
-        assert_eq!(hello[..14], [0, 1, 1, 2, b'c', b'1', 1, 1, b'b', 1, b'a', 7, 2, 1]);
-        let challenge = HandshakeMessage::Challenge(challenge).encoded();
-        assert_eq!(challenge[..9], [1, 2, b'c', b'1', 1, b'b', 7, 2, 2]);
-        assert_eq!(HandshakeMessage::Rejected(HandshakeRejection::WrongKey).encoded(), [4, 1]);
-        assert_eq!(HandshakeMessage::Rejected(HandshakeRejection::Busy).encoded(), [4, 5]);
-        assert_eq!(HandshakeMessage::Proof([3; 32]).encoded()[..2], [2, 3]);
-        assert_eq!(HandshakeMessage::Welcome([3; 32]).encoded()[..2], [3, 3]);
-    }
-
-    #[test]
-    fn a_proof_is_valid_for_only_one_key_one_side_and_one_handshake() {
-        let (hello, challenge) = said();
-        let key = ClusterKey::new(b"secret");
-        let proof = key.proof(Prover::Dialer, &hello, &challenge);
-        assert!(key.verify(Prover::Dialer, &hello, &challenge, &proof));
-        assert!(!key.verify(Prover::Acceptor, &hello, &challenge, &proof));
-        assert!(!ClusterKey::new(b"Secret").verify(Prover::Dialer, &hello, &challenge, &proof));
-        let other = Challenge { nonce: [3; 32], ..challenge.clone() };
-        assert!(!key.verify(Prover::Dialer, &hello, &other, &proof));
-        let other = Hello { lane: Lane::Raft, ..hello };
-        assert!(!key.verify(Prover::Dialer, &other, &challenge, &proof));
-        assert_eq!(format!("{key:?}"), "ClusterKey");
+        let from = Peer { name: NodeName::new("a").unwrap(), raft_id: 7, generation: 2 };
+        let (cluster_id, to) = ("c".into(), Some(NodeName::new("b").unwrap()));
+        let hello = Hello { lane: Lane::Presence, cluster_id, to, from: from.clone(), proofs: vec![[9; 32]] };
+        assert_eq!(
+            codec::encode(&hello),
+            [&[1, 1, b'c', 1, 1, b'b', 1, b'a', 7, 2, 0, 1][..], &[9; 32], &[0]].concat()
+        );
+        let welcome: HelloReply = Ok(Welcome { from, proof: [9; 32] });
+        assert_eq!(codec::encode(&welcome), [&[0, 1, b'a', 7, 2, 0][..], &[9; 32], &[0]].concat());
+        assert_eq!(codec::encode(&HelloReply::Err(HandshakeRejection::WrongKey)), [1, 0, 0]);
+        assert_eq!(codec::encode(&HelloReply::Err(HandshakeRejection::NotAdmitted)), [1, 3, 0]);
     }
 }

@@ -135,7 +135,7 @@ pub trait PeerLink: Send + Sync + 'static {
     /// Replaces the cluster keys. Any of them is accepted. Open links stay open.
     fn replace_keys(&self, _keys: &[Vec<u8>]) {}
 
-    /// Replaces the certificates for new connections in both directions. Open links stay open, and links without TLS stay without.
+    /// Replaces the certificates for new connections in both directions. Open links stay open.
     ///
     /// # Errors
     /// The certificates cannot be used. The old ones stay in use.

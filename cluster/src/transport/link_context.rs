@@ -3,27 +3,27 @@
 //! No task runs after the links have ended.
 
 use super::{
-    frame::{FrameKind, LaneMessage},
-    grpc::Transport,
-    handshake::{HandshakeRejection, Lane},
+    failure_log::FailureLog,
+    handshake::Lane,
     interface::{Peer, PeerAddress, PeerHandler},
     keys::ClusterKeys,
-    limits::{HANDSHAKES_MAX, SNAPSHOTS_INCOMING_MAX, SNAPSHOTS_PER_PEER_MAX},
+    limits::{SNAPSHOTS_INCOMING_MAX, SNAPSHOTS_PER_PEER_MAX},
     options::Dial,
     outbox::LaneOutbox,
     pairing::LanePair,
     requests::PendingRequests,
+    tls::Tls,
 };
 use futures::FutureExt as _;
 use parking_lot::{Mutex, RwLock};
-use rollcall_presence::{NodeName, limits::MEMBERS_MAX};
+use rollcall_presence::NodeName;
 use std::{
     collections::BTreeMap,
     future::Future,
     net::SocketAddr,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 use tokio::{
@@ -68,7 +68,7 @@ impl LaneSlot {
     }
 }
 
-/// A stream from a peer that is authenticated.
+/// An authenticated connection from a peer.
 pub(crate) struct Accepted {
     pub(super) serial: u64,
     /// The peer that opened it.
@@ -87,9 +87,8 @@ pub(crate) struct DialedMember {
     pub(crate) snapshots: Semaphore,
     /// Notified when the member has just contacted this node, so a lane to it is worth trying.
     pub(crate) contacted: Notify,
-    /// The index of the cluster key that it accepted last. While the keys are being changed, some nodes do not have the
-    /// newest.
-    pub(crate) key: AtomicUsize,
+    /// Whether it responded to the last attempt as a release with another link protocol.
+    pub(crate) is_earlier_release: AtomicBool,
     /// The tasks that keep its lanes open.
     pub(crate) tasks: Mutex<Vec<AbortHandle>>,
 }
@@ -104,7 +103,7 @@ impl DialedMember {
             presence: LaneSlot::default(),
             snapshots: Semaphore::new(SNAPSHOTS_PER_PEER_MAX),
             contacted: Notify::new(),
-            key: AtomicUsize::new(0),
+            is_earlier_release: AtomicBool::new(false),
             tasks: Mutex::default(),
         })
     }
@@ -153,8 +152,7 @@ pub(crate) struct LinkContext {
     pub(crate) address: SocketAddr,
     /// The cluster key, and the previous one while the key is being changed.
     pub(crate) keys: ClusterKeys,
-    /// The settings of the connections.
-    pub(crate) transport: Transport,
+    pub(crate) tls: Tls,
     /// Where to dial a peer. By default that is its address.
     pub(crate) dial: Option<Dial>,
     /// The handler for requests from peers.
@@ -164,14 +162,14 @@ pub(crate) struct LinkContext {
     pub(crate) tasks: Tasks,
     /// Whether the links are ending.
     pub(crate) stopping: AtomicBool,
-    /// The accepted streams that are authenticated.
+    /// The accepted connections that are authenticated.
     pub(crate) accepted: Mutex<Vec<Accepted>>,
-    /// Limits the handshakes that run at once.
-    pub(crate) handshakes: Arc<Semaphore>,
     /// Limits the snapshots that are received at once.
     pub(crate) receiving: Semaphore,
+    /// The two directions are separate, so that strangers cannot displace the failures with members.
+    pub(crate) incoming_failures: FailureLog,
+    pub(crate) outgoing_failures: FailureLog,
     pairs: Mutex<BTreeMap<NodeName, Arc<LanePair>>>,
-    rejected: Mutex<BTreeMap<NodeName, HandshakeRejection>>,
     serial: AtomicU64,
 }
 
@@ -182,7 +180,7 @@ impl LinkContext {
         me: Peer,
         address: SocketAddr,
         keys: ClusterKeys,
-        transport: Transport,
+        tls: Tls,
         dial: Option<Dial>,
         handler: Arc<dyn PeerHandler>,
     ) -> Arc<Self> {
@@ -190,17 +188,17 @@ impl LinkContext {
             me,
             address,
             keys,
-            transport,
+            tls,
             dial,
             handler,
             known: RwLock::default(),
             tasks: Tasks { handle: Handle::current(), set: Mutex::new(Some(JoinSet::new())) },
             stopping: AtomicBool::new(false),
             accepted: Mutex::default(),
-            handshakes: Arc::new(Semaphore::new(HANDSHAKES_MAX)),
             receiving: Semaphore::new(SNAPSHOTS_INCOMING_MAX),
+            incoming_failures: FailureLog::default(),
+            outgoing_failures: FailureLog::default(),
             pairs: Mutex::default(),
-            rejected: Mutex::default(),
             serial: AtomicU64::new(0),
         })
     }
@@ -235,43 +233,12 @@ impl LinkContext {
         self.serial.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Whether `peer` was never rejected before, or for another reason. Only then is the rejection logged.
-    pub(crate) fn is_new_rejection(&self, peer: &NodeName, reason: &HandshakeRejection) -> bool {
-        let mut rejected = self.rejected.lock();
-        if rejected.len() >= MEMBERS_MAX && !rejected.contains_key(peer) {
-            rejected.clear();
-        }
-        rejected.insert(peer.clone(), reason.clone()).as_ref() != Some(reason)
-    }
-
-    /// Forgets the last rejection of `peer`, because it was accepted. Its next rejection is logged again. A `WrongNode` rejection is kept:
-    /// a peer that expects another node at this address may be accepted and rejected alternately for a while.
-    pub(crate) fn clear_rejection(&self, peer: &NodeName) {
-        self.rejected.lock().retain(|name, reason| name != peer || matches!(reason, HandshakeRejection::WrongNode(_)));
-    }
-
-    /// Ends the presence lanes to and from `member`.
-    pub(crate) fn abort_presence_lanes(&self, member: &DialedMember, reason: &'static str) {
-        if let Some(lane) = member.presence.lane() {
-            lane.outbox.abort_because(reason);
-        }
-        let accepted = self.accepted.lock();
-        let incoming = accepted.iter().filter(|lane| lane.peer == member.at.name && lane.lane == Lane::Presence);
-        incoming.for_each(|lane| lane.outbox.abort_because(reason));
-    }
-
-    /// Notifies all peers of the shutdown. The lanes end once the other sides have read that.
-    pub(crate) fn send_goodbye(&self) {
-        let goodbye = |outbox: &LaneOutbox| {
-            let _ = outbox.push(LaneMessage::empty(FrameKind::Goodbye)); // a lane that is full or has ended shows its end anyway
-            outbox.finish();
-        };
+    /// Closes all lanes after their queued messages.
+    pub(crate) fn finish_lanes(&self) {
         for member in self.known.read().members.values() {
-            [&member.raft, &member.presence]
-                .into_iter()
-                .filter_map(LaneSlot::lane)
-                .for_each(|lane| goodbye(&lane.outbox));
+            let lanes = [&member.raft, &member.presence].into_iter().filter_map(LaneSlot::lane);
+            lanes.for_each(|lane| lane.outbox.finish());
         }
-        self.accepted.lock().iter().for_each(|accepted| goodbye(&accepted.outbox));
+        self.accepted.lock().iter().for_each(|accepted| accepted.outbox.finish());
     }
 }

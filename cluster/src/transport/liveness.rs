@@ -1,75 +1,100 @@
-//! Decides from its progress whether a lane is alive.
+//! Decides whether the other side of a lane is alive. The rule is the same for both sides of every lane.
 //!
-//! The dialer of a Raft lane gives up when it receives nothing, even after a ping. A ping can wait behind a large append, so the acceptor
-//! reports when bytes arrive that complete no request yet.
+//! A side that has nothing to send sends a keep-alive, and a side that receives no byte for too long gives up. Every byte counts, so a large
+//! message on a slow link is not mistaken for silence.
 //!
-//! The acceptor of a presence lane sends keep-alives unasked, because a ping would wait behind all notifications. The dialer expects them
-//! from the first one on, which is sent once the lane is ready.
-//!
-//! All these messages have the id 0, which no request has, and every release tolerates them.
+//! Time is counted in ticks. However long this process is paused or starved of CPU time, that uses up only one, so it does not blame its peer.
 
-use super::{
-    frame::{FrameKind, LaneMessage},
-    options::KeepAlive,
-    outbox::LaneOutbox,
-    wire::RaftLaneRequest,
-};
-use std::{
-    convert::Infallible,
-    sync::atomic::{AtomicUsize, Ordering::Relaxed},
-};
-use tokio::time::sleep;
+use super::limits::{KEEP_ALIVE_MS, LIVENESS_TICK_MS};
+use crate::base::time::ticks::aligned_interval;
+use std::{task::Context, time::Duration};
+use tokio::time::Interval;
 
-/// A keep-alive on a presence lane.
-pub(super) const KEEP_ALIVE: FrameKind = FrameKind::NoResponse;
-/// Suspends the timeout of a presence lane until the next keep-alive: a large response follows, and the dialer sees only whole frames.
-pub(super) const SUSPEND_TIMEOUT: FrameKind = FrameKind::Busy;
-
-/// The timeout passes in this many steps. However long this process is paused or starved of CPU time, that uses up only one.
-const TIMEOUT_STEPS: u32 = 4;
-
-/// Pings the peer through `pings`, and returns when it has been silent for too long. The caller drops it whenever a frame arrives.
-pub(super) async fn silence(keep_alive: KeepAlive, pings: Option<&LaneOutbox>) {
-    sleep(keep_alive.interval).await;
-    if let Some(outbox) = pings {
-        let ping = LaneMessage::new(FrameKind::Request, 0, RaftLaneRequest::Control(Vec::new()).encoded());
-        let _ = outbox.push(ping); // a full queue has other requests to respond to
-    }
-    for _ in 0..TIMEOUT_STEPS {
-        sleep(keep_alive.timeout / TIMEOUT_STEPS).await;
-    }
+/// What a lane has to do.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum LivenessAction {
+    SendKeepAlive,
+    GiveUp,
 }
 
-/// Notifies the dialer after each interval in which `received_bytes` has grown. The caller drops this future whenever it handles a message.
-pub(super) async fn report_progress(
-    keep_alive: KeepAlive,
-    received_bytes: &AtomicUsize,
-    outbox: &LaneOutbox,
-) -> Infallible {
-    loop {
-        let before = received_bytes.load(Relaxed);
-        sleep(keep_alive.interval).await;
-        if received_bytes.load(Relaxed) != before {
-            let _ = outbox.push(LaneMessage::empty(FrameKind::NoResponse)); // a full queue has other messages to show progress
+pub(crate) struct Liveness {
+    ticks: Interval,
+    timeout_ms: u64,
+    received_bytes: u64,
+    /// How long `received_bytes` has not grown.
+    silent_ms: u64,
+    /// How long nothing was sent.
+    idle_ms: u64,
+}
+
+impl Liveness {
+    /// Gives up at most `timeout_ms` after the last received byte.
+    #[must_use]
+    pub(crate) fn new(timeout_ms: u64) -> Self {
+        let ticks = aligned_interval(Duration::from_millis(LIVENESS_TICK_MS));
+        Self { ticks, timeout_ms, received_bytes: 0, silent_ms: 0, idle_ms: 0 }
+    }
+
+    pub(crate) fn record_send(&mut self) {
+        self.idle_ms = 0;
+    }
+
+    /// Returns what is due, and wakes the task at the next tick. `received_bytes` is the connection's total.
+    pub(crate) fn poll(&mut self, cx: &mut Context<'_>, received_bytes: u64) -> Option<LivenessAction> {
+        if received_bytes != self.received_bytes {
+            (self.received_bytes, self.silent_ms) = (received_bytes, 0);
         }
+        while self.ticks.poll_tick(cx).is_ready() {
+            self.silent_ms += LIVENESS_TICK_MS;
+            self.idle_ms += LIVENESS_TICK_MS;
+        }
+        if self.silent_ms >= self.timeout_ms {
+            return Some(LivenessAction::GiveUp);
+        }
+        (self.idle_ms >= KEEP_ALIVE_MS).then_some(LivenessAction::SendKeepAlive)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use std::{pin::pin, time::Duration};
-    use tokio::time::{Instant, advance};
+    use super::{LivenessAction::*, *};
+    use std::task::Waker;
+    use tokio::time::advance;
+
+    /// Lets `ms` pass in one step, and returns what is due then.
+    async fn after(liveness: &mut Liveness, ms: u64, received_bytes: u64) -> Option<LivenessAction> {
+        advance(Duration::from_millis(ms)).await;
+        liveness.poll(&mut Context::from_waker(Waker::noop()), received_bytes)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_idle_lane_sends_keep_alives_and_gives_up_after_the_timeout() {
+        let (mut liveness, mut actions) = (Liveness::new(1_500), Vec::new());
+        after(&mut liveness, 0, 0).await;
+        liveness.record_send();
+        after(&mut liveness, 0, 1).await;
+        for ms in (100..=1_500).step_by(100) {
+            if let Some(action) = after(&mut liveness, 100, 1).await {
+                actions.push((ms, action));
+                liveness.record_send();
+            }
+        }
+        assert_eq!(actions, [(500, SendKeepAlive), (1_000, SendKeepAlive), (1_500, GiveUp)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_byte_per_second_is_progress() {
+        let mut liveness = Liveness::new(1_500);
+        for tick in 0..100 {
+            assert_ne!(after(&mut liveness, 100, tick / 10).await, Some(GiveUp));
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_pause_of_this_process_does_not_count_as_peer_silence() {
-        let ((outbox, _stream), started) = (LaneOutbox::new(10, 1_000), Instant::now());
-        silence(KeepAlive::default(), Some(&outbox)).await;
-        assert_eq!(started.elapsed(), Duration::from_millis(1_500));
-        let mut silent = pin!(silence(KeepAlive::default(), Some(&outbox)));
-        for _ in 0..TIMEOUT_STEPS {
-            assert!(futures::poll!(&mut silent).is_pending());
-            advance(Duration::from_secs(10)).await;
+        let mut liveness = Liveness::new(1_500);
+        for _ in 0..10 {
+            assert_ne!(after(&mut liveness, 10_000, 0).await, Some(GiveUp));
         }
     }
 }

@@ -25,6 +25,12 @@ fn is_local_name(host: &str) -> bool {
     is_short || NAMES.contains(&name.as_str()) || name.ends_with(".localhost")
 }
 
+/// Whether a connection from the address `from` to this machine's address `to` comes from this machine.
+pub(crate) fn is_same_machine(from: IpAddr, to: IpAddr) -> bool {
+    let (from, to) = (from.to_canonical(), to.to_canonical());
+    from.is_loopback() || from == to
+}
+
 /// Advice about a member that cannot be reached at `address`, if the address itself is the cause. There is none if this node listens on a
 /// loopback address (`here`), because all its peers are then local.
 pub(crate) fn address_hint(here: SocketAddr, address: &str) -> &'static str {
@@ -53,6 +59,25 @@ mod tests {
         let (local, open) = ("127.0.0.1:7701".parse().unwrap(), "0.0.0.0:7701".parse().unwrap());
         assert!(address_hint(open, "127.0.0.1:7711").contains("peer.advertise"));
         assert_eq!((address_hint(local, "127.0.0.1:7711"), address_hint(open, "10.0.0.1:7711")), ("", ""));
+    }
+
+    #[test]
+    fn a_connection_from_an_address_of_this_machine_is_classified_as_local() {
+        for (from, to, is_local) in [
+            ("127.0.0.1", "127.0.0.1", true),
+            ("127.0.0.1", "127.0.0.2", true),
+            ("10.0.0.1", "10.0.0.1", true),
+            ("10.0.0.2", "10.0.0.1", false),
+            ("::ffff:127.0.0.1", "::ffff:127.0.0.1", true),
+            ("::ffff:10.0.0.1", "10.0.0.1", true),
+            ("10.0.0.1", "::ffff:10.0.0.1", true),
+            ("::ffff:10.0.0.2", "::ffff:10.0.0.1", false),
+            ("::1", "::1", true),
+            ("fd00::1", "fd00::1", true),
+            ("fd00::2", "fd00::1", false),
+        ] {
+            assert_eq!(is_same_machine(from.parse().unwrap(), to.parse().unwrap()), is_local, "{from} to {to}");
+        }
     }
 
     #[test]

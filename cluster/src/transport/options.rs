@@ -1,7 +1,7 @@
 //! The settings of a node's links.
 
 use rollcall_presence::NodeName;
-use std::{fmt, io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{fmt, io, net::SocketAddr, sync::Arc};
 use thiserror::Error;
 
 /// Returns the address to dial for a peer with this name and address. Tests put proxies in between.
@@ -23,22 +23,6 @@ impl fmt::Debug for TlsPem {
     }
 }
 
-/// How a node notices that a lane to a peer is dead.
-#[derive(Debug, Clone, Copy)]
-pub struct KeepAlive {
-    /// How long the lane may be silent before a ping is sent.
-    pub interval: Duration,
-    /// How much longer it may stay silent. Any message counts as a response.
-    pub timeout: Duration,
-}
-
-impl Default for KeepAlive {
-    /// 500 ms and 1 s: a dead peer is noticed within 1.5 s, and a busy machine is not mistaken for a dead one.
-    fn default() -> Self {
-        Self { interval: Duration::from_millis(500), timeout: Duration::from_secs(1) }
-    }
-}
-
 /// The settings of a node's links.
 #[derive(Clone)]
 pub struct PeersOptions {
@@ -46,18 +30,17 @@ pub struct PeersOptions {
     pub listen: SocketAddr,
     /// The cluster keys, at least one. A node that has one of them may be a member.
     pub keys: Vec<Vec<u8>>,
-    /// Certificates. Without them the links are not encrypted.
+    /// Certificates that peers must have besides a cluster key. The links are encrypted without them too.
     pub tls: Option<TlsPem>,
     /// Where to dial a peer. By default that is its address.
     pub dial: Option<Dial>,
-    pub keep_alive: KeepAlive,
 }
 
 impl PeersOptions {
-    /// Settings for unencrypted links with these keys.
+    /// Settings for links that only these keys authenticate.
     #[must_use]
     pub fn new(listen: SocketAddr, keys: Vec<Vec<u8>>) -> Self {
-        Self { listen, keys, tls: None, dial: None, keep_alive: KeepAlive::default() }
+        Self { listen, keys, tls: None, dial: None }
     }
 }
 

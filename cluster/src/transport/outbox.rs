@@ -1,30 +1,15 @@
-//! The messages that wait to be sent on a lane: a bounded queue that an HTTP/2 stream reads.
+//! The messages that wait to be sent on a lane: a bounded queue that the lane's connection empties.
 //!
-//! Messages that are ready at once leave in one frame. A full queue or a closed lane rejects new messages. No task runs between the queue
-//! and the connection. They leave in order, except that bulk messages go last. Those that nobody awaits anymore are not sent.
+//! Messages that are ready at once leave in one batch. A full queue or a closed lane rejects new messages. They leave in order, except that
+//! bulk messages go last. Those that nobody awaits anymore are not sent.
 
 use super::{
-    frame::{FrameKind, LaneMessage},
-    limits::{FRAME_MERGE_BYTES, MESSAGE_MAX_BYTES},
+    frame::LaneMessage,
+    limits::{BATCH_MAX_BYTES, MESSAGE_MAX_BYTES, QUEUE_MAX_BYTES},
 };
-use bytes::Bytes;
-use futures::Stream;
 use parking_lot::Mutex;
-use std::{
-    collections::{BTreeMap, VecDeque},
-    pin::Pin,
-    sync::Arc,
-    task::{Context, Poll, Waker},
-};
-use tokio::{sync::Notify, time::Instant};
-
-/// One frame to be sent.
-#[derive(Debug)]
-pub(crate) enum OutgoingFrame {
-    /// A step of the handshake.
-    Handshake(Vec<u8>),
-    Messages(Vec<LaneMessage>),
-}
+use std::{collections::BTreeMap, sync::Arc, task::Waker};
+use tokio::time::Instant;
 
 /// Why a message was not queued.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,87 +34,64 @@ pub(crate) enum Priority {
 pub(crate) struct Ticket(Priority, u64);
 
 #[derive(Debug, Default)]
-struct FrameQueue {
-    handshakes: VecDeque<Vec<u8>>,
+struct Queue {
     /// Each with the time at which it expires, if any.
     messages: BTreeMap<Ticket, (LaneMessage, Option<Instant>)>,
+    max_messages: usize,
     tickets: u64,
     bytes: usize,
-    notifications: u64,
     closed: bool,
     abort_reason: Option<&'static str>,
     waker: Option<Waker>,
 }
 
-/// The queue of a lane.
-#[derive(Debug)]
-pub(crate) struct LaneOutbox {
-    queue: Mutex<FrameQueue>,
-    aborted: Notify,
-    max_messages: usize,
-    max_bytes: usize,
-}
-
-impl LaneOutbox {
-    /// A queue with these limits, and the stream that empties it.
-    #[must_use]
-    pub(crate) fn new(max_messages: usize, max_bytes: usize) -> (Arc<Self>, OutboxStream) {
-        let outbox = Arc::new(Self { queue: Mutex::default(), aborted: Notify::new(), max_messages, max_bytes });
-        (Arc::clone(&outbox), OutboxStream(outbox))
-    }
-
-    /// Queues a step of the handshake. There are few of them.
-    pub(crate) fn push_handshake(&self, greeting: Vec<u8>) {
-        self.change(|queue| {
-            if !queue.closed {
-                queue.handshakes.push_back(greeting);
-            }
-        });
-    }
-
-    /// Queues a message. A [`FrameKind::Notification`] gets its number here.
-    ///
-    /// # Errors
-    /// [`PushError`] when it was not queued.
-    pub(crate) fn push(&self, message: LaneMessage) -> Result<(), PushError> {
-        self.push_with(message, Priority::Normal, None).map(drop)
-    }
-
-    /// Like [`push`](Self::push). The message is dropped if it still waits at `expires`.
-    ///
-    /// # Errors
-    /// [`PushError`] when it was not queued.
-    pub(crate) fn push_with(
-        &self,
-        mut message: LaneMessage,
+impl Queue {
+    fn push(
+        &mut self,
+        message: LaneMessage,
         priority: Priority,
         expires: Option<Instant>,
     ) -> Result<Ticket, PushError> {
         if message.body.len() > MESSAGE_MAX_BYTES {
             return Err(PushError::TooLong);
         }
-        self.change(|queue| {
-            if queue.closed {
-                return Err(PushError::Closed);
-            }
-            if queue.messages.len() >= self.max_messages || queue.bytes + message.len() > self.max_bytes {
-                return Err(PushError::Full);
-            }
-            if message.kind == FrameKind::Notification {
-                queue.notifications += 1;
-                message.id = queue.notifications;
-            }
-            queue.bytes += message.len();
-            queue.tickets += 1;
-            let ticket = Ticket(priority, queue.tickets);
-            queue.messages.insert(ticket, (message, expires));
-            Ok(ticket)
-        })
+        if self.closed {
+            return Err(PushError::Closed);
+        }
+        if self.messages.len() >= self.max_messages || self.bytes + message.len() > QUEUE_MAX_BYTES {
+            return Err(PushError::Full);
+        }
+        self.bytes += message.len();
+        self.tickets += 1;
+        let ticket = Ticket(priority, self.tickets);
+        self.messages.insert(ticket, (message, expires));
+        Ok(ticket)
+    }
+}
+
+/// The queue of a lane.
+#[derive(Debug)]
+pub(crate) struct LaneOutbox(Mutex<Queue>);
+
+impl LaneOutbox {
+    #[must_use]
+    pub(crate) fn new(max_messages: usize) -> Arc<Self> {
+        Arc::new(Self(Mutex::new(Queue { max_messages, ..Queue::default() })))
+    }
+
+    /// Queues a message, and wakes the connection's task.
+    pub(crate) fn push(&self, message: LaneMessage, priority: Priority) -> Result<Ticket, PushError> {
+        self.change(|queue| queue.push(message, priority, None))
+    }
+
+    /// Queues a message from the connection's own task, which needs no wake-up. The message is dropped if it still waits at `expires`.
+    pub(crate) fn push_local(&self, message: LaneMessage, expires: Option<Instant>) -> Result<(), PushError> {
+        self.0.lock().push(message, Priority::Normal, expires).map(drop)
     }
 
     /// Drops a message unless it has left.
     pub(crate) fn cancel(&self, ticket: Ticket) {
-        let mut queue = self.queue.lock();
+        let mut queue = self.0.lock();
         if let Some((message, _)) = queue.messages.remove(&ticket) {
             queue.bytes -= message.len();
         }
@@ -150,21 +112,39 @@ impl LaneOutbox {
         self.change(|queue| {
             queue.abort_reason.get_or_insert(reason);
             queue.closed = true;
-            queue.handshakes.clear();
             queue.messages.clear();
             queue.bytes = 0;
         });
-        self.aborted.notify_one();
     }
 
-    /// Waits until the lane is aborted by either side, and returns why. Only the task that reads the lane may call this.
-    pub(crate) async fn aborted(&self) -> &'static str {
-        self.aborted.notified().await;
-        self.queue.lock().abort_reason.unwrap_or_default()
+    /// Wakes `waker` at the next change. Fails with the reason if the lane was aborted.
+    pub(crate) fn register(&self, waker: &Waker) -> Result<(), &'static str> {
+        let mut queue = self.0.lock();
+        queue.waker.get_or_insert_with(|| waker.clone()).clone_from(waker);
+        queue.abort_reason.map_or(Ok(()), Err)
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut FrameQueue) -> T) -> T {
-        let mut queue = self.queue.lock();
+    /// Takes the messages for one write, which may be none. Returns `None` once the queue is closed and empty.
+    pub(crate) fn take_batch(&self) -> Option<Vec<LaneMessage>> {
+        let queue = &mut *self.0.lock();
+        let (mut batch, mut bytes) = (Vec::with_capacity(queue.messages.len().min(64)), 0);
+        while let Some(first) = queue.messages.first_entry() {
+            // The receiver decrypts whole TLS records, so a heartbeat must not share one with bulk data.
+            if bytes > 0 && (first.key().0 == Priority::Bulk || bytes + first.get().0.len() > BATCH_MAX_BYTES) {
+                break;
+            }
+            let (message, expires) = first.remove();
+            queue.bytes -= message.len();
+            if expires.is_none_or(|at| at > Instant::now()) {
+                bytes += message.len();
+                batch.push(message);
+            }
+        }
+        (!batch.is_empty() || !queue.closed).then_some(batch)
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut Queue) -> T) -> T {
+        let mut queue = self.0.lock();
         let changed = change(&mut queue);
         let waker = queue.waker.take();
         drop(queue);
@@ -175,128 +155,66 @@ impl LaneOutbox {
     }
 }
 
-/// The end of the queue that the connection reads. Dropping it ends the lane.
-#[derive(Debug)]
-pub(crate) struct OutboxStream(Arc<LaneOutbox>);
-
-impl Stream for OutboxStream {
-    type Item = OutgoingFrame;
-
-    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<OutgoingFrame>> {
-        let mut queue = self.0.queue.lock();
-        if let Some(greeting) = queue.handshakes.pop_front() {
-            return Poll::Ready(Some(OutgoingFrame::Handshake(greeting)));
-        }
-        let mut frame = Vec::with_capacity(queue.messages.len().min(64));
-        let mut bytes = 0;
-        while let Some(first) = queue.messages.first_entry() {
-            // The receiver reads whole frames, so a heartbeat must not share one with bulk data.
-            if bytes > 0 && (first.key().0 == Priority::Bulk || bytes + first.get().0.len() > FRAME_MERGE_BYTES) {
-                break;
-            }
-            let (message, expires) = first.remove();
-            queue.bytes -= message.len();
-            if expires.is_none_or(|at| at > Instant::now()) {
-                bytes += message.len();
-                frame.push(message);
-            }
-        }
-        if !frame.is_empty() {
-            return Poll::Ready(Some(OutgoingFrame::Messages(frame)));
-        }
-        if queue.closed {
-            return Poll::Ready(None);
-        }
-        queue.waker = Some(cx.waker().clone());
-        Poll::Pending
-    }
-}
-
-impl Drop for OutboxStream {
-    fn drop(&mut self) {
-        self.0.abort_because("connection lost: it no longer accepts data");
-    }
-}
-
-/// The received frames of a lane.
-pub(crate) type Incoming = tonic::Streaming<Bytes>;
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use futures::{FutureExt, StreamExt};
+    use crate::transport::frame::FrameKind;
 
-    fn tell(bytes: usize) -> LaneMessage {
-        LaneMessage::new(FrameKind::Notification, 0, vec![0; bytes])
+    fn message(id: u64, bytes: usize) -> LaneMessage {
+        LaneMessage::new(FrameKind::Request, id, vec![0; bytes])
     }
 
-    fn ids(frame: Option<OutgoingFrame>) -> Vec<u64> {
-        match frame {
-            Some(OutgoingFrame::Messages(messages)) => messages.iter().map(|message| message.id).collect(),
-            other => panic!("{other:?}"),
-        }
+    fn next_ids(outbox: &LaneOutbox) -> Option<Vec<u64>> {
+        outbox.take_batch().map(|batch| batch.iter().map(|message| message.id).collect())
     }
 
     #[test]
-    fn ready_messages_are_sent_in_one_frame_up_to_its_size_limit() {
-        let (outbox, mut stream) = LaneOutbox::new(100, 1 << 20);
-        for bytes in [10, 10, FRAME_MERGE_BYTES - 90, 10, FRAME_MERGE_BYTES * 2, 1] {
-            outbox.push(tell(bytes)).unwrap();
+    fn ready_messages_are_sent_in_one_batch_up_to_its_size_limit() {
+        let outbox = LaneOutbox::new(100);
+        for (id, bytes) in (1..).zip([10, 10, BATCH_MAX_BYTES - 70, 10, BATCH_MAX_BYTES * 2, 1]) {
+            outbox.push(message(id, bytes), Priority::Normal).unwrap();
         }
-        for expected in [vec![1, 2, 3], vec![4], vec![5], vec![6]] {
-            assert_eq!(ids(stream.next().now_or_never().unwrap()), expected);
+        for expected in [vec![1, 2, 3], vec![4], vec![5], vec![6], vec![]] {
+            assert_eq!(next_ids(&outbox), Some(expected));
         }
-        assert!(stream.next().now_or_never().is_none());
     }
 
     #[test]
     fn a_full_queue_rejects_messages_until_it_is_read() {
-        let (outbox, mut stream) = LaneOutbox::new(2, 1 << 20);
-        outbox.push(tell(1)).unwrap();
-        outbox.push(tell(1)).unwrap();
-        assert_eq!(outbox.push(tell(1)), Err(PushError::Full));
-        assert_eq!(ids(stream.next().now_or_never().unwrap()), [1, 2]);
-        outbox.push(tell(1)).unwrap();
-        assert_eq!(ids(stream.next().now_or_never().unwrap()), [3], "a refused one is not counted");
-        let (outbox, _stream) = LaneOutbox::new(100, 1_000);
-        assert_eq!(outbox.push(tell(1_000)), Err(PushError::Full));
-        assert_eq!(outbox.push(tell(MESSAGE_MAX_BYTES + 1)), Err(PushError::TooLong));
+        let outbox = LaneOutbox::new(2);
+        let pushed = [1, 2, 3].map(|id| outbox.push_local(message(id, 1), None));
+        assert_eq!(pushed, [Ok(()), Ok(()), Err(PushError::Full)]);
+        assert_eq!(next_ids(&outbox), Some(vec![1, 2]));
+        outbox.push_local(message(4, 1), None).unwrap();
+        let outbox = LaneOutbox::new(100);
+        let fitting = (0..100).take_while(|id| outbox.push_local(message(*id, MESSAGE_MAX_BYTES), None).is_ok());
+        assert_eq!(fitting.count(), QUEUE_MAX_BYTES / MESSAGE_MAX_BYTES);
+        assert_eq!(outbox.push_local(message(1, MESSAGE_MAX_BYTES + 1), None), Err(PushError::TooLong));
     }
 
     #[test]
     fn a_finished_queue_is_drained_and_an_aborted_one_is_not() {
-        let (outbox, mut stream) = LaneOutbox::new(10, 1 << 20);
-        outbox.push(tell(1)).unwrap();
-        outbox.finish();
-        assert_eq!(outbox.push(tell(1)), Err(PushError::Closed));
-        assert_eq!(ids(stream.next().now_or_never().unwrap()), [1]);
-        assert!(stream.next().now_or_never().unwrap().is_none());
-        let (outbox, mut stream) = LaneOutbox::new(10, 1 << 20);
-        outbox.push(tell(1)).unwrap();
-        outbox.abort();
-        assert!(stream.next().now_or_never().unwrap().is_none());
+        let [finished, aborted] = [(); 2].map(|()| LaneOutbox::new(10));
+        for outbox in [&finished, &aborted] {
+            outbox.push_local(message(1, 1), None).unwrap();
+        }
+        finished.finish();
+        assert_eq!(finished.push_local(message(2, 1), None), Err(PushError::Closed));
+        assert_eq!([(); 2].map(|()| next_ids(&finished)), [Some(vec![1]), None]);
+        aborted.abort_because("a reason");
+        assert_eq!((next_ids(&aborted), aborted.register(Waker::noop())), (None, Err("a reason")));
     }
 
     #[test]
     fn bulk_messages_are_sent_last_and_canceled_or_expired_ones_never() {
-        let (outbox, mut stream) = LaneOutbox::new(10, 1 << 20);
-        let push = |id, priority, expires| {
-            outbox.push_with(LaneMessage::new(FrameKind::Request, id, vec![0]), priority, expires).unwrap()
-        };
-        push(1, Priority::Bulk, None);
-        outbox.cancel(push(2, Priority::Normal, None));
-        push(3, Priority::Normal, Some(Instant::now()));
-        push(4, Priority::Normal, None);
+        let outbox = LaneOutbox::new(10);
+        outbox.push(message(1, 1), Priority::Bulk).unwrap();
+        outbox.cancel(outbox.push(message(2, 1), Priority::Normal).unwrap());
+        outbox.push_local(message(3, 1), Some(Instant::now())).unwrap();
+        outbox.push_local(message(4, 1), None).unwrap();
         for expected in [4, 1] {
-            assert_eq!(ids(stream.next().now_or_never().unwrap()), [expected]);
+            assert_eq!(next_ids(&outbox), Some(vec![expected]));
         }
-        assert_eq!(outbox.queue.lock().bytes, 0);
-    }
-
-    #[test]
-    fn messages_are_rejected_once_the_reader_is_gone() {
-        let (outbox, stream) = LaneOutbox::new(10, 1 << 20);
-        drop(stream);
-        assert_eq!(outbox.push(tell(1)), Err(PushError::Closed));
+        assert_eq!(outbox.0.lock().bytes, 0);
     }
 }

@@ -1,23 +1,19 @@
 //! The links of a node: starts listening, then serves peers and sends them requests.
 
 use super::{
-    dial::{self, DialFailure, maintain_lane},
-    frame::{FrameKind, LaneMessage, Messages},
-    grpc::{LaneService, Transport, connections},
-    handshake::{HandshakeRejection, Lane},
+    accept,
+    dial::{self, maintain_lane},
+    frame::{FrameKind, LaneMessage},
+    handshake::{HandshakeError, HandshakeRejection, Lane},
     interface::{
         GroupSnapshot, GroupSnapshotResponse, JoinFailure, LeaderVote, LinkError, Peer, PeerAddress, PeerHandler,
         PeerLink,
     },
     keys::ClusterKeys,
-    limits::{
-        BULK_BYTES, GOODBYE_MAX_MS, HANDSHAKE_MAX_MS, JOIN_MAX_MS, OTHER_QUEUE_MAX_MESSAGES, RAFT_QUEUE_MAX_BYTES,
-        RAFT_RESPONSE_MAX_MS,
-    },
+    limits::{BULK_BYTES, GOODBYE_MAX_MS, JOIN_MAX_MS, RAFT_RESPONSE_MAX_MS},
     link_context::{DialedMember, KnownPeers, LinkContext},
     options::{PeersError, PeersOptions, TlsPem},
     outbox::{Priority, PushError},
-    requests::PendingRequests,
     snapshots,
     tls::Tls,
     wire::{RaftLaneRequest, SnapshotDescriptor, decode_response},
@@ -26,7 +22,6 @@ use crate::{
     base::tasks::{OnFatal, spawn_critical},
     protocol::messages::{RaftRequest, RaftResponse},
 };
-use bytes::Bytes;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use rollcall_presence::{NodeName, PartitionId};
@@ -38,16 +33,15 @@ use std::{
 };
 use tokio::{
     net::TcpListener,
-    sync::oneshot,
     task::{JoinHandle, JoinSet},
-    time::{Instant, timeout_at},
+    time::{Instant, timeout, timeout_at},
 };
 
 /// The links of a node that listens but does not serve yet. Connections wait.
 pub struct Peers {
     listener: TcpListener,
     address: SocketAddr,
-    transport: Transport,
+    tls: Tls,
     options: PeersOptions,
 }
 
@@ -57,11 +51,11 @@ impl Peers {
     /// # Errors
     /// [`PeersError`].
     pub async fn bind(options: PeersOptions) -> Result<Self, PeersError> {
-        let transport = transport(&options)?;
+        let tls = Tls::new(options.tls.as_ref())?;
         let listen = |source| PeersError::Listen { address: options.listen, source };
         let listener = TcpListener::bind(options.listen).await.map_err(listen)?;
         let address = listener.local_addr().map_err(listen)?;
-        Ok(Self { listener, address, transport, options })
+        Ok(Self { listener, address, tls, options })
     }
 
     /// Creates links that accept no connections, for join requests.
@@ -70,9 +64,9 @@ impl Peers {
         me: Peer,
         handler: Arc<dyn PeerHandler>,
     ) -> Result<impl PeerLink, PeersError> {
-        let (keys, transport) = (ClusterKeys::new(&options.keys), transport(&options)?);
-        let context = LinkContext::new(me, options.listen, keys, transport, options.dial, handler);
-        Ok(ServedLinks { context, serving: Mutex::new(None) })
+        let (keys, tls) = (ClusterKeys::new(&options.keys), Tls::new(options.tls.as_ref())?);
+        let context = LinkContext::new(me, options.listen, keys, tls, options.dial, handler);
+        Ok(ServedLinks { context, listening: Mutex::new(None) })
     }
 
     /// The address on which this node listens for peers.
@@ -80,45 +74,23 @@ impl Peers {
         self.address
     }
 
-    /// Starts serving peers. This node is `me`, and `handler` handles their requests. `on_fatal` is called if the server ends before the
-    /// links are stopped. Must be called on a tokio runtime.
+    /// Starts serving peers. This node is `me`, and `handler` handles their requests. `on_fatal` is called if the listener panics.
+    /// Must be called on a tokio runtime.
     #[must_use]
     pub fn serve(self, me: Peer, handler: Arc<dyn PeerHandler>, on_fatal: &OnFatal) -> Arc<dyn PeerLink> {
         let keys = ClusterKeys::new(&self.options.keys);
-        let context = LinkContext::new(me, self.address, keys, self.transport, self.options.dial, handler);
-        let (lanes, listener) = (LaneService(Arc::clone(&context)), self.listener);
-        let (server, tls) = (context.transport.server(), context.transport.tls.clone());
-        // Without this signal connections would outlive the links, and peers would keep calling a node that is gone.
-        let (closing, closed) = oneshot::channel::<()>();
-        let (own_context, fatal) = (Arc::clone(&context), Arc::clone(on_fatal));
-        let task = spawn_critical("the peer server", on_fatal, async move {
-            let closed = async { drop(closed.await) };
-            let ended = server.serve_with_incoming_shutdown(lanes, connections(listener, tls), closed).await;
-            if !own_context.stopping.load(Ordering::Relaxed) {
-                let reason =
-                    ended.err().map_or_else(|| "it exited without an error".to_owned(), |error| error_chain(&error));
-                fatal(&format!("the peer server stopped: {reason}"));
-            }
-        });
-        Arc::new(ServedLinks { context, serving: Mutex::new(Some(Serving { closing, task })) })
+        let context = LinkContext::new(me, self.address, keys, self.tls, self.options.dial, handler);
+        let listening =
+            spawn_critical("the peer server", on_fatal, accept::listen(Arc::clone(&context), self.listener));
+        Arc::new(ServedLinks { context, listening: Mutex::new(Some(listening)) })
     }
-}
-
-fn transport(options: &PeersOptions) -> Result<Transport, PeersError> {
-    let tls = options.tls.as_ref().map(Tls::new).transpose()?.map(Arc::new);
-    Ok(Transport { keep_alive: options.keep_alive, tls })
 }
 
 /// The links of a node that serves its peers.
 struct ServedLinks {
     context: Arc<LinkContext>,
-    serving: Mutex<Option<Serving>>,
-}
-
-/// The task that accepts connections.
-struct Serving {
-    closing: oneshot::Sender<()>,
-    task: JoinHandle<()>,
+    /// The task that accepts connections.
+    listening: Mutex<Option<JoinHandle<()>>>,
 }
 
 impl ServedLinks {
@@ -133,7 +105,7 @@ impl ServedLinks {
         request: Vec<u8>,
         within: Duration,
         priority: Priority,
-    ) -> Result<Bytes, LinkError> {
+    ) -> Result<Vec<u8>, LinkError> {
         let member = self.member(peer)?;
         let slot = if lane == Lane::Presence { &member.presence } else { &member.raft };
         let live = slot.lane().ok_or_else(|| LinkError::Unreachable(peer.clone()))?;
@@ -148,75 +120,34 @@ impl ServedLinks {
         deadline: Duration,
     ) -> Result<Vec<u8>, LinkError> {
         let pending = self.request_on(lane, peer, request, deadline, Priority::Normal);
-        let result = tokio::time::timeout(deadline, pending).await;
-        result.unwrap_or_else(|_| Err(LinkError::NoResponse(peer.clone()))).map(Into::into)
+        let result = timeout(deadline, pending).await;
+        result.unwrap_or_else(|_| Err(LinkError::NoResponse(peer.clone())))
     }
 
     async fn request_join(&self, address: &str, request: Vec<u8>) -> Result<Vec<u8>, JoinFailure> {
         let failed = |reason: String| JoinFailure::Unreachable { address: address.to_owned(), reason };
-        let queue_limits = (OTHER_QUEUE_MAX_MESSAGES, RAFT_QUEUE_MAX_BYTES);
-        let opened = async {
-            let unreachable = |error: tonic::transport::Error| DialFailure::Unreachable(error_chain(&error));
-            let endpoint = self.context.transport.endpoint(address, address).map_err(unreachable)?;
-            let channel = endpoint.connect().await.map_err(unreachable)?;
-            dial::open(&self.context, channel, Lane::Join, None, queue_limits).await.map_err(|failure| match failure {
-                rejected @ DialFailure::Rejected(_) => rejected,
-                other => DialFailure::NotAPeer(other.to_string()),
-            })
-        };
-        let opened = tokio::time::timeout(Duration::from_millis(HANDSHAKE_MAX_MS), opened).await;
-        let timed_out = |_| Err(DialFailure::NotAPeer("the handshake timed out".into()));
-        let (abort_guard, mut incoming, peer) = match opened.unwrap_or_else(timed_out) {
-            Ok(opened) => opened,
-            Err(DialFailure::Rejected(HandshakeRejection::WrongKey)) => {
-                return Err(JoinFailure::WrongKey { address: address.to_owned() });
-            }
-            Err(failure) => return Err(failed(failure.to_string())),
-        };
-        let requests = PendingRequests::new(Arc::clone(&abort_guard.0));
-        let within = Duration::from_millis(JOIN_MAX_MS);
-        let read = async {
-            while let Ok(Some(frame)) = incoming.message().await {
-                if Messages::of(frame).flatten().any(|message| requests.complete(message)) {
-                    return std::future::pending().await; // `requests.request` returns the response
-                }
-            }
-        };
-        let response = requests.request(&peer.name, request, within, Priority::Normal);
-        let result = tokio::select! {
-            result = tokio::time::timeout(within, response) => result.ok(),
-            () = read => None,
-        };
-        match result {
-            Some(Ok(response)) => Ok(response.into()),
+        let mut connection = dial::open_join(&self.context, address).await.map_err(|failure| match failure {
+            HandshakeError::Rejected(HandshakeRejection::WrongKey) => JoinFailure::WrongKey { address: address.into() },
+            HandshakeError::EarlierRelease => JoinFailure::EarlierRelease { address: address.into() },
+            failure => failed(failure.to_string()),
+        })?;
+        let queued = connection.outbox().push_local(LaneMessage::new(FrameKind::Request, 0, request), None);
+        queued.map_err(|_| failed("the request is too long".into()))?;
+        match timeout(Duration::from_millis(JOIN_MAX_MS), connection.receive()).await {
+            Ok(Ok(LaneMessage { kind: FrameKind::Response, body, .. })) => Ok(body),
             _ => Err(failed("no response".into())),
         }
     }
 
     /// Starts dialing the member `at`.
-    fn start(&self, at: PeerAddress) -> Option<Arc<DialedMember>> {
-        if let Err(error) = self.context.transport.endpoint(&self.context.dial_address(&at), &at.address) {
-            tracing::error!(peer = %at.name, address = %at.address, "invalid peer address: {error}");
-            return None;
-        }
+    fn start(&self, at: PeerAddress) -> Arc<DialedMember> {
         let member = DialedMember::new(at);
         for lane in [Lane::Raft, Lane::Presence] {
             let task = self.context.tasks.spawn(maintain_lane(Arc::clone(&self.context), Arc::clone(&member), lane));
             member.tasks.lock().extend(task);
         }
-        Some(member)
+        member
     }
-}
-
-/// The message of an error and of all its causes.
-fn error_chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(error) = source {
-        text = format!("{text}: {error}");
-        source = error.source();
-    }
-    text
 }
 
 impl PeerLink for ServedLinks {
@@ -280,8 +211,8 @@ impl PeerLink for ServedLinks {
 
     fn notify_presence(&self, peer: &NodeName, message: Vec<u8>) -> bool {
         let Some(lane) = self.context.member(peer).and_then(|member| member.presence.lane()) else { return false };
-        match lane.outbox.push(LaneMessage::new(FrameKind::Notification, 0, message)) {
-            Ok(()) => true,
+        match lane.outbox.push(LaneMessage::new(FrameKind::Notification, 0, message), Priority::Normal) {
+            Ok(_) => true,
             Err(reason) => {
                 tracing::warn!(peer = %lane.peer.name, "closing the presence lane to a peer because a message could not be queued: {reason:?}");
                 lane.outbox.abort_because(match reason {
@@ -308,9 +239,7 @@ impl PeerLink for ServedLinks {
         });
         let names: BTreeSet<NodeName> = members.iter().map(|at| at.name.clone()).collect();
         for at in members.into_iter().filter(|at| at.name != self.context.me.name) {
-            if !dialed.contains_key(&at.name) {
-                dialed.extend(self.start(at.clone()).map(|member| (at.name, member)));
-            }
+            dialed.entry(at.name.clone()).or_insert_with(|| self.start(at));
         }
         drop(known);
         self.context.retain_pairs(|name| names.contains(name));
@@ -318,31 +247,34 @@ impl PeerLink for ServedLinks {
         accepted.iter().filter(|lane| !same || !names.contains(&lane.peer)).for_each(|lane| lane.outbox.abort());
     }
 
+    fn earlier_releases(&self) -> Vec<NodeName> {
+        let known = self.context.known.read();
+        let earlier = known.members.values().filter(|member| member.is_earlier_release.load(Ordering::Relaxed));
+        earlier.map(|member| member.at.name.clone()).collect()
+    }
+
     fn replace_keys(&self, keys: &[Vec<u8>]) {
         self.context.keys.replace(keys);
     }
 
     fn replace_certificates(&self, pem: &TlsPem) -> Result<(), PeersError> {
-        self.context.transport.tls.as_ref().map_or(Ok(()), |tls| tls.replace(pem))
+        self.context.tls.replace(pem)
     }
 
     fn stop(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.context.stopping.store(true, Ordering::Relaxed);
-            let serving = self.serving.lock().take();
+            let listening = self.listening.lock().take();
+            if let Some(listening) = listening {
+                listening.abort();
+                let _ = listening.await; // the port is free once this returns
+            }
             let Some(mut lanes) = self.context.tasks.take() else { return };
-            self.context.send_goodbye();
+            self.context.finish_lanes();
             let deadline = Instant::now() + Duration::from_millis(GOODBYE_MAX_MS);
             while let Ok(Some(_)) = timeout_at(deadline, lanes.join_next()).await {}
             lanes.shutdown().await;
             self.context.known.write().members.clear();
-            if let Some(Serving { closing, mut task }) = serving {
-                drop(closing);
-                if timeout_at(deadline, &mut task).await.is_err() {
-                    task.abort();
-                    let _ = task.await; // the port is free once this returns
-                }
-            }
         })
     }
 }
@@ -351,8 +283,8 @@ impl Drop for ServedLinks {
     fn drop(&mut self) {
         self.context.stopping.store(true, Ordering::Relaxed);
         drop::<Option<JoinSet<()>>>(self.context.tasks.take()); // this aborts the running tasks
-        if let Some(serving) = self.serving.lock().take() {
-            serving.task.abort();
+        if let Some(listening) = self.listening.lock().take() {
+            listening.abort();
         }
     }
 }

@@ -9,14 +9,13 @@ use super::{
     limits::RESPONSE_MAX_MS,
     outbox::{LaneOutbox, Priority, Ticket},
 };
-use bytes::Bytes;
 use parking_lot::Mutex;
 use rollcall_presence::NodeName;
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::sync::oneshot;
 
 enum RequestOutcome {
-    Response(Bytes),
+    Response(Vec<u8>),
     NoResponse,
     Busy,
 }
@@ -67,7 +66,7 @@ impl PendingRequests {
         body: Vec<u8>,
         within: Duration,
         priority: Priority,
-    ) -> Result<Bytes, LinkError> {
+    ) -> Result<Vec<u8>, LinkError> {
         let unreachable = || LinkError::Unreachable(peer.clone());
         let (sender, receiver) = oneshot::channel();
         let id = {
@@ -83,8 +82,8 @@ impl PendingRequests {
         let mut guard = RemoveOnDrop { requests: self, id, ticket: None };
         // At most the limit for all responses, so it fits.
         let timeout_ms = within.as_millis().min(RESPONSE_MAX_MS.into()) as u32;
-        let message = LaneMessage { kind: FrameKind::Request, id, timeout_ms, body: body.into() };
-        guard.ticket = Some(self.outbox.push_with(message, priority, None).map_err(|_| unreachable())?);
+        let message = LaneMessage { kind: FrameKind::Request, id, timeout_ms, body };
+        guard.ticket = Some(self.outbox.push(message, priority).map_err(|_| unreachable())?);
         match receiver.await {
             Ok(RequestOutcome::Response(response)) => Ok(response),
             Ok(RequestOutcome::Busy) => Err(unreachable()),

@@ -3,7 +3,9 @@
 mod clock;
 mod disconnects;
 mod hostile;
+mod other_protocols;
 mod rejections;
+mod relays;
 mod requests;
 mod slow;
 mod snapshots;

@@ -1,155 +1,163 @@
-//! Mutual TLS for the links: the certificates in use, the server side of the handshake, and the log of failed handshakes.
+//! TLS 1.3 for every peer connection. It encrypts the traffic; the [handshake](super::handshake) inside it authenticates the nodes.
 //!
-//! The server handshake is done here because tonic's can neither replace its certificates nor report why it failed. New certificates
-//! apply to new connections; open ones stay open.
+//! By default a node presents a throwaway certificate, and accepts any. With configured certificates, both sides must also present one from
+//! a trusted CA. New certificates apply to new connections; open ones stay open.
 
 use super::{
-    limits::{CONNECT_MAX_MS, TLS_FAILURE_LOG_INTERVAL_MS, TLS_FAILURES_LOGGED_MAX},
+    handshake::HandshakeError,
+    keys::SessionBinding,
     local_addresses::host,
     options::{PeersError, TlsPem},
+    socket::Socket,
 };
-use parking_lot::{Mutex, RwLock};
+use parking_lot::RwLock;
 use rustls::{
-    RootCertStore, ServerConfig,
-    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
+    ClientConfig, ConnectionCommon, DigitallySignedStruct, RootCertStore, ServerConfig, SignatureScheme,
+    client::{
+        Resumption,
+        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+    },
+    crypto::{CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature},
+    pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject},
     server::WebPkiClientVerifier,
+    version::TLS13,
 };
-use std::{collections::BTreeMap, error::Error, io, iter, sync::Arc, time::Duration};
-use tokio::{
-    net::TcpStream,
-    time::{Instant, timeout},
-};
-use tokio_rustls::{TlsAcceptor, server::TlsStream};
-use tonic::transport::{Certificate, ClientTlsConfig, Identity};
+use std::{error::Error, io, sync::Arc};
+use tokio::net::TcpStream;
+use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
+
+/// The ALPN name of the link protocol. A change of the frames or the handshake, other than an added field, needs a new name.
+const PROTOCOL: &[u8] = b"rollcall/1";
+/// Negotiated only to recognize a release up to 0.6.0 that has certificates.
+const HTTP2: &[u8] = b"h2";
+/// The label under which both ends export the secret of their session (RFC 8446, section 7.5).
+const EXPORTER_LABEL: &[u8] = b"EXPORTER-rollcall-cluster-key";
+
+/// An encrypted connection whose other end is not authenticated yet.
+pub(crate) type Session = (TlsStream<Socket>, SessionBinding);
 
 /// The TLS state of a node's links.
-pub(crate) struct Tls {
-    current: RwLock<Configs>,
-    /// When each recent failure was logged, by host and reason.
-    logged: Mutex<BTreeMap<(String, String), Instant>>,
+pub(crate) struct Tls(RwLock<(TlsConnector, TlsAcceptor)>);
+
+impl Tls {
+    /// Uses these certificates, or else a throwaway one.
+    pub(crate) fn new(pem: Option<&TlsPem>) -> Result<Self, PeersError> {
+        endpoints(pem).map(|endpoints| Self(RwLock::new(endpoints)))
+    }
+
+    /// Replaces the certificates. If they cannot be used, the old ones stay.
+    pub(crate) fn replace(&self, pem: &TlsPem) -> Result<(), PeersError> {
+        *self.0.write() = endpoints(Some(pem))?;
+        Ok(())
+    }
+
+    /// Starts TLS with the node that advertises `address`. A configured certificate there must be valid for its host.
+    pub(crate) async fn connect(&self, stream: TcpStream, address: &str) -> Result<Session, HandshakeError> {
+        // A host that no certificate can name may still resolve.
+        let name = ServerName::try_from(host(address).to_owned()).unwrap_or(stream.peer_addr()?.ip().into());
+        let connecting = self.0.read().0.connect(name, Socket::new(stream)?);
+        let stream = connecting.into_fallible().await.map_err(failure)?;
+        let binding = binding(stream.get_ref().1)?;
+        Ok((stream.into(), binding))
+    }
+
+    /// Starts TLS on an incoming connection.
+    pub(crate) async fn accept(&self, stream: TcpStream) -> Result<Session, HandshakeError> {
+        let accepting = self.0.read().1.accept(Socket::new(stream)?);
+        let stream = accepting.into_fallible().await.map_err(failure)?;
+        let binding = binding(stream.get_ref().1)?;
+        Ok((stream.into(), binding))
+    }
 }
 
-/// The configurations for both directions, made from the same certificates.
-struct Configs {
-    outgoing: ClientTlsConfig,
-    incoming: TlsAcceptor,
+fn failure((error, socket): (io::Error, Socket)) -> HandshakeError {
+    if socket.began_as_http2() { HandshakeError::EarlierRelease } else { error.into() }
 }
 
-impl Configs {
-    fn new(pem: &TlsPem) -> Result<Self, PeersError> {
-        let incoming = server_config(pem).map_err(|error| PeersError::Certificates(error.to_string()))?;
-        let outgoing = ClientTlsConfig::new()
-            .ca_certificate(Certificate::from_pem(&pem.ca_certificates))
-            .identity(Identity::from_pem(&pem.certificate, &pem.private_key));
-        Ok(Self { outgoing, incoming: Arc::new(incoming).into() })
+fn binding<Side>(session: &ConnectionCommon<Side>) -> Result<SessionBinding, HandshakeError> {
+    match session.alpn_protocol() {
+        Some(HTTP2) => Err(HandshakeError::EarlierRelease),
+        _ => match session.export_keying_material([0; 32], EXPORTER_LABEL, None) {
+            Ok(secret) => Ok(SessionBinding(secret)),
+            Err(error) => Err(HandshakeError::Tls(error.to_string())),
+        },
     }
 }
 
 #[expect(deprecated, reason = "ring lacks post-quantum key exchange; decision record 0005")]
-fn crypto_provider() -> rustls::crypto::CryptoProvider {
-    rustls::crypto::ring::default_provider()
+pub(super) fn crypto_provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
 }
 
-fn server_config(pem: &TlsPem) -> Result<ServerConfig, Box<dyn Error>> {
+fn endpoints(pem: Option<&TlsPem>) -> Result<(TlsConnector, TlsAcceptor), PeersError> {
+    let (mut client, mut server) = configs(pem).map_err(|error| PeersError::Certificates(error.to_string()))?;
+    client.alpn_protocols = vec![PROTOCOL.to_vec(), HTTP2.to_vec()];
+    server.alpn_protocols.clone_from(&client.alpn_protocols);
+    // Connections last long, and a resumed session would skip the check of a certificate.
+    client.resumption = Resumption::disabled();
+    server.send_tls13_tickets = 0;
+    Ok((Arc::new(client).into(), Arc::new(server).into()))
+}
+
+fn configs(pem: Option<&TlsPem>) -> Result<(ClientConfig, ServerConfig), Box<dyn Error>> {
+    let provider = crypto_provider();
+    let client = ClientConfig::builder_with_provider(provider.clone()).with_protocol_versions(&[&TLS13])?;
+    let server = ServerConfig::builder_with_provider(provider.clone()).with_protocol_versions(&[&TLS13])?;
+    let Some(pem) = pem else {
+        let throwaway = rcgen::generate_simple_self_signed(["rollcall".to_owned()])?;
+        let chain = vec![throwaway.cert.der().clone()];
+        let verifier = Arc::new(AnyCertificate(provider.signature_verification_algorithms));
+        return Ok((
+            client.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth(),
+            server.with_no_client_auth().with_single_cert(chain, throwaway.signing_key.into())?,
+        ));
+    };
     let certificates = |pem| CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>();
+    let (chain, key) = (certificates(&pem.certificate)?, PrivateKeyDer::from_pem_slice(&pem.private_key)?);
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(certificates(&pem.ca_certificates)?);
-    let provider = Arc::new(crypto_provider());
-    let mut config = ServerConfig::builder_with_provider(provider.clone())
-        .with_safe_default_protocol_versions()?
-        .with_client_cert_verifier(WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).build()?)
-        .with_single_cert(certificates(&pem.certificate)?, PrivateKeyDer::from_pem_slice(&pem.private_key)?)?;
-    config.alpn_protocols = vec![b"h2".to_vec()];
-    Ok(config)
+    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots.clone()), provider).build()?;
+    Ok((
+        client.with_root_certificates(roots).with_client_auth_cert(chain.clone(), key.clone_key())?,
+        server.with_client_cert_verifier(verifier).with_single_cert(chain, key)?,
+    ))
 }
 
-impl Tls {
-    /// Uses these certificates, and sets the crypto provider of rustls unless the process has one.
-    ///
-    /// # Errors
-    /// The certificates cannot be used.
-    pub(crate) fn new(pem: &TlsPem) -> Result<Self, PeersError> {
-        let _ = crypto_provider().install_default(); // an error means that there is one already
-        Ok(Self { current: RwLock::new(Configs::new(pem)?), logged: Mutex::default() })
+/// Accepts every certificate whose key the server has. The proof of the cluster key then authenticates the session.
+#[derive(Debug)]
+struct AnyCertificate(WebPkiSupportedAlgorithms);
+
+impl ServerCertVerifier for AnyCertificate {
+    fn verify_server_cert(
+        &self,
+        _certificate: &CertificateDer<'_>,
+        _intermediates: &[CertificateDer<'_>],
+        _name: &ServerName<'_>,
+        _ocsp_response: &[u8],
+        _now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        Ok(ServerCertVerified::assertion())
     }
 
-    /// Replaces the certificates.
-    ///
-    /// # Errors
-    /// The certificates cannot be used. The old ones stay in use.
-    pub(crate) fn replace(&self, pem: &TlsPem) -> Result<(), PeersError> {
-        let configs = Configs::new(pem)?;
-        *self.current.write() = configs;
-        Ok(())
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        verify_tls12_signature(message, certificate, signature, &self.0)
     }
 
-    /// The configuration for dialing `address`. The certificate there must be valid for its host.
-    pub(crate) fn client_config(&self, address: &str) -> ClientTlsConfig {
-        self.current.read().outgoing.clone().domain_name(host(address))
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        verify_tls13_signature(message, certificate, signature, &self.0)
     }
 
-    /// Performs the handshake of an incoming connection. Returns `None` if it fails or times out.
-    pub(crate) async fn accept(&self, stream: TcpStream) -> Option<TlsStream<TcpStream>> {
-        let from = stream.peer_addr().ok()?.to_string();
-        let handshake = self.current.read().incoming.accept(stream);
-        let accepted = timeout(Duration::from_millis(CONNECT_MAX_MS), handshake).await.ok()?;
-        if let Some(reason) = accepted.as_ref().err().and_then(|error| failure_reason(error)) {
-            self.log_failure(&from, &reason);
-        }
-        accepted.ok()
-    }
-
-    /// Logs a failed handshake with the node at `address`, unless the same failure was logged recently.
-    pub(crate) fn log_failure(&self, address: &str, reason: &str) {
-        if self.is_new_failure(address, reason) {
-            tracing::warn!(
-                %address,
-                "TLS handshake with a peer failed: {reason}; check peer.certificate and peer.authorities on both nodes"
-            );
-        }
-    }
-
-    fn is_new_failure(&self, address: &str, reason: &str) -> bool {
-        // The port changes with every attempt, and so do the times in a reason.
-        let key = (host(address).to_owned(), reason.replace(|c: char| c.is_ascii_digit(), ""));
-        let mut logged = self.logged.lock();
-        logged.retain(|_, at| at.elapsed() < Duration::from_millis(TLS_FAILURE_LOG_INTERVAL_MS));
-        let is_new = logged.len() < TLS_FAILURES_LOGGED_MAX && !logged.contains_key(&key);
-        if is_new {
-            logged.insert(key, Instant::now());
-        }
-        is_new
-    }
-}
-
-/// The TLS error among the causes of `error`. A connection that is merely closed, such as a TCP health check, has none.
-pub(crate) fn failure_reason(error: &(dyn Error + 'static)) -> Option<String> {
-    iter::successors(Some(error), |&error| error.source()).find_map(|cause| {
-        let reason = match cause.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref::<rustls::Error>()? {
-            error @ rustls::Error::InvalidMessage(_) => format!("the other side does not use TLS ({error})"),
-            error @ rustls::Error::AlertReceived(_) => format!("the other side rejected this node ({error})"),
-            error => error.to_string(),
-        };
-        Some(reason)
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn a_failure_is_logged_once_per_interval_host_and_reason() {
-        let made = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
-        let (certificate, private_key) = (made.cert.pem().into_bytes(), made.signing_key.serialize_pem().into_bytes());
-        let tls = Tls::new(&TlsPem { ca_certificates: certificate.clone(), certificate, private_key }).unwrap();
-        assert!(tls.is_new_failure("n1.example:40001", "expired 9 seconds ago"));
-        assert!(!tls.is_new_failure("n1.example:40002", "expired 10 seconds ago"));
-        assert!(tls.is_new_failure("n1.example:40003", "unknown issuer"));
-        let logged =
-            (0..1_000).filter(|n| tls.is_new_failure(&format!("host-{n}.example:1"), "unknown issuer")).count();
-        assert_eq!(logged, TLS_FAILURES_LOGGED_MAX - 2);
-        tokio::time::advance(Duration::from_millis(TLS_FAILURE_LOG_INTERVAL_MS)).await;
-        assert!(tls.is_new_failure("n1.example:40004", "expired 70 seconds ago"));
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.supported_schemes()
     }
 }

@@ -1,7 +1,7 @@
 //! Binary forms of the requests between groups. They are this crate's own, so that nodes with different versions of
 //! openraft understand each other.
 //!
-//! The order of the variants gives the enum tags, and a test pins their bytes. Log entries have the same form as on disk.
+//! Each can gain a field, and tests pin their bytes. Log entries have the same form as on disk.
 
 use super::interface::{GroupSnapshot, GroupSnapshotResponse, LeaderVote};
 use crate::{
@@ -12,21 +12,21 @@ use crate::{
     },
     state::stream::SnapshotStream,
 };
-use bincode::{Decode, Encode};
 use openraft::raft::{
     AppendEntriesRequest, SnapshotResponse, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use rollcall_presence::{
     PartitionId,
     codec::{self, CodecError},
+    message_codec,
 };
 
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 struct WireVoteRequest {
     vote: StoredVote,
     last: Option<StoredLogId>,
     transfer: bool,
 }
+message_codec!(WireVoteRequest { vote, last, transfer });
 
 impl From<VoteRequest<TypeConfig>> for WireVoteRequest {
     fn from(request: VoteRequest<TypeConfig>) -> Self {
@@ -44,20 +44,27 @@ impl From<WireVoteRequest> for VoteRequest<TypeConfig> {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 enum WireRequest {
     Append { vote: StoredVote, prev: Option<StoredLogId>, commit: Option<StoredLogId>, entries: Vec<Vec<u8>> },
     Vote(WireVoteRequest),
     PreVote(WireVoteRequest),
     TransferLeader { from: StoredVote, to: u64, last: Option<StoredLogId> },
 }
+message_codec!(enum WireRequest {
+    0 => Append { vote, prev, commit, entries },
+    1 => Vote(request),
+    2 => PreVote(request),
+    3 => TransferLeader { from, to, last },
+});
 
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 enum WireLaneRequest {
-    Group(PartitionId, WireRequest),
+    Group(PartitionId, Option<SyncPosition>, WireRequest),
     Control(Vec<u8>),
-    GroupAt(PartitionId, SyncPosition, WireRequest),
 }
+message_codec!(enum WireLaneRequest {
+    0 => Group(partition, position, request),
+    1 => Control(request),
+});
 
 #[derive(Debug)]
 pub(crate) enum RaftLaneRequest {
@@ -70,10 +77,10 @@ impl RaftLaneRequest {
     pub(crate) fn encoded(self) -> Vec<u8> {
         codec::encode(&match self {
             Self::Control(request) => WireLaneRequest::Control(request),
-            Self::Group(partition, RaftRequest::At(position, request)) => {
-                WireLaneRequest::GroupAt(partition, position, (*request).into())
+            Self::Group(partition, request) => {
+                let (position, request) = request.split();
+                WireLaneRequest::Group(partition, position, request.into())
             }
-            Self::Group(partition, request) => WireLaneRequest::Group(partition, request.into()),
         })
     }
 
@@ -84,10 +91,7 @@ impl RaftLaneRequest {
     pub(crate) fn decoded(bytes: &[u8]) -> Result<Self, CodecError> {
         Ok(match codec::decode(bytes)? {
             WireLaneRequest::Control(request) => Self::Control(request),
-            WireLaneRequest::Group(partition, form) => Self::Group(partition, form.request()?),
-            WireLaneRequest::GroupAt(partition, position, form) => {
-                Self::Group(partition, form.request()?.at(Some(position)))
-            }
+            WireLaneRequest::Group(partition, position, form) => Self::Group(partition, form.request()?.at(position)),
         })
     }
 }
@@ -134,7 +138,6 @@ impl WireRequest {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 enum WireResponse {
     Appended,
     AppendedUpTo(Option<StoredLogId>),
@@ -146,17 +149,23 @@ enum WireResponse {
     LogNotFlushed { expected: Option<StoredLogId>, actual: Option<StoredLogId> },
     Promised { withheld_ms: u32 },
 }
-
-/// The first byte of a response with a position: the tag after those of [`WireResponse`]. The position and the response follow.
-const RESPONSE_AT: u8 = 9;
+message_codec!(enum WireResponse {
+    0 => Appended,
+    1 => AppendedUpTo(last),
+    2 => Conflict,
+    3 => HigherVote(vote),
+    4 => Vote { vote, granted, last },
+    5 => TransferAccepted,
+    6 => VoteChanged { expected, actual },
+    7 => LogNotFlushed { expected, actual },
+    8 => Promised { withheld_ms },
+});
 
 /// Encodes a response on the Raft lane.
 #[must_use]
 pub(crate) fn encode_response(response: RaftResponse) -> Vec<u8> {
-    match response.split() {
-        (Some(position), response) => codec::encode(&(RESPONSE_AT, position, wire_response(response))),
-        (None, response) => codec::encode(&wire_response(response)),
-    }
+    let (position, response) = response.split();
+    codec::encode(&(position, wire_response(response)))
 }
 
 fn wire_response(response: RaftResponse) -> WireResponse {
@@ -187,10 +196,7 @@ fn wire_response(response: RaftResponse) -> WireResponse {
 /// # Errors
 /// When the bytes are not a valid response.
 pub(crate) fn decode_response(bytes: &[u8]) -> Result<RaftResponse, CodecError> {
-    let (position, response) = match bytes {
-        [RESPONSE_AT, rest @ ..] => codec::decode(rest).map(|(position, response)| (Some(position), response))?,
-        _ => (None, codec::decode(bytes)?),
-    };
+    let (position, response) = codec::decode(bytes)?;
     let response = match response {
         WireResponse::Appended => RaftResponse::Append(AppendResponse::Success),
         WireResponse::AppendedUpTo(last) => RaftResponse::Append(AppendResponse::PartialSuccess(last.map(Into::into))),
@@ -219,13 +225,18 @@ pub(crate) fn decode_response(bytes: &[u8]) -> Result<RaftResponse, CodecError> 
     Ok(response.at(position))
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 struct WireSnapshotHeader {
     partition: PartitionId,
     vote: StoredVote,
     last: Option<StoredLogId>,
     members: StoredMembers,
 }
+message_codec!(WireSnapshotHeader { partition, vote, last, members });
+
+struct WireSnapshotResponse {
+    vote: StoredVote,
+}
+message_codec!(WireSnapshotResponse { vote });
 
 /// The description of a snapshot: its group, its leader and its content.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -267,7 +278,7 @@ impl SnapshotDescriptor {
 
 #[must_use]
 pub(crate) fn encode_snapshot_response(response: &GroupSnapshotResponse) -> Vec<u8> {
-    codec::encode(&StoredVote::from(response.vote))
+    codec::encode(&WireSnapshotResponse { vote: response.vote.into() })
 }
 
 /// Decodes the response to a snapshot.
@@ -275,7 +286,7 @@ pub(crate) fn encode_snapshot_response(response: &GroupSnapshotResponse) -> Vec<
 /// # Errors
 /// When the bytes are not a valid response.
 pub(crate) fn decode_snapshot_response(bytes: &[u8]) -> Result<GroupSnapshotResponse, CodecError> {
-    codec::decode::<StoredVote>(bytes).map(|vote| SnapshotResponse::new(vote.into()))
+    codec::decode(bytes).map(|WireSnapshotResponse { vote }| SnapshotResponse::new(vote.into()))
 }
 
 #[cfg(test)]
@@ -312,11 +323,11 @@ mod tests {
     fn request_encodings_are_pinned() {
         let transfer = TransferLeaderRequest::new(Vote::new_committed(2, 7), 8, Some(id(2, 4)));
         for (request, bytes) in [
-            (asked(append()), &[0, 5, 0, 2, 7, 1, 1, 2, 3, 0, 1, 3, 2, 4, 0][..]),
-            (asked(RaftRequest::Vote(vote())), &[0, 5, 1, 3, 7, 0, 1, 2, 4, 1]),
-            (asked(RaftRequest::PreVote(vote())), &[0, 5, 2, 3, 7, 0, 1, 2, 4, 1]),
-            (asked(RaftRequest::TransferLeader(transfer)), &[0, 5, 3, 2, 7, 1, 8, 1, 2, 4]),
-            (RaftLaneRequest::Control(b"x".to_vec()).encoded(), &[1, 1, b'x']),
+            (asked(append()), &[0, 5, 0, 0, 2, 7, 1, 1, 2, 3, 0, 1, 3, 2, 4, 0, 0, 0][..]),
+            (asked(RaftRequest::Vote(vote())), &[0, 5, 0, 1, 3, 7, 0, 1, 2, 4, 1, 0, 0, 0]),
+            (asked(RaftRequest::PreVote(vote())), &[0, 5, 0, 2, 3, 7, 0, 1, 2, 4, 1, 0, 0, 0]),
+            (asked(RaftRequest::TransferLeader(transfer)), &[0, 5, 0, 3, 2, 7, 1, 8, 1, 2, 4, 0, 0]),
+            (RaftLaneRequest::Control(b"x".to_vec()).encoded(), &[1, 1, b'x', 0]),
         ] {
             assert_eq!(request, bytes);
             assert_eq!(RaftLaneRequest::decoded(bytes).unwrap().encoded(), bytes, "reading loses nothing");
@@ -329,23 +340,23 @@ mod tests {
         let changed = TransferLeaderError::VoteChanged { expected: one, actual: other };
         let unflushed = TransferLeaderError::LogNotFlushed { expected: Some(id(2, 4)), actual: None };
         for (response, bytes) in [
-            (RaftResponse::Append(AppendResponse::Success), &[0][..]),
-            (RaftResponse::Append(AppendResponse::PartialSuccess(Some(id(2, 4)))), &[1, 1, 2, 4]),
-            (RaftResponse::Append(AppendResponse::Conflict), &[2]),
-            (RaftResponse::Append(AppendResponse::HigherVote(one)), &[3, 2, 7, 1]),
-            (RaftResponse::Vote(VoteResponse::new(other, Some(id(2, 4)), true)), &[4, 3, 8, 0, 1, 1, 2, 4]),
-            (RaftResponse::TransferLeader(Ok(())), &[5]),
-            (RaftResponse::TransferLeader(Ok(())).at(Some(SyncPosition { run: 3, batch: 4 })), &[9, 3, 4, 5]),
-            (RaftResponse::TransferLeader(Err(changed)), &[6, 2, 7, 1, 3, 8, 0]),
-            (RaftResponse::TransferLeader(Err(unflushed)), &[7, 1, 2, 4, 0]),
-            (RaftResponse::Promised { withheld_ms: 1_200 }, &[8, 251, 176, 4]),
+            (RaftResponse::Append(AppendResponse::Success), &[0, 0, 0][..]),
+            (RaftResponse::Append(AppendResponse::PartialSuccess(Some(id(2, 4)))), &[0, 1, 1, 2, 4, 0]),
+            (RaftResponse::Append(AppendResponse::Conflict), &[0, 2, 0]),
+            (RaftResponse::Append(AppendResponse::HigherVote(one)), &[0, 3, 2, 7, 1, 0]),
+            (RaftResponse::Vote(VoteResponse::new(other, Some(id(2, 4)), true)), &[0, 4, 3, 8, 0, 1, 1, 2, 4, 0]),
+            (RaftResponse::TransferLeader(Ok(())), &[0, 5, 0]),
+            (RaftResponse::TransferLeader(Ok(())).at(Some(SyncPosition { run: 3, batch: 4 })), &[1, 3, 4, 5, 0]),
+            (RaftResponse::TransferLeader(Err(changed)), &[0, 6, 2, 7, 1, 3, 8, 0, 0]),
+            (RaftResponse::TransferLeader(Err(unflushed)), &[0, 7, 1, 2, 4, 0, 0]),
+            (RaftResponse::Promised { withheld_ms: 1_200 }, &[0, 8, 251, 176, 4, 0]),
         ] {
             assert_eq!(encode_response(response), bytes);
             assert_eq!(encode_response(decode_response(bytes).unwrap()), bytes, "reading loses nothing");
         }
         let answer = SnapshotResponse::new(one);
-        assert_eq!(encode_snapshot_response(&answer), [2, 7, 1]);
-        assert_eq!(decode_snapshot_response(&[2, 7, 1]).unwrap(), answer);
+        assert_eq!(encode_snapshot_response(&answer), [2, 7, 1, 0]);
+        assert_eq!(decode_snapshot_response(&[2, 7, 1, 0]).unwrap(), answer);
     }
 
     #[test]
@@ -358,7 +369,7 @@ mod tests {
         };
         let header = SnapshotDescriptor { partition: PartitionId(5), vote: Vote::new_committed(2, 7), meta };
         let bytes = header.encoded();
-        assert_eq!(bytes, [5, 2, 7, 1, 1, 2, 4, 1, 0, 0, 1, 1, 7, 1, 7, 2, b'n', b'1']);
+        assert_eq!(bytes, [5, 2, 7, 1, 1, 2, 4, 1, 0, 0, 1, 1, 7, 1, 7, 2, b'n', b'1', 0]);
         assert_eq!(SnapshotDescriptor::decoded(&bytes).unwrap(), header);
     }
 
@@ -372,7 +383,7 @@ mod tests {
         longer.push(0);
         assert!(RaftLaneRequest::decoded(&longer).is_err(), "what is left over is noticed");
         // This claims to have 2^64 - 1 entries.
-        let claim = [&[0, 5, 0, 2, 7, 1, 0, 0, 253][..], &[255; 8]].concat();
+        let claim = [&[0, 5, 0, 0, 2, 7, 1, 0, 0, 253][..], &[255; 8]].concat();
         assert!(RaftLaneRequest::decoded(&claim).is_err());
         assert!(
             decode_response(&[9]).is_err()

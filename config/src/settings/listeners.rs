@@ -59,7 +59,7 @@ section! {
             "Set it when other nodes reach this node at an address other than the listen address";
         /// This node's TLS certificate for both inbound and outbound peer connections, in PEM format.
         certificate: Option<PathBuf> = None, Constraint::OptionalPath { example: "/etc/rollcall/peer.pem" },
-            "Enables encryption between nodes. The cluster key is required with or without TLS";
+            "Peers must then have a certificate besides the cluster key. Their connections use TLS without it too";
         /// Private key for `peer.certificate`, in PEM format.
         private_key: Option<PathBuf> = None, Constraint::OptionalPath { example: "/etc/rollcall/peer.key" },
             "Set all of `peer.certificate`, `peer.private_key` and `peer.authorities`, or none";

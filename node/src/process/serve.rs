@@ -97,8 +97,7 @@ pub fn check_files(settings: &Settings) -> Result<Vec<String>, Vec<ServeError>> 
     note(data_dir::check(&settings.node.data_dir).map_err(|source| ServeError::DataDir { path, source }));
     note(check_signing_keys(settings));
     let cluster_keys = cluster_key::check(settings);
-    let warnings =
-        cluster_keys.as_ref().map(|keys| keys.as_ref().map(|keys| cluster_key::key_weaknesses(settings, keys)));
+    let warnings = cluster_keys.as_ref().map(|keys| keys.as_ref().map(|keys| cluster_key::weaknesses(settings, keys)));
     let mut warnings = warnings.ok().flatten().unwrap_or_default();
     warnings.extend(secret_files::no_privileged_key(&settings.auth).map(str::to_owned));
     warnings.extend(auth_warnings::rooms_claim_unset(&settings.auth));
@@ -181,7 +180,7 @@ pub(super) async fn start_from(
     let (listener, http, ops) = listeners(&settings, &clients).await?;
     let advertised = settings.http.advertise.clone().unwrap_or_else(|| http.clone());
     let options = options(&settings, name.clone(), advertised, &cluster_keys, peer_tls).await?;
-    for weakness in cluster_key::weaknesses(&settings, &cluster_keys, options.peer_listen) {
+    for weakness in cluster_key::weaknesses(&settings, &cluster_keys) {
         tracing::warn!("{weakness}");
     }
     let starting = serve_while_starting(&listener, ops.as_ref(), certificates.as_ref(), &settings.http.allowed_origins);

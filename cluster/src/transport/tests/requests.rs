@@ -85,7 +85,7 @@ async fn a_large_message_arrives_intact() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_stops_says_goodbye_and_frees_its_port() {
+async fn a_node_that_stops_closes_its_lanes_and_frees_its_port() {
     let (a, b) = two().await;
     b.link.stop().await;
     until("the other hears of it", || a.received.count("-b") == 1).await;

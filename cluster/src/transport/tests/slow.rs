@@ -1,17 +1,25 @@
 //! Tests of links with little bandwidth, and of requests that are canceled before they leave.
 
-use super::support::{DEADLINE, NodeOptions, TestNode, heartbeat, introduce, linked, two, until};
-use crate::protocol::{
-    messages::RaftRequest,
-    types::{CommittedLeader, LogId, RaftEntry},
+use super::support::{
+    DEADLINE, NodeOptions, ProxyMode, TestNode, heartbeat, introduce, linked, two, two_through_proxies, until,
+};
+use crate::{
+    protocol::{
+        messages::RaftRequest,
+        types::{CommittedLeader, LogId, RaftEntry},
+    },
+    transport::limits::SILENCE_MAX_MS,
 };
 use futures::FutureExt;
 use openraft::entry::RaftEntry as _;
 use rollcall_presence::{NodeName, PartitionId};
 use rollcall_testkit::proxy::{Cut, Links, Shape};
-use std::sync::{
-    Arc,
-    atomic::{AtomicUsize, Ordering::Relaxed},
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
+    time::Duration,
 };
 
 #[tokio::test(start_paused = true)]
@@ -59,12 +67,22 @@ async fn a_presence_lane_outlasts_a_slow_response_but_not_the_silence_of_its_con
     let presence = (0..100).map(|n: u32| n.to_string()).max_by_key(|proxy| links.bytes(proxy, "b")).unwrap();
     links.shape(&presence, "b", Shape { bytes_per_s: Some(40_000), ..Shape::default() });
     echo().await.unwrap();
-    // Its response follows the keep-alives that waited behind the large one.
-    a.request(&b, b"x").await.unwrap();
+    assert_eq!(a.received.count("-b"), 0, "two seconds of one message are not silence");
 
     links.cut(&presence, "b", Cut::Silent);
     assert!(a.request(&b, b"x").await.is_err());
     assert!(a.received.count("-b") > 0, "the request timed out before the lane did");
     until("the other side notices", || b.received.count("-a") > 0).await;
     linked(&a, &b).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_presence_connection_that_fails_during_a_large_response_is_noticed_like_any_other() {
+    let (a, b, first, _second) = two_through_proxies().await;
+    first.set(ProxyMode::StallsAfter(100_000));
+    // The clock is virtual.
+    let response = a.link.request_presence(&b.name, b"much".to_vec(), Duration::from_millis(SILENCE_MAX_MS + 500));
+    assert!(response.await.is_err());
+    assert_eq!(a.received.count("-b"), 1, "the request timed out before the lane did");
+    assert!(a.link.reaches(&b.name, u64::from(b'b')), "the Raft lane is not affected");
 }

@@ -8,7 +8,7 @@ use crate::{
     },
     state::stream::ChunkSource,
     transport::{
-        Dial, KeepAlive, Peers, PeersOptions, TlsPem,
+        Dial, Peers, PeersOptions, TlsPem,
         interface::{
             GroupSnapshot, GroupSnapshotResponse, LeaderVote, LinkError, Peer, PeerAddress, PeerHandler, PeerLink,
             PresenceLane,
@@ -56,6 +56,7 @@ pub(crate) fn name(name: &str) -> NodeName {
 pub(crate) struct ReceivedFrames {
     pub(crate) events: Mutex<Vec<String>>,
     pub(crate) told: Mutex<Vec<Vec<u8>>>,
+    pub(crate) joins: Mutex<Vec<Vec<u8>>>,
     pub(crate) snapshots: Mutex<Vec<Result<Vec<u8>, String>>>,
     pub(crate) admits: AtomicBool,
     /// Each chunk of a snapshot waits for a permit.
@@ -73,6 +74,7 @@ impl ReceivedFrames {
         Arc::new(Self {
             events: Mutex::default(),
             told: Mutex::default(),
+            joins: Mutex::default(),
             snapshots: Mutex::default(),
             admits: AtomicBool::new(true),
             taking: Semaphore::new(Semaphore::MAX_PERMITS),
@@ -94,6 +96,7 @@ impl PresenceLane for ReceivedFrames {
                 b"never" => std::future::pending().await,
                 b"nonsense" => None,
                 b"too much" => Some(vec![0; crate::transport::limits::MESSAGE_MAX_BYTES + 1]),
+                b"much" => Some(vec![0; 1_000_000]),
                 b"how many" => Some(self.told.lock().len().to_string().into_bytes()),
                 _ => Some([from.name.as_str().as_bytes(), b" asked ", &request].concat()),
             }
@@ -184,6 +187,7 @@ impl PeerHandler for TestHandler {
     }
 
     fn join(&self, request: Vec<u8>) -> BoxFuture<'_, Option<Vec<u8>>> {
+        self.0.joins.lock().push(request.clone());
         Box::pin(std::future::ready((request != b"nonsense").then(|| [b"join: ", request.as_slice()].concat())))
     }
 
@@ -215,7 +219,6 @@ impl TestNode {
         let listen = with.listen.unwrap_or_else(|| "127.0.0.1:0".parse().unwrap());
         let mut options = PeersOptions::new(listen, vec![with.key.unwrap_or(b"the key").to_vec()]);
         (options.dial, options.tls) = (with.dial, with.tls);
-        options.keep_alive = KeepAlive::default();
         let peers = Peers::bind(options).await.unwrap();
         let address = peers.local_addr();
         let received = ReceivedFrames::new();
@@ -311,6 +314,8 @@ pub(crate) enum ProxyMode {
     Open,
     /// Connections stay open, but no bytes pass.
     Silent,
+    /// A direction of a connection falls silent for good once it has carried this many bytes.
+    StallsAfter(usize),
     /// Connections are closed.
     Closed,
 }
@@ -369,8 +374,11 @@ async fn pump(
     mut to: tokio::net::tcp::OwnedWriteHalf,
     mut way: watch::Receiver<ProxyMode>,
 ) {
-    let mut bytes = vec![0; 64 * 1_024];
+    let (mut bytes, mut carried) = (vec![0; 64 * 1_024], 0);
     loop {
+        if matches!(*way.borrow(), ProxyMode::StallsAfter(limit) if carried >= limit) {
+            return std::future::pending().await;
+        }
         if from.readable().await.is_err() {
             return;
         }
@@ -383,7 +391,9 @@ async fn pump(
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => continue,
             Err(_) => return,
         };
-        if way.wait_for(|way| *way == ProxyMode::Open).await.is_err() || to.write_all(&bytes[..read]).await.is_err() {
+        carried += read;
+        let passes = |way: &ProxyMode| matches!(way, ProxyMode::Open | ProxyMode::StallsAfter(_));
+        if way.wait_for(passes).await.is_err() || to.write_all(&bytes[..read]).await.is_err() {
             return;
         }
     }

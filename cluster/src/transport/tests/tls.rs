@@ -1,14 +1,12 @@
 //! Tests of links with certificates.
 
-use super::support::{DEADLINE, NodeOptions, TestNode, introduce, linked};
+use super::support::{NodeOptions, TestNode, introduce, linked};
 use crate::transport::{
-    PeersError, PeersOptions, TlsPem, grpc,
+    PeersError, PeersOptions, TlsPem,
     interface::{JoinFailure, LinkError},
-    outbox::LaneOutbox,
     peers::Peers,
 };
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
-use tonic::transport::{Certificate, ClientTlsConfig, Endpoint};
 
 /// A certificate authority for tests.
 struct Authority {
@@ -55,16 +53,6 @@ async fn nodes_with_certificates_from_the_same_ca_are_linked() {
 async fn a_peer_without_a_certificate_from_the_trusted_ca_is_rejected() {
     let authority = Authority::new();
     let a = node("a", authority.node("127.0.0.1")).await;
-    let config = ClientTlsConfig::new().domain_name("127.0.0.1").ca_certificate(Certificate::from_pem(&authority.pem));
-    let endpoint = Endpoint::from_shared(format!("https://{}", a.address)).unwrap().tls_config(config).unwrap();
-    let (_outbox, body) = LaneOutbox::new(10, 1_000);
-    let opened = async {
-        let channel = endpoint.connect().await.map_err(|_| ())?;
-        let mut incoming = grpc::open(channel, body).await.map_err(|_| ())?;
-        incoming.message().await.map_err(|_| ())
-    };
-    assert!(tokio::time::timeout(DEADLINE, opened).await.unwrap().is_err(), "it says nothing without a certificate");
-
     let other = Authority::new();
     let foreign = TlsPem { ca_certificates: authority.pem.clone().into_bytes(), ..other.node("127.0.0.1") };
     let plain = TestNode::start("p", NodeOptions::default()).await;
@@ -72,9 +60,21 @@ async fn a_peer_without_a_certificate_from_the_trusted_ca_is_rejected() {
         introduce(&[&a, &stranger]);
         let joined = stranger.link.join(&a.address.to_string(), b"x".to_vec()).await;
         assert!(matches!(joined, Err(JoinFailure::Unreachable { .. })), "{joined:?}");
+        let dialed = a.link.join(&stranger.address.to_string(), b"x".to_vec()).await.unwrap_err().to_string();
+        assert!(dialed.contains("set peer.certificate on both nodes or on neither"), "{dialed}");
         assert_eq!(stranger.control(&a, b"x").await, Err(LinkError::Unreachable(a.name.clone())));
     }
     assert!(a.received.events.lock().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_trusted_certificate_does_not_replace_the_cluster_key() {
+    let authority = Authority::new();
+    let a = node("a", authority.node("127.0.0.1")).await;
+    let tls = Some(authority.node("127.0.0.1"));
+    let b = TestNode::start("b", NodeOptions { tls, key: Some(b"another key"), ..NodeOptions::default() }).await;
+    let address = a.address.to_string();
+    assert_eq!(b.link.join(&address, b"x".to_vec()).await, Err(JoinFailure::WrongKey { address }));
 }
 
 #[tokio::test(start_paused = true)]

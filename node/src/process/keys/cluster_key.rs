@@ -1,14 +1,10 @@
 //! Protects the links between nodes with cluster keys.
 //!
-//! Guarantees that an empty key is never accepted, since anyone could use it, and that weak protection is reported once at the start.
+//! Guarantees that an empty key is never accepted, since anyone could use it, and that a weak key is reported once at the start.
 
 use super::key_file::{self, KeyFileError};
-use rollcall_cluster::is_local_only;
 use rollcall_config::{Settings, text_file};
-use std::{
-    net::SocketAddr,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 /// The shortest key that cannot be found by trying, bytes: as long as the hash that proves it.
 const KEY_GOOD_BYTES: usize = 32;
@@ -118,7 +114,7 @@ pub(crate) fn check(settings: &Settings) -> Result<Option<ClusterSecrets>, Clust
 }
 
 /// Warnings about the cluster key.
-pub(crate) fn key_weaknesses(settings: &Settings, keys: &ClusterSecrets) -> Vec<String> {
+pub(crate) fn weaknesses(settings: &Settings, keys: &ClusterSecrets) -> Vec<String> {
     let mut weak = Vec::new();
     let file = file(settings);
     let bytes = keys.key.iter().map(Vec::len).min().unwrap_or(0);
@@ -135,20 +131,6 @@ pub(crate) fn key_weaknesses(settings: &Settings, keys: &ClusterSecrets) -> Vec<
              connect whether or not their files have these; save it as plain text",
             file.display()
         ));
-    }
-    weak
-}
-
-/// Warnings about weak protection of the links. `listen` is the address for other nodes.
-pub(crate) fn weaknesses(settings: &Settings, keys: &ClusterSecrets, listen: SocketAddr) -> Vec<String> {
-    let mut weak = key_weaknesses(settings, keys);
-    let others = !listen.ip().to_canonical().is_loopback() || settings.cluster.join.iter().any(|at| !is_local_only(at));
-    if others && settings.peer.certificate.is_none() {
-        weak.push(
-            "peer connections to other machines are not encrypted, so their traffic can be read and modified in \
-             transit: set peer.certificate, peer.private_key and peer.authorities"
-                .into(),
-        );
     }
     weak
 }
@@ -225,20 +207,12 @@ mod tests {
 
     #[test]
     fn weak_cluster_security_is_reported_with_the_fix() {
-        let (long, here, everywhere) = ("x".repeat(32), "127.0.0.1:1".parse().unwrap(), "0.0.0.0:1".parse().unwrap());
-        let mut settings = Settings::default();
-        assert_eq!(weaknesses(&settings, &keys(&long, None), here), [""; 0]);
-        let short = weaknesses(&settings, &keys("short", None), here);
+        let (long, settings) = ("x".repeat(32), Settings::default());
+        assert_eq!(weaknesses(&settings, &keys(&long, None)), [""; 0]);
+        let short = weaknesses(&settings, &keys("short", None));
         assert!(short.len() == 1 && short[0].contains("5 bytes"), "{short:?}");
         let quoted = ClusterSecrets { key: vec![long.clone().into(), format!("{long:?}").into()], old: Vec::new() };
-        let more = weaknesses(&settings, &quoted, here);
+        let more = weaknesses(&settings, &quoted);
         assert!(more.len() == 1 && more[0].contains("save it as plain text"), "{more:?}");
-        let plain = weaknesses(&settings, &keys(&long, None), everywhere);
-        assert!(plain.len() == 1 && plain[0].contains("peer.certificate"), "{plain:?}");
-        settings.cluster.join = vec!["10.0.0.1:7701".into()];
-        assert_eq!(weaknesses(&settings, &keys(&long, None), here), plain);
-        let file = || Some("file.pem".into());
-        (settings.peer.certificate, settings.peer.private_key, settings.peer.authorities) = (file(), file(), file());
-        assert_eq!(weaknesses(&settings, &keys(&long, None), everywhere), [""; 0]);
     }
 }
