@@ -71,7 +71,7 @@ pub(crate) fn read_status(members: &mut ObjectMembers<'_>) -> Result<Intent, Pro
     let meta = members.meta("meta", limits::STATUS_META_MAX_BYTES)?;
     let expires_in_s = members.integer("expires_in_s", 1, limits::EXPIRES_IN_MAX_S)?;
     let show_offline = members.keyword("show_offline", "must be true or false")?.unwrap_or(false);
-    // Turning invisible dismisses nothing, and must not fail during an upgrade.
+    // Turning invisible dismisses nothing.
     let dismiss = read_dismiss(members)?.filter(|_| status != ManualStatus::Invisible);
     Ok(Intent::PutStatus(StatusWrite { status, text, meta, expires_in_s, show_offline, dismiss }))
 }

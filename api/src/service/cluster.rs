@@ -23,8 +23,7 @@ pub trait ClusterService: Send + Sync {
     /// Up to `limit` cluster events, newest first. They come from this node's copy, so this needs no quorum.
     fn cluster_events(&self, limit: usize) -> Result<ClusterEvents, ServiceError>;
 
-    /// The cluster's protocol version: the highest that every node supports. The API rejects input that needs a newer one, because some
-    /// nodes could not read it.
+    /// The protocol version in effect.
     fn protocol_version(&self) -> u16;
 
     /// The partition of a user, with its leader and replicas.

@@ -61,9 +61,6 @@ pub struct SentFrames {
 /// The mailboxes of the cluster. A call returns `None` if the mailbox does not exist anymore. It fails with `Conflict` if its number does
 /// not fit, and with `Unavailable` if the mailbox's node does not respond. Every call can be repeated.
 pub trait PollService: Send + Sync {
-    /// Whether all nodes can forward polls.
-    fn is_supported(&self) -> bool;
-
     /// Whether this node accepts connections, and no node of the cluster has just stopped responding.
     fn is_healthy(&self) -> bool;
 

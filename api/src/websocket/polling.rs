@@ -97,7 +97,7 @@ pub(crate) async fn probe(State(api): State<Api>, mut request: Request) -> Handl
         && !(api.shutdown().is_announced()
             || api.service().has_resume_backlog()
             || api.admission().is_delaying(queued));
-    let polling = service(&api).is_ok_and(PollService::is_supported);
+    let polling = service(&api).is_ok();
     let origin_allowed = api.cors().allows_socket(request.headers());
     let mut response = json(StatusCode::OK, &PollProbe { admitting, polling, origin_allowed })?;
     // Any page may read it, so that it can tell a wrong origin from a stopped server.

@@ -12,7 +12,7 @@ use crate::{
     home::raft_group::COMMIT_LATENCY,
     wire::{
         peer::{PeerReply, PeerRequest},
-        stats::{HistoryPoint, PROTOCOL_WITH_USERS_BY_STATUS, RecentPoint},
+        stats::{HistoryPoint, RecentPoint},
     },
 };
 use futures::StreamExt;
@@ -97,11 +97,7 @@ fn take_point(reporter: &Reporter, at: UnixMs, before: &mut CounterValues) -> Op
         requests: requests.map(|stats| stats.requests),
         errors: requests.map(|stats| stats.errors),
         request_p99_us: requests.and_then(|stats| stats.p99_us),
-        by_status: (node.homes.peers().protocol_version() >= PROTOCOL_WITH_USERS_BY_STATUS).then_some([
-            stats.users.online,
-            stats.users.away,
-            stats.users.dnd,
-        ]),
+        by_status: Some([stats.users.online, stats.users.away, stats.users.dnd]),
     })
 }
 

@@ -9,6 +9,7 @@ mod background;
 mod bans;
 mod change_feed;
 pub mod effective_settings;
+pub(crate) mod migration;
 mod nodes;
 pub mod partition;
 mod private_data;

@@ -7,7 +7,7 @@ use crate::{
         peer::{SessionSeen, UpdateBatch},
     },
 };
-use rollcall_presence::{NodeInstance, PROTOCOL_VERSION, PartitionId, Visibility};
+use rollcall_presence::{NodeInstance, PartitionId, Visibility};
 
 /// The operator's settings for a home.
 #[derive(Debug, Clone, Copy)]
@@ -42,11 +42,6 @@ pub trait Nodes: Send + Sync + 'static {
     fn is_member(&self, instance: &NodeInstance) -> bool;
     /// Whether no later incarnation of the same node is known.
     fn is_current_incarnation(&self, instance: &NodeInstance) -> bool;
-
-    /// The protocol version that every member supports.
-    fn protocol_version(&self) -> u16 {
-        PROTOCOL_VERSION
-    }
 
     /// How much has passed of a grace period that began at `since`, by the monotonic clock.
     /// The limit on pauses counts the last `silent_ms`, which may go back before the start of this node.

@@ -21,10 +21,11 @@ use crate::{
     home::{
         actors::{messages::SupervisorMsg, supervisor::Supervisor},
         effective_settings::EffectiveSettings,
+        migration::conversion,
         partition::{HomeConfig, HomePartition},
         raft_group::RaftGroup,
         rooms::recording::Recording,
-        storage::{conversion, expiry},
+        storage::expiry,
         watches::fanout::Fanout,
     },
     routing::{

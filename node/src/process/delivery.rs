@@ -85,10 +85,6 @@ impl Nodes for AllNodes {
         self.peers.is_current_incarnation(instance)
     }
 
-    fn protocol_version(&self) -> u16 {
-        self.peers.protocol_version()
-    }
-
     fn grace_elapsed(&self, silent_ms: u64, since: u64, holder: Holder<'_>, now: u64) -> u64 {
         self.grace.elapsed_after_silence(silent_ms, since, holder, now)
     }

@@ -4,7 +4,6 @@
 
 use crate::{base::limits::RETRY_AFTER_MS, routing::homes::Homes, wire::change_feed::ChangesRequest};
 use rollcall_cluster::{off_worker, readmit};
-use rollcall_presence::PROTOCOL_WITH_SYNC_POSITIONS;
 use std::{path::PathBuf, sync::Arc, time::Duration};
 use tokio::time::sleep;
 
@@ -12,10 +11,7 @@ use tokio::time::sleep;
 pub(super) async fn raise_versions(homes: Arc<Homes>, data_dir: PathBuf) {
     tracing::warn!("this node was readmitted with an old copy of its data directory, and waits for all members");
     for partition in homes.partitions() {
-        let request = || match homes.peers().protocol_version() {
-            ..PROTOCOL_WITH_SYNC_POSITIONS => ChangesRequest::RaiseRevision,
-            _ => ChangesRequest::RaiseRevisionAgain,
-        };
+        let request = || ChangesRequest::RaiseRevision { only_once: false };
         while homes.request_changes(partition.id(), request()).await.is_err() {
             sleep(Duration::from_millis(RETRY_AFTER_MS)).await;
         }

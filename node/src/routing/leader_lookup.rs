@@ -75,7 +75,7 @@ impl LeaderLookup {
 
 /// Makes `node` the hint if it confirms its lease. Or else the leader that it follows, which may be reachable only through it.
 async fn probe(mut node: NodeName, known: NodeName, home: Arc<HomePartition>, peers: Arc<PeerNodes>) {
-    // An empty read that needs the lease, and that every supported release serves.
+    // An empty read that needs the lease.
     let (partition, request) = (home.id(), HomeRequest::Activity(Vec::new()));
     let deadline = Duration::from_millis(HOME_ATTEMPT_MS);
     let mut reply = peers.request(&node, &PeerRequest::Home { partition, request: request.clone() }, deadline).await;

@@ -46,10 +46,11 @@ pub enum ChangesRequest {
         /// Only deletions after this revision.
         after: u64,
     },
-    /// Raises the revision to the floor, unless it has jumped before. The response is `At`.
-    RaiseRevision,
-    /// Protocol 10: the same, even if it has jumped before.
-    RaiseRevisionAgain,
+    /// Raises the revision to the floor. The response is `At`.
+    RaiseRevision {
+        /// Whether a revision that has jumped before stays as it is.
+        only_once: bool,
+    },
 }
 
 /// The response of a home.

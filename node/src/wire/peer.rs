@@ -108,7 +108,7 @@ pub enum PeerRequest {
     FreeSockets,
     /// The recent pauses of grace periods, for a node that has started.
     PastPauses,
-    /// For the mailbox of a polling client. From [`PROTOCOL_WITH_POLLING`](super::polling::PROTOCOL_WITH_POLLING).
+    /// For the mailbox of a polling client.
     Mailbox(MailboxRequest),
 }
 

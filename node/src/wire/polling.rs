@@ -2,9 +2,6 @@
 
 use bincode::{Decode, Encode};
 
-/// The first protocol version in which all nodes forward polls.
-pub const PROTOCOL_WITH_POLLING: u16 = 10;
-
 /// One visit to a mailbox. It never waits: the lane allows only so many requests in flight.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct MailboxRequest {

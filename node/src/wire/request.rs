@@ -102,8 +102,7 @@ pub enum HomeRequest {
     Disconnect {
         user: UserId,
         at: ConnectionRef,
-        /// Why it was lost, for the history, and when its client was last seen. Since
-        /// [`PROTOCOL_WITH_CAUSES`](rollcall_presence::history::PROTOCOL_WITH_CAUSES).
+        /// Why it was lost, for the history, and when its client was last seen.
         loss: Option<(Cause, UnixMs)>,
     },
     /// Return the user's contacts, and send later changes of them to this connection.
@@ -464,7 +463,6 @@ pub enum Update {
         /// When the home took up the change, by the home's clock.
         at: UnixMs,
     },
-    /// A new session took the place of this idle one. Since
-    /// [`PROTOCOL_WITH_IDLE_DISPLACEMENT`](rollcall_presence::displacement::PROTOCOL_WITH_IDLE_DISPLACEMENT).
+    /// A new session took the place of this idle one.
     Displaced { number: u64 },
 }

@@ -25,8 +25,7 @@ pub struct RequestedSession {
     pub conditions: OpenConditions,
 }
 
-/// Decides whether a new session opens. Since
-/// [`PROTOCOL_WITH_IDLE_DISPLACEMENT`](rollcall_presence::displacement::PROTOCOL_WITH_IDLE_DISPLACEMENT).
+/// Decides whether a new session opens.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct OpenConditions {
     /// The session that the client has lost. If that was revoked recently, none opens.

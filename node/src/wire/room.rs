@@ -5,9 +5,6 @@ use bincode::{Decode, Encode};
 use rollcall_presence::{Device, MemberId, Meta, NodeInstance, RoomId, SessionId, UnixMs, UserId, enum_codec};
 use sha2::{Digest, Sha256};
 
-/// The first protocol version with [`RoomRequest::Leave`].
-pub const PROTOCOL_WITH_ROOM_LEAVE: u16 = 10;
-
 /// What a message about a room takes beside its members, bytes: ids of up to 128 bytes.
 const UPDATE_BYTES: usize = 512;
 
@@ -341,7 +338,7 @@ pub enum RoomRequest {
     /// Like `Totals`, with the first users of each room.
     Users(Vec<RoomId>),
     /// A connection leaves a room that it is not in, but an earlier connection of its session may be. Unlike a `Report`, this neither
-    /// returns the room nor subscribes the node. From [`PROTOCOL_WITH_ROOM_LEAVE`].
+    /// returns the room nor subscribes the node.
     Leave {
         instance: NodeInstance,
         room: RoomId,

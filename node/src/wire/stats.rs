@@ -31,9 +31,6 @@ pub struct RecentPoint {
     pub rss_bytes: Option<u64>,
 }
 
-/// The first protocol version in which a point has [`by_status`](HistoryPoint::by_status).
-pub(crate) const PROTOCOL_WITH_USERS_BY_STATUS: u16 = 10;
-
 /// A [`RecentPoint`] with the values that its encoding has no room for.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct HistoryPoint {

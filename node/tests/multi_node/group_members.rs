@@ -1,4 +1,4 @@
-//! Group membership across homes: protocol versions, lost homes, tokens' claims, and groups that take many steps to read.
+//! Group membership across homes: lost homes, tokens' claims, and groups that take many steps to read.
 
 use super::{
     client::{Client, Services},

@@ -291,11 +291,6 @@ impl Stage {
         self.nodes[at].assembled.node.homes.partition(partition).unwrap()
     }
 
-    /// Sets the protocol version that the nodes use with each other.
-    pub fn set_protocol(&self, version: u16) {
-        self.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = version);
-    }
-
     /// Changes a member of the cluster.
     pub fn member(&self, index: usize, change: impl FnOnce(&mut Member)) {
         self.placement.send_modify(|placement| {

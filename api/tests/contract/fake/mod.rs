@@ -59,8 +59,6 @@ pub(crate) struct Fake {
     pub(crate) contacts_rejection: Mutex<Option<ServiceError>>,
     /// Whether reads are marked stale.
     pub(crate) stale: Mutex<bool>,
-    /// The protocol version of the simulated cluster.
-    pub(crate) rules: Mutex<u16>,
     /// The number of calls that reached the service.
     pub(crate) calls: AtomicU64,
     /// The states and leaves that reached the service, in order. States of the room `slow` wait like writes.
@@ -84,7 +82,6 @@ impl Fake {
             rejection: Mutex::default(),
             contacts_rejection: Mutex::default(),
             stale: Mutex::default(),
-            rules: Mutex::new(PROTOCOL_VERSION),
             calls: AtomicU64::new(0),
             room_log: Mutex::default(),
             held: Arc::default(),
@@ -446,7 +443,7 @@ impl ClusterService for Fake {
     }
 
     fn protocol_version(&self) -> u16 {
-        *self.rules.lock()
+        PROTOCOL_VERSION
     }
 
     fn locate<'a>(&'a self, user: &'a UserId) -> BoxFuture<'a, Located> {

@@ -14,10 +14,8 @@ use rollcall_api::service::{RestoreCounts, ServiceError};
 use rollcall_cluster::backup::{Item, Wrapper};
 use rollcall_presence::{
     EventReport, Intent, RequestKey, RestoreOutcome, RestorePart, UnixMs, UserId,
-    history::PROTOCOL_WITH_CAUSES,
     restored::SKIPPED_USERS_NAMED_MAX,
     restrictions::{RestrictionChange, Restrictions},
-    scheduled::PROTOCOL_WITH_DISMISS,
 };
 use std::collections::BTreeMap;
 
@@ -33,15 +31,7 @@ pub(crate) async fn restore(
     overwrite: bool,
     key: Option<&RequestKey>,
 ) -> Result<RestoreCounts, ServiceError> {
-    let mut users = users(body, overwrite, node.clock.unix_ms()).map_err(ServiceError::Malformed)?;
-    if node.homes.peers().protocol_version() < PROTOCOL_WITH_CAUSES {
-        // The previous release could not read them, and nearly every backup has some.
-        users.iter_mut().flat_map(|it| &mut it.parts).flat_map(|it| &mut it.history).for_each(|entry| entry.end = None);
-    }
-    if node.homes.peers().protocol_version() < PROTOCOL_WITH_DISMISS {
-        let records = users.iter_mut().flat_map(|it| &mut it.parts).filter_map(|it| it.last.as_mut());
-        records.for_each(|record| record.extension.scheduled.end_text_overrides());
-    }
+    let users = users(body, overwrite, node.clock.unix_ms()).map_err(ServiceError::Malformed)?;
     if !users.is_empty() {
         node.homes.peers().links().report(EventReport::Restoring { overwrite }).await;
     }
@@ -61,7 +51,9 @@ pub(crate) async fn restore(
 /// Raises the partitions in which no user was restored, so that their new users get versions above those of a previous cluster too.
 pub(crate) async fn raise_revisions(homes: &Homes) -> Result<(), ServiceError> {
     let low = Vec::from_iter(homes.partitions().iter().filter(|it| !it.change_feed.is_raised()).map(|it| Ok(it.id())));
-    let raise = |id| async move { homes.request_changes(id, ChangesRequest::RaiseRevision).await.map(drop) };
+    let raise = |id| async move {
+        homes.request_changes(id, ChangesRequest::RaiseRevision { only_once: true }).await.map(drop)
+    };
     stream::iter(low).try_for_each_concurrent(RESTORE_CONCURRENCY, raise).await.map_err(|_| ServiceError::Unavailable {
         why: "a partition leader did not respond, so its versions may be too low for open apps; it is safe to retry",
         after_ms: RETRY_AFTER_MS,

@@ -58,7 +58,7 @@ impl LocalSettings {
         // Both loops name every field, so that a new field does not compile until it is compared.
         for LoadedKey { kid, algorithm, mut scopes, is_default, material } in keys {
             if settings.auth.keys.iter().all(|key| key.kid != kid) {
-                // The scopes of the key `local` cannot be configured, and older versions report them without `monitor`.
+                // The scopes of the key `local` cannot be configured, and stored reports have them without `monitor`.
                 scopes.retain(|scope| *scope != Scope::Monitor);
             }
             let name = if kid == LOCAL_KID { LOCAL_KEY.to_owned() } else { format!("auth.keys[{kid}]") };
@@ -153,7 +153,7 @@ fn rule_values(rules: &TokenRules) -> [(&'static str, String); 12] {
         profile_claims,
         profile_remove_missing,
     } = rules;
-    // Not an entry of its own, so that the default has the same text as on older nodes.
+    // Not an entry of its own, so that the default has the same text as in stored reports.
     let removal = if *profile_remove_missing { " with profile_remove_missing" } else { "" };
     [
         ("require", condition_list(require)),

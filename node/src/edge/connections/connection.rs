@@ -418,7 +418,6 @@ impl Connection for LiveConnection {
                 return stream.write(&user, StreamCommand::Update(update)).await.map(drop);
             }
             let Some(intent) = Intent::for_session_update(held.id.clone(), update) else { return Ok(()) };
-            self.node.require_protocol(intent.min_protocol_version())?;
             self.node.homes.request(&user, call::write(user.clone(), intent, None)).await?;
             Ok(())
         })

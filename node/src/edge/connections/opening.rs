@@ -25,10 +25,7 @@ use rollcall_api::{
     spawn_detached,
 };
 use rollcall_cluster::Pressure;
-use rollcall_presence::{
-    ConnectionRef, Intent, Rejection, UserId, Viewer, displacement::PROTOCOL_WITH_IDLE_DISPLACEMENT,
-    restrictions::UserToken,
-};
+use rollcall_presence::{ConnectionRef, Intent, Rejection, UserId, Viewer, restrictions::UserToken};
 use std::{sync::Arc, time::Duration};
 
 type Connected = Result<(Welcome, Box<dyn Connection>), ServiceError>;
@@ -152,18 +149,13 @@ async fn open(node: Arc<Node>, request: ConnectRequest, opening: Opening, turn: 
     let proposed = session.as_ref().and_then(|new| new.proposed_resume.clone());
     let offered = session.as_ref().and_then(|new| new.resume.clone()).or_else(|| proposed.clone());
     let new_resume = proposed.unwrap_or(minted.resume);
-    // An older home cannot decode them. A rejection would keep newer clients out until the upgrade is finalized.
-    let has_conditions = node.homes.peers().protocol_version() >= PROTOCOL_WITH_IDLE_DISPLACEMENT;
     let wanted = session.map(|new| RequestedSession {
         session: minted.session,
         device: new.device,
         activity: new.activity,
         resume_hash: token::hash(&new_resume),
         resume: offered.as_deref().map(token::hash),
-        conditions: OpenConditions {
-            previous: new.previous.filter(|_| has_conditions),
-            displaces_idle: new.displaces_idle && has_conditions,
-        },
+        conditions: OpenConditions { previous: new.previous, displaces_idle: new.displaces_idle },
     });
     let request = Open { wanted, follow, track, ..admitted.request() };
     let (mut connection, resumed) = turn.run(admitted.open(request, priority, None)).await?;

@@ -65,7 +65,6 @@ impl GatewayLink {
 
     pub(crate) async fn write(&self, user: &UserId, intent: Intent) -> Result<CommandReply, ServiceError> {
         self.require_partition(user)?;
-        self.node.require_protocol(intent.min_protocol_version())?;
         let writing = self.node.homes.request(user, call::write(user.clone(), intent, None));
         match self.fence.guard(Box::pin(writing)).await? {
             Err(HomeError::Rejected(Rejection::OldAttachment)) => Err(REPLACED),

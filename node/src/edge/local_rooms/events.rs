@@ -90,10 +90,7 @@ pub(crate) enum Request {
         at: UnixMs,
     },
     SetState(Meta),
-    /// `is_supported` says whether all nodes know [`RoomRequest::Leave`].
-    Leave {
-        is_supported: bool,
-    },
+    Leave,
     Exit(ExitCause),
     /// Shows the member with its user's current visibility and device.
     FollowUser,

@@ -111,7 +111,7 @@ impl LocalRoom {
                 member.state.appearance()?;
                 member.state.is_withheld() || operation.suspicion == Suspicion::Absence
             }
-            &Request::Leave { is_supported } => return self.leave(number, is_supported, cx),
+            Request::Leave => return self.leave(number, cx),
             &Request::Exit(cause) => return self.exit(number, cause, cx),
             Request::Wait => return Some(Progress::Done(Ok(None))),
         };
@@ -173,7 +173,7 @@ impl LocalRoom {
         self.read_user(number, cx).unwrap_or(NOT_IN_ROOM)
     }
 
-    fn leave(&mut self, number: u64, is_supported: bool, cx: &mut Context) -> Option<Progress> {
+    fn leave(&mut self, number: u64, cx: &mut Context) -> Option<Progress> {
         let member = self.members.get(&number)?;
         cx.effects.extend(member.outbox().map(|outbox| Effect::CancelRemoved(self.id.clone(), outbox)));
         let Some(session) = member.session.clone().filter(|_| member.state.is_absent()) else {
@@ -189,10 +189,7 @@ impl LocalRoom {
             cx.call(Call::BroadcastMoved(self.id.clone(), session.clone()));
         }
         let order = cx.next_order();
-        subjects.push(match is_supported {
-            true => Subject::NeverJoined { session, order },
-            false => Subject::Left { session, order, is_fenced: true },
-        });
+        subjects.push(Subject::NeverJoined { session, order });
         Some(self.report_exit(number, subjects, cx))
     }
 

@@ -12,7 +12,7 @@ use crate::{
 };
 use parking_lot::Mutex;
 use rollcall_cluster::spawn_boxed;
-use rollcall_presence::{Cause, history::PROTOCOL_WITH_CAUSES};
+use rollcall_presence::Cause;
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
@@ -35,7 +35,6 @@ impl LostConnections {
 
     /// Remembers a connection for the repeated notice. Returns the first one.
     pub(crate) fn record(&self, connection: LostConnection, cause: Option<Cause>) -> HomeRequest {
-        let cause = cause.filter(|_| self.homes.peers().protocol_version() >= PROTOCOL_WITH_CAUSES);
         self.lost.lock().push_back((self.clock.monotonic_ms(), connection.clone(), cause));
         let LostConnection { user, at, last_contact } = connection;
         HomeRequest::Disconnect { user, at, loss: cause.map(|cause| (cause, last_contact)) }

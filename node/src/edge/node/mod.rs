@@ -17,13 +17,12 @@ use super::{
     watches::subscribe::Watches,
 };
 use crate::{
-    base::limits::{FULL_RETRY_AFTER_MS, RETRY_AFTER_MS, TURNS_PER_WORKER},
+    base::limits::{FULL_RETRY_AFTER_MS, TURNS_PER_WORKER},
     routing::homes::Homes,
     time::{client_stalls::ClientStalls, clock::Clock, grace_clock::GraceClock},
 };
 use rollcall_api::{admission::gate::Gate, service::ServiceError, warnings::Warnings};
 use rollcall_cluster::Pressure;
-use rollcall_presence::OLDEST_PEER_PROTOCOL;
 use std::sync::Arc;
 use tokio::runtime::Handle;
 
@@ -105,15 +104,6 @@ impl Node {
             registry,
             grace,
         })
-    }
-
-    /// Rejects a request that needs a newer protocol version than the cluster runs.
-    pub(crate) fn require_protocol(&self, version: u16) -> Result<(), ServiceError> {
-        if version <= OLDEST_PEER_PROTOCOL || version <= self.homes.peers().protocol_version() {
-            return Ok(());
-        }
-        let why = "this request needs a newer protocol version; finish the upgrade of the cluster";
-        Err(ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS })
     }
 
     /// Admits a connection, a watch or a room join. What a client `restores` after a reconnect is admitted for longer.

@@ -5,7 +5,7 @@ use crate::{
     base::limits::{MAILBOX_DEADLINE_MS, MAILBOX_REQUESTS_MAX, RETRY_AFTER_MS},
     wire::{
         peer::{PeerReply, PeerRequest},
-        polling::{MailboxOperation, MailboxReply, MailboxRequest, PROTOCOL_WITH_POLLING},
+        polling::{MailboxOperation, MailboxReply, MailboxRequest},
     },
 };
 use rollcall_api::service::ServiceError;
@@ -51,12 +51,12 @@ impl Polls {
         if *node == self.peers.this().node {
             return Ok(self.serve(node, request));
         }
-        // A node that has just started may know neither the members nor the protocol version.
+        // A node that has just started may not know the members.
         if !self.peers.is_admitted() {
             return Err(NO_RESPONSE);
         }
         let is_live = self.peers.placement().members.get(node).is_some_and(|member| !member.is_down());
-        if !is_live || self.peers.protocol_version() < PROTOCOL_WITH_POLLING {
+        if !is_live {
             return Ok(MailboxReply::Unknown);
         }
         let new = || Arc::new(Semaphore::new(MAILBOX_REQUESTS_MAX));

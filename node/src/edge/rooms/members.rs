@@ -5,7 +5,7 @@ use crate::{
     edge::local_rooms::events::{
         Client, Event, ExitCause, JoinKind, Loss, MemberKey, Operation, Outcome, Place, Request, Suspicion,
     },
-    wire::{announcement::HeldSession, room::PROTOCOL_WITH_ROOM_LEAVE},
+    wire::announcement::HeldSession,
 };
 use rollcall_api::{
     rooms::{RoomEntry, RoomList},
@@ -48,9 +48,8 @@ impl Rooms {
     /// Removes a connection and its session from a room. Its client gets no further updates of the room. Only if the home does not respond,
     /// it learns it later.
     pub(crate) async fn leave_room(self: &Arc<Self>, key: MemberKey, client: Client) {
-        let is_supported = self.homes.peers().protocol_version() >= PROTOCOL_WITH_ROOM_LEAVE;
         let suspicion = self.suspicion(&client.user);
-        drop(self.request(key, Some(client), Request::Leave { is_supported }, suspicion).await);
+        drop(self.request(key, Some(client), Request::Leave, suspicion).await);
     }
 
     /// Takes a connection out of a room, and waits a few seconds for the home to acknowledge that.

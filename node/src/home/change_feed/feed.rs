@@ -56,10 +56,8 @@ impl ChangeFeed {
         self.replica.confirm_lease().await?;
         let reply = match request {
             ChangesRequest::Now => ChangesReply::At(self.revision()?),
-            ChangesRequest::RaiseRevision if self.is_raised() => ChangesReply::At(self.revision()?),
-            ChangesRequest::RaiseRevision | ChangesRequest::RaiseRevisionAgain => {
-                ChangesReply::At(self.raise_revision().await?)
-            }
+            ChangesRequest::RaiseRevision { only_once: true } if self.is_raised() => ChangesReply::At(self.revision()?),
+            ChangesRequest::RaiseRevision { .. } => ChangesReply::At(self.raise_revision().await?),
             ChangesRequest::After(revision) => self.changes_after(revision).await?,
             ChangesRequest::UpdateWebhook { webhook, update } => {
                 ChangesReply::At(self.webhooks.serve_webhook_update(&webhook, update).await?)

@@ -27,8 +27,7 @@ use crate::{
 };
 use rollcall_presence::{
     Activity, Cause, EndCause, GatewayId, Intent, NodeInstance, Session, SessionId, SessionKind, SessionStatus, UnixMs,
-    UserId, UserRecord, deadline::Deadlines, displacement::Displaceable, dnd::QuietWindow,
-    history::PROTOCOL_WITH_CAUSES, limits::DISPLACEABLE_MAX,
+    UserId, UserRecord, deadline::Deadlines, displacement::Displaceable, dnd::QuietWindow, limits::DISPLACEABLE_MAX,
 };
 use std::collections::HashMap;
 
@@ -420,20 +419,13 @@ impl Sessions {
 
     /// The intent that ends a session whose timer has fired. There is none for a WebSocket session that is no longer an `orphan`: it was
     /// resumed in the meantime.
-    pub(crate) fn expire(
-        &self,
-        user: &UserId,
-        session: &Session,
-        orphan: Option<EndCause>,
-        cx: Context<'_>,
-    ) -> Option<Intent> {
+    pub(crate) fn expire(&self, user: &UserId, session: &Session, orphan: Option<EndCause>) -> Option<Intent> {
         let (cause, attachment) = match session.kind {
             SessionKind::Http => (EndCause::Expired, None),
             SessionKind::WebSocket | SessionKind::Gateway => (orphan?, Some(session.attachment)),
         };
         let grace = self.table.find(user, &session.id).and_then(|slot| self.graces.get(&slot));
-        // A lease has no history, and this node may learn of the protocol version later than the one that reported.
-        let may_record = user.as_lease_holder().is_none() && cx.nodes.protocol_version() >= PROTOCOL_WITH_CAUSES;
+        let may_record = user.as_lease_holder().is_none(); // a lease has no history
         let (last_contact, session) = (self.last_contact(user, session), session.id.clone());
         Some(match attachment.zip(grace.and_then(|grace| grace.cause)).filter(|_| may_record) {
             Some((attachment, reported)) => {

@@ -187,7 +187,7 @@ impl TermState {
                 }
                 let orphan =
                     self.orphan_cause(slot, cx).filter(|cause| !self.sessions.extend_grace(slot, session, *cause, cx));
-                self.sessions.expire(&user, session, orphan, cx)
+                self.sessions.expire(&user, session, orphan)
             }),
         };
         if let Some(intent) = intent {

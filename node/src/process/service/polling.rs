@@ -1,7 +1,7 @@
 //! Long polling.
 
 use super::NodeService;
-use crate::wire::polling::{MailboxOperation, MailboxReply, PROTOCOL_WITH_POLLING};
+use crate::wire::polling::{MailboxOperation, MailboxReply};
 use rollcall_api::service::{Mailbox, PollService, PolledFrames, SentFrames, ServiceError, ServiceFuture};
 use rollcall_presence::UserId;
 use std::time::Duration;
@@ -13,10 +13,6 @@ fn out_of_step() -> ServiceError {
 }
 
 impl PollService for NodeService {
-    fn is_supported(&self) -> bool {
-        self.node.require_protocol(PROTOCOL_WITH_POLLING).is_ok()
-    }
-
     fn is_healthy(&self) -> bool {
         let peers = self.node.homes.peers();
         self.node.admission.admit_connection().is_ok()
@@ -28,7 +24,6 @@ impl PollService for NodeService {
 
     fn open(&self, user: &UserId) -> Result<Box<dyn Mailbox>, ServiceError> {
         self.node.admission.admit_connection()?;
-        self.node.require_protocol(PROTOCOL_WITH_POLLING)?;
         self.node.admit_growth(true)?;
         self.node.polls.open(user)
     }

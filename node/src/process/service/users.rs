@@ -42,7 +42,6 @@ impl UserService for NodeService {
     ) -> ServiceFuture<'a, CommandReply> {
         Box::pin(async move {
             tracing::trace!(target: "rollcall::path", hop = "NodeService::write");
-            self.node.require_protocol(intent.min_protocol_version())?;
             if let Intent::SyncCalendar(calendar) = &intent
                 && let Some(unchanged) = Box::pin(self.unchanged_calendar(caller, user, calendar)).await?
             {

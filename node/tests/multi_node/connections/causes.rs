@@ -79,14 +79,3 @@ async fn a_resume_discards_the_cause() {
     assert_eq!(end_of(&stage, &alice).await, (Reason::Expired, Some(Cause::ConnectionLost)));
     stage.end().await;
 }
-
-#[tokio::test(start_paused = true)]
-async fn under_protocol_9_a_node_sends_no_cause() {
-    let (stage, alice) = (Stage::new().await, Stage::user_at(0, 0));
-    stage.set_protocol(9);
-    lose(Client::connect(&stage, 2, &alice).await, Cause::Slow).await;
-    // From here on, the home would record a cause that it has got.
-    stage.set_protocol(10);
-    assert_eq!(end_of(&stage, &alice).await, (Reason::Expired, None));
-    stage.end().await;
-}

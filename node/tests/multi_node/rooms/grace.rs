@@ -17,7 +17,7 @@ use std::time::Duration;
 /// Longer than any test.
 pub const LONG_GRACE_MS: u64 = 600_000;
 
-/// Three nodes at a protocol version, and a room whose home is node `home`.
+/// Three nodes, and a room whose home is node `home`.
 pub async fn stage(grace_ms: u64, home: usize) -> (Stage, RoomId) {
     let stage = Stage::with(|settings| settings.presence.grace_ms = grace_ms).await;
     // New leader terms, to which the nodes announce their rooms.

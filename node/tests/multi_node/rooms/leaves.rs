@@ -5,7 +5,7 @@ use crate::multi_node::{
     client::Client,
     stage::{Stage, batches, node_name},
 };
-use rollcall_presence::{Meta, OLDEST_PEER_PROTOCOL, PROTOCOL_VERSION};
+use rollcall_presence::Meta;
 
 #[tokio::test(start_paused = true)]
 async fn the_node_of_a_stranger_who_leaves_is_sent_nothing_of_the_room() {
@@ -24,14 +24,12 @@ async fn the_node_of_a_stranger_who_leaves_is_sent_nothing_of_the_room() {
 async fn a_resumed_session_leaves_a_room_that_only_its_earlier_connection_has_joined() {
     let (stage, room) = stage(LONG_GRACE_MS, 1).await;
     let mut users = (0..).map(|nth| Stage::user_at(0, nth));
-    for protocol in [OLDEST_PEER_PROTOCOL, PROTOCOL_VERSION] {
-        stage.set_protocol(protocol);
-        for (at, is_listed) in [(0, true), (2, true), (2, false)] {
-            let user = users.next().unwrap();
-            let old = member(&stage, 2, &user, &room, is_listed).await;
-            old.resume(&stage, at, &user).await.connection.leave_room(&room).await;
-            assert_eq!(until(&stage, &room, "served", |_| true).await.total, 0, "{protocol}, {at}, {is_listed}");
-        }
+
+    for (at, is_listed) in [(0, true), (2, true), (2, false)] {
+        let user = users.next().unwrap();
+        let old = member(&stage, 2, &user, &room, is_listed).await;
+        old.resume(&stage, at, &user).await.connection.leave_room(&room).await;
+        assert_eq!(until(&stage, &room, "served", |_| true).await.total, 0, "{at}, {is_listed}");
     }
     stage.end().await;
 }

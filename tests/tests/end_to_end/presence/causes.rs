@@ -5,7 +5,7 @@
 use crate::backups::round_trip::{at, back_up};
 use rollcall_tests::{Claims, Client, Server, Socket, eventually, now_s};
 use serde_json::{Value, json};
-use std::{fs, os::unix::fs::PermissionsExt as _, path::Path, time::Duration};
+use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use tokio_tungstenite::tungstenite::Message;
 
@@ -17,18 +17,6 @@ const SLOW_MAX: Duration = Duration::from_secs(120);
 fn start() -> Server {
     let launch = Server::launch().set("presence.grace_ms", 1_000).set("presence.ping_interval_ms", 1_000);
     launch.set("presence.session_ttl_ms", 1_500).set("presence.heartbeat_ms", 500).start()
-}
-
-/// A node at protocol version 9. A new cluster would start at the newest one.
-pub(super) fn start_unfinalized() -> Server {
-    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("compat/v8/data");
-    let protect_keys = |data: &Path| {
-        for key in ["auth.key", "cluster.key"] {
-            fs::set_permissions(data.join(key), fs::Permissions::from_mode(0o600)).expect("a key");
-        }
-    };
-    let launch = Server::launch().set("presence.grace_ms", 1_000).set("cluster.auto_finalize", false);
-    launch.start_on_copy(&data, protect_keys).expect("a node")
 }
 
 /// The reason, device and cause of the user's newest entry.
@@ -189,20 +177,4 @@ async fn a_restore_an_export_and_explain_keep_the_cause() {
         printed.contains("alice's session on tv ended at") && printed.contains("with connection_lost"),
         "{printed}"
     );
-}
-
-#[tokio::test]
-async fn nothing_is_recorded_or_restored_until_the_upgrade_is_finalized() {
-    let (_old, backup) = backed_up().await;
-    let server = start_unfinalized();
-    let (alice, [bob]) = (server.client("alice", "user"), server.people(["bob"]));
-    assert_eq!(at(&server, &["restore", "--overwrite", &backup]).0, Some(0));
-    assert_eq!(newest(&alice).await, json!(["expired", null, null]));
-    drop(bob.connect(QUERY).await);
-    let ended = async || Some(newest(&bob).await).filter(|entry| entry[0] != "connected");
-    assert_eq!(eventually("the session ends", ended).await, json!(["expired", null, null]));
-
-    assert_eq!(at(&server, &["finalize"]).0, Some(0));
-    drop(bob.connect(QUERY).await);
-    assert_ends(&bob, "expired", "connection_lost").await;
 }

@@ -11,5 +11,4 @@ mod races;
 mod reports;
 mod retention;
 mod scheduled_statuses;
-mod unfinalized;
 mod updates;

@@ -78,7 +78,7 @@ fn a_state_update_does_not_wait_for_a_join_or_a_forget_of_another_room() {
         }
     };
     in_other_room("empty", join(None, JoinKind::Plain), true);
-    in_other_room("empty", Request::Leave { is_supported: true }, true);
+    in_other_room("empty", Request::Leave, true);
     in_other_room("slow", join(Some(true), JoinKind::Plain), false);
     world.pass(ROOM_EMPTY_MS);
     let unanswered = std::mem::take(&mut world.network);

@@ -31,7 +31,7 @@ enum Action {
         kind: JoinKind,
     },
     SetState(usize, u8),
-    Leave(usize, bool),
+    Leave(usize),
     Disconnect(usize),
     EndSession(usize),
     ToggleInvisible(usize),
@@ -55,7 +55,7 @@ fn action() -> impl Strategy<Value = Action> {
         4 => (user.clone(), node.clone()).prop_map(|(user, node)| Action::Connect { user, node }),
         10 => (pick.clone(), is_listed, kind).prop_map(|(connection, is_listed, kind)| Action::Join { connection, is_listed, kind }),
         5 => (pick.clone(), any::<u8>()).prop_map(|(connection, state)| Action::SetState(connection, state)),
-        2 => (pick.clone(), any::<bool>()).prop_map(|(connection, is_supported)| Action::Leave(connection, is_supported)),
+        2 => pick.clone().prop_map(Action::Leave),
         1 => pick.clone().prop_map(Action::Disconnect),
         1 => user.clone().prop_map(Action::EndSession),
         2 => user.clone().prop_map(Action::ToggleInvisible),
@@ -142,7 +142,7 @@ impl World {
             Action::Connect { user, node } if !self.nodes[node].is_paused => drop(self.connect(node, user)),
             Action::Join { connection, is_listed, kind } => self.change(connection, join(is_listed, kind)),
             Action::SetState(connection, value) => self.change(connection, set_state(value)),
-            Action::Leave(connection, is_supported) => self.change(connection, Request::Leave { is_supported }),
+            Action::Leave(connection) => self.change(connection, Request::Leave),
             Action::Disconnect(connection) => self.pick(connection).into_iter().for_each(|it| self.disconnect(it)),
             Action::EndSession(user) => {
                 (self.users[user].session, self.users[user].removal) = (None, None);
