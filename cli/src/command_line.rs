@@ -21,7 +21,7 @@ use clap::{
 };
 use clap_complete::Shell;
 use rollcall_node::process::commands::{
-    compact::{CompactOptions, DowngradeOptions, ReadmitOptions},
+    compact::{CompactOptions, ReadmitOptions},
     configuration::ConfigOptions,
     recover::RecoverOptions,
     serve::ServeOptions,
@@ -100,8 +100,6 @@ pub(crate) enum Command {
     Readmit(ReadmitOptions),
     /// Reclaim the free space in the database of a stopped node
     Compact(CompactOptions),
-    /// Check that the previous release can open the database of a stopped node
-    Downgrade(DowngradeOptions),
     /// Back up all users of a running cluster to a file or a pipe
     Backup(BackupOptions),
     /// Restore a backup into a running cluster, or verify it

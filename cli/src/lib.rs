@@ -151,7 +151,6 @@ pub fn run() -> ExitCode {
         Some(Command::Recover(options)) => recover::run(&options).map_err(Failure::from),
         Some(Command::Readmit(options)) => compact::readmit(&options).map_err(Failure::from),
         Some(Command::Compact(options)) => compact::run(&options).map_err(Failure::from),
-        Some(Command::Downgrade(options)) => compact::downgrade(&options).map_err(Failure::from),
         Some(Command::Backup(options)) => run_async(backup::run(&options)),
         Some(Command::Completions(options)) => manual::complete(&options),
         Some(Command::Manual(options)) => manual::write(&options),

@@ -86,7 +86,7 @@ pub use transport::{
     Dial, Peers, PeersError, PeersOptions, TlsPem,
     interface::{
         GroupSnapshot, GroupSnapshotResponse, JoinFailure, LeaderVote, LinkError, NoPeers, NoPresence, Peer,
-        PeerAddress, PeerHandler, PeerLink, PresenceLane,
+        PeerAddress, PeerHandler, PeerLink, PresenceLane, UPGRADE_ADVICE,
     },
     is_local_only,
 };

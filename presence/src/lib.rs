@@ -94,10 +94,10 @@ pub type UnixMs = u64;
 /// and the device of a session's end in the history, sync positions, cluster names, dismissals by id, displaced idle sessions, revocations
 /// of ended sessions, the removal of a banned user's scheduled statuses, calendars and their metadata. Each addition has a constant
 /// with the version that introduced it.
-pub const PROTOCOL_VERSION: u16 = 10;
+pub const PROTOCOL_VERSION: u16 = 11;
 
-/// The protocol version of the previous release, the oldest that a peer may run. Older versions occur only in stored data.
-pub const OLDEST_PEER_PROTOCOL: u16 = 9;
+/// The oldest protocol version that a cluster may serve with. Older versions occur only in stored data.
+pub const OLDEST_PEER_PROTOCOL: u16 = 11;
 
 /// The first protocol version in which history has a maximum age.
 pub const PROTOCOL_WITH_HISTORY_AGE: u16 = 2;

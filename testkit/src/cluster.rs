@@ -12,11 +12,12 @@ use rollcall_cluster::{
     BatchPhase, Cluster, Dial, DiskPace, Environment, NoObserver, NoPresence, Options, Role, StartError, WallClock,
 };
 use rollcall_presence::{
-    Activity, Command, Device, Intent, MemberState, NodeName, PartitionId, Placement, SessionId, SessionSpec, UserId,
-    partition_of,
+    Activity, Command, Device, Intent, MemberState, NodeName, PartitionId, Placement, Release, SessionId, SessionSpec,
+    UserId, partition_of,
 };
 use std::{
     collections::BTreeMap,
+    ops::RangeInclusive,
     sync::{
         Arc, Mutex,
         atomic::{AtomicU64, Ordering},
@@ -135,6 +136,12 @@ impl TestCluster {
         options.replace_after_ms = self.replace_after_ms;
         options.erase_within_s = self.erase_within_s;
         options
+    }
+
+    /// The options of node `n` as a release that serves with these protocol versions. Node 1 bootstraps the cluster.
+    pub fn options_of_release(&self, n: u64, protocols: RangeInclusive<u16>) -> Options {
+        let version = Release { version: "0.0.0", commit: None, protocol: *protocols.end() }.label();
+        Options { protocols, version, ..self.options(n, if n == 1 { &[] } else { &[1, 2] }) }
     }
 
     /// The options of a node that is linked by sockets and has a new port. The nodes that it joins have new ports too.

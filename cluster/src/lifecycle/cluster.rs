@@ -145,6 +145,16 @@ impl Cluster {
         self.control.verifier().copy.foreign.is_suspended()
     }
 
+    /// Whether this node must reject clients, because its data has an old protocol version and no quorum has raised that yet.
+    pub fn awaits_upgrade(&self) -> watch::Receiver<bool> {
+        self.replica_set.awaits_upgrade()
+    }
+
+    /// The members that ran Rollcall 0.6.0 or older when they were last dialed.
+    pub fn earlier_releases(&self) -> Vec<NodeName> {
+        self.link.earlier_releases()
+    }
+
     /// The leader of the placement group, as far as this node knows.
     pub fn placement_leader(&self) -> Option<NodeName> {
         self.control.node.placement_leader()

@@ -80,7 +80,7 @@ struct GroupNode {
 impl GroupNode {
     /// Starts node `n` with the data in `path`.
     async fn start(group: &TestGroup, path: &Path, n: u64, partitions: u16) -> Self {
-        let expected = ExpectedNode { node: name(n), partitions };
+        let expected = ExpectedNode { node: name(n), partitions, protocol_version: PROTOCOL_VERSION };
         let opened = data_dir::open(path, Engines::new(1 << 22), Some(&expected)).unwrap();
         let OpenedDir {
             lock, disks, watermark, position, identity, log_summaries, states, last_votes, dropped, ..
@@ -100,7 +100,7 @@ impl GroupNode {
             generation,
             partitions,
             bootstraps: false,
-            format: 1,
+            format: StoredIdentity::format_of(PROTOCOL_VERSION),
         };
         let (done, wait) = completion();
         writer.queue().log(LogWork::PutMetadata(key::IDENTITY.to_vec(), identity.sealed(), done));
@@ -116,6 +116,7 @@ impl GroupNode {
             node: name(n),
             raft_id: n,
             generation,
+            oldest_protocol: PROTOCOL_VERSION,
             budgets: Arc::default(),
             gate: Arc::default(),
             clock_jumps: ClockJumps::new(Vec::new(), None),

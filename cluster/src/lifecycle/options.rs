@@ -13,9 +13,10 @@ use crate::{
         interface::{Peer, PeerHandler, PeerLink},
     },
 };
-use rollcall_presence::{NodeName, Policy, ZoneName, limits::PARTITIONS_MAX};
+use rollcall_presence::{NodeName, OLDEST_PEER_PROTOCOL, PROTOCOL_VERSION, Policy, ZoneName, limits::PARTITIONS_MAX};
 use std::{
     net::{Ipv4Addr, SocketAddr},
+    ops::RangeInclusive,
     path::PathBuf,
     sync::Arc,
     time::Duration,
@@ -63,6 +64,8 @@ pub struct Options {
     pub http_advertise: String,
     /// The [label](rollcall_presence::Release::label) of the binary.
     pub version: String,
+    /// The protocol versions that the node can serve with. Tests change them to act as another release.
+    pub protocols: RangeInclusive<u16>,
     /// Whether the cluster may advance to this binary's protocol version without an operator's request.
     pub auto_finalize: bool,
     /// The keys with which nodes prove that they may be members, at least one. Any of them is accepted, and the first that another node
@@ -107,6 +110,7 @@ impl Options {
             peer_advertise: None,
             http_advertise: "127.0.0.1:7700".into(),
             version: env!("CARGO_PKG_VERSION").into(),
+            protocols: OLDEST_PEER_PROTOCOL..=PROTOCOL_VERSION,
             auto_finalize: true,
             cluster_keys: vec![Vec::new()],
             peer_tls: None,

@@ -1,13 +1,12 @@
 //! Starts a node: from its data directory to running groups.
 //!
-//! The order is: version check, store, identity, links, joining or bootstrapping a cluster, groups, control plane. Apart from the first join, a start never
+//! The order is: store, identity, links, joining or bootstrapping a cluster, groups, control plane. Apart from the first join, a start never
 //! waits for a step of another node.
 
 mod fatal;
 mod identity;
 mod join;
 mod links;
-mod protocol;
 mod store;
 
 pub use fatal::exit_process;
@@ -17,7 +16,7 @@ use super::options::{Environment, Options};
 use crate::{
     base::{
         group_ids::PLACEMENT,
-        tasks::{OnFatal, spawn_boxed, spawn_critical},
+        tasks::{OnFatal, spawn_critical},
         time::{
             clock_jumps::{ClockJumps, since_boot},
             cluster_time::ClusterTime,
@@ -99,6 +98,7 @@ pub(crate) async fn start(
         node: identity.node.clone(),
         raft_id: identity.raft_id,
         generation: identity.generation,
+        oldest_protocol: *options.protocols.start(),
         budgets: Arc::default(),
         gate,
         clock_jumps: ClockJumps::new(clocks, environment.machine),
@@ -131,6 +131,7 @@ pub(crate) async fn start(
         new_cluster: identity.bootstraps.then_some(new_cluster),
         join: options.join.clone(),
         cluster_name: options.cluster_name.clone(),
+        protocols: options.protocols.clone(),
         copy,
         zone: options.zone.clone(),
         replace_after_ms: options.replace_after_ms,
@@ -145,8 +146,6 @@ pub(crate) async fn start(
     if identity.bootstraps {
         record_bootstrap(replica_set.placement(), &writer, &identity, &options).await?;
     }
-    let recording = protocol::record_versions(replica_set.placement(), Arc::clone(&writer), identity.clone(), options);
-    tasks.extend((!writer.is_paced()).then(|| spawn_boxed(recording)));
     let StoredIdentity { cluster_id, node, raft_id, generation, .. } = identity;
     let identity = NodeIdentity { cluster_id, node, raft_id, generation, is_first_start, is_readmitted };
     let (link, peer_addr) = (links.link, links.addr);

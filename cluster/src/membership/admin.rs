@@ -119,7 +119,6 @@ impl Admin {
         if placement.awaits_restore {
             return self.submit(PlacementCommand::CompleteRestore).await;
         }
-        // Any other cluster may have members that cannot decode the command.
         if placement.is_bootstrapped() { Ok(()) } else { Err(AdminError::NoLeader) }
     }
 
@@ -139,7 +138,8 @@ impl Admin {
     /// there within `max_wait`.
     pub(crate) async fn leave(&self, max_wait: Duration) -> bool {
         let deadline = Instant::now() + max_wait;
-        if self.node.current_placement().members.len() <= 1 || self.removal.is_removed() {
+        let awaits_upgrade = *self.node.replica_set.awaits_upgrade().borrow();
+        if self.node.current_placement().members.len() <= 1 || self.removal.is_removed() || awaits_upgrade {
             return true;
         }
         self.is_leaving.store(true, Ordering::Release);

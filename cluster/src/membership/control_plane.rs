@@ -39,7 +39,7 @@ use crate::{
 };
 use parking_lot::Mutex;
 use rollcall_presence::{JoiningNode, NodeName, ZoneName};
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{ops::RangeInclusive, path::PathBuf, sync::Arc, time::Duration};
 use tokio::{sync::Semaphore, task::JoinHandle};
 
 /// The parts and settings that the control plane is built from.
@@ -56,6 +56,8 @@ pub(crate) struct ControlPlaneOptions {
     pub(crate) join: Vec<String>,
     /// The name that a joining node must have for the cluster.
     pub(crate) cluster_name: Option<String>,
+    /// The protocol versions that this node can serve with.
+    pub(crate) protocols: RangeInclusive<u16>,
     pub(crate) copy: Arc<LocalCopy>,
     pub(crate) zone: Option<ZoneName>,
     /// How long the replicas of a dead node wait for its return, ms.
@@ -96,6 +98,7 @@ impl ControlPlane {
             this_node: options.this_node.clone(),
             cluster_id: options.cluster_id.clone(),
             partitions: options.partitions,
+            protocols: options.protocols.clone(),
             replica_set: options.replica_set.clone(),
         };
         let mut control = Self::new(Arc::new(node), &options);
@@ -132,7 +135,6 @@ impl ControlPlane {
             addresses: addresses.clone(),
             writer: writer.clone(),
             admin: admin.clone(),
-            on_fatal: on_fatal.clone(),
         });
         let duplicates = Arc::new(DuplicateMonitor {
             node: node.clone(),
@@ -248,7 +250,7 @@ impl ControlPlane {
             spawn_critical("the fence monitor", &on_fatal, fence_monitor.run()),
             spawn_critical("the peer verifier", &on_fatal, self.verifier().clone().run()),
             spawn_critical("the registration task", &on_fatal, registration.run()),
-            spawn_critical("the upgrade task", &on_fatal, self.upgrader.clone().advance_old_cluster()),
+            spawn_critical("the upgrade task", &on_fatal, self.upgrader.clone().raise_old_cluster()),
             spawn_critical("the placement leader task", &on_fatal, self.leader.clone().run()),
             spawn_critical("the placement reconciler", &on_fatal, self.reconciler.clone().run()),
         ]

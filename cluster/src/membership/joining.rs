@@ -7,7 +7,6 @@
 use super::{
     bootstrap::{find_waiting_nodes, should_bootstrap, waiting_reason},
     message::{JoinAccepted, JoinRejection, MembershipRequest, MembershipResponse, WaitingNode},
-    protocol_probe::{Compatibility, UPGRADE_PATH, compatibility, probe},
 };
 use crate::{
     base::limits::{JOIN_BACKOFF_MS, JOIN_LOG_INTERVAL_MS},
@@ -16,7 +15,7 @@ use crate::{
 };
 use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
 use parking_lot::Mutex;
-use rollcall_presence::{JoiningNode, OLDEST_PEER_PROTOCOL, PROTOCOL_WITH_CLUSTER_NAMES, PlacementRejection};
+use rollcall_presence::{JoiningNode, PlacementRejection};
 use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
@@ -116,25 +115,6 @@ async fn join_with_retry(
     let mut pause_ms = JOIN_BACKOFF_MS.0;
     loop {
         for address in params.addresses {
-            // An outdated cluster would admit a node that announces the previous version.
-            if params.newcomer.protocol_version == OLDEST_PEER_PROTOCOL {
-                match compatibility(link, address, None, params.partitions).await {
-                    Some(Compatibility::Outdated) => {
-                        return Err(StartError::Incompatible { address: address.clone(), reason: UPGRADE_PATH.into() });
-                    }
-                    Some(Compatibility::Undecided) => {
-                        results.record(address, NO_LEADER.into());
-                        continue;
-                    }
-                    Some(Compatibility::Compatible) | None => {}
-                }
-            }
-            // An earlier release has no name, and would ignore the request.
-            if params.required_name().is_some()
-                && probe(link, address, None).await.is_some_and(|newest| newest < PROTOCOL_WITH_CLUSTER_NAMES)
-            {
-                return Err(start_error(params, address, JoinRejection::ClusterName { ours: None }));
-            }
             let reason = match timeout_at(deadline, link.join(address, request.clone())).await {
                 Err(_) => "timed out".to_owned(),
                 Ok(Err(JoinFailure::WrongKey { address })) => return Err(StartError::WrongKey { address }),
@@ -229,9 +209,6 @@ fn start_error(params: &JoinParams<'_>, address: &str, rejection: JoinRejection)
         }
         JoinRejection::Partitions { ours } => StartError::Partitions { stored: ours, configured: params.partitions },
         JoinRejection::Placement(PlacementRejection::NameInUse { name }) => StartError::NameInUse { address, name },
-        JoinRejection::Placement(PlacementRejection::IncompatibleProtocol { ours: ..OLDEST_PEER_PROTOCOL, .. }) => {
-            StartError::Incompatible { address, reason: UPGRADE_PATH.into() }
-        }
         JoinRejection::Placement(reason @ PlacementRejection::IncompatibleProtocol { .. }) => {
             StartError::Incompatible { address, reason: format!("{reason}; use the version that the other nodes run") }
         }

@@ -7,13 +7,9 @@ use super::{
     message::{JoinRejection, MembershipRequest, MembershipResponse},
     placement_leader::PlacementLeader,
     placement_writer::PlacementWriter,
-    protocol_probe::UPGRADE_PATH,
 };
 use crate::transport::interface::Peer;
-use rollcall_presence::{
-    Applied, JoiningNode, OLDEST_PEER_PROTOCOL, PROTOCOL_VERSION, Placement, PlacementCommand, PlacementRejection,
-    Release,
-};
+use rollcall_presence::{Applied, JoiningNode, Placement, PlacementCommand, Release};
 use std::sync::Arc;
 
 /// The placement leader's side of control requests, from peers and from this node.
@@ -111,10 +107,8 @@ impl LeaderService {
     }
 
     async fn admit(&self, newcomer: JoiningNode) -> MembershipResponse {
-        let newcomer = match admitted_protocol(&newcomer, self.node.current_placement().protocol_version) {
-            Ok(protocol_version) => JoiningNode { protocol_version, ..newcomer },
-            Err(response) => return response,
-        };
+        let protocol_version = admitted_protocol(&newcomer, self.node.current_placement().protocol_version);
+        let newcomer = JoiningNode { protocol_version, ..newcomer };
         let name = newcomer.name.clone();
         match self.writer.commit(PlacementCommand::Admit(newcomer)).await {
             MembershipResponse::Done(Ok(applied)) => {
@@ -134,19 +128,9 @@ impl LeaderService {
     }
 }
 
-/// The protocol version with which `node` is admitted to a cluster that runs `in_effect`, or else the response to it.
-pub(super) fn admitted_protocol(node: &JoiningNode, in_effect: u16) -> Result<u16, MembershipResponse> {
+/// The protocol version with which `node` is admitted to a cluster that runs `in_effect`.
+pub(super) fn admitted_protocol(node: &JoiningNode, in_effect: u16) -> u16 {
     let supported = Release::from_label(&node.version, node.protocol_version).protocol;
-    if supported < OLDEST_PEER_PROTOCOL {
-        tracing::warn!(node = %node.name, "rejected a node: {UPGRADE_PATH}");
-        // Old releases cannot decode a new kind of rejection, but they print the text of this one.
-        let advice =
-            format!("this node is too old for the cluster: upgrade it to Rollcall {}", env!("CARGO_PKG_VERSION"));
-        return Err(MembershipResponse::Rejected(JoinRejection::Placement(PlacementRejection::BadAddress(advice))));
-    }
-    if in_effect < OLDEST_PEER_PROTOCOL && (in_effect + 2..=PROTOCOL_VERSION).contains(&node.protocol_version) {
-        return Err(MembershipResponse::Busy); // until the cluster has advanced
-    }
     // A node that waits for `rollcall finalize` announces the previous version, also to a cluster that has left it.
-    Ok(node.protocol_version.max(in_effect.min(supported)))
+    node.protocol_version.max(in_effect.min(supported))
 }

@@ -6,7 +6,7 @@ use crate::{
     transport::interface::PeerLink,
 };
 use rollcall_presence::{JoiningNode, NodeName, PartitionId, Placement, UnixMs};
-use std::sync::Arc;
+use std::{ops::RangeInclusive, sync::Arc};
 use tokio::sync::watch;
 
 /// This node as a member of its cluster.
@@ -15,6 +15,8 @@ pub(crate) struct LocalNode {
     pub(super) this_node: JoiningNode,
     pub(super) cluster_id: String,
     pub(super) partitions: u16,
+    /// The protocol versions that it can serve with.
+    pub(super) protocols: RangeInclusive<u16>,
     pub(super) replica_set: Arc<ReplicaSet>,
 }
 

@@ -35,7 +35,6 @@ mod next_step;
 mod placement_leader;
 mod placement_writer;
 mod pressure_reports;
-pub(crate) mod protocol_probe;
 mod quorum_contact;
 mod reachability;
 mod reconciler;

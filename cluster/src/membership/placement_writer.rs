@@ -32,13 +32,7 @@ impl PlacementWriter {
         let admits = matches!(command, PlacementCommand::Admit(_));
         let _guard = if admits { None } else { Some(self.membership.read().await) };
         tracing::debug!(?command, "proposing a placement change");
-        let protocol_version = match &command {
-            PlacementCommand::Bootstrap { first, .. } | PlacementCommand::BootstrapForRestore { first, .. } => {
-                first.protocol_version
-            }
-            _ => self.node.current_placement().protocol_version,
-        };
-        self.propose(Proposal::for_placement(command, protocol_version, self.node.unix_ms())).await
+        self.propose(Proposal::for_placement(command, self.node.unix_ms())).await
     }
 
     /// Proposes `report` to the placement group, which this node leads.
@@ -62,8 +56,7 @@ impl PlacementWriter {
     }
 
     pub(super) async fn raise_protocol(&self, version: u16) -> MembershipResponse {
-        let action = TimedAction::Command(PlacementCommand::RaiseProtocol { version });
-        self.propose(TimedEntry { at: self.node.unix_ms(), action }.into()).await
+        self.propose(Proposal::for_placement(PlacementCommand::RaiseProtocol { version }, self.node.unix_ms())).await
     }
 
     async fn propose(&self, proposal: Proposal) -> MembershipResponse {

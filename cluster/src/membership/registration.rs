@@ -16,7 +16,7 @@ use super::{
 };
 use crate::base::limits::{JOIN_BACKOFF_MS, LEADER_REQUEST_TIMEOUT_MS, REDISCOVER_AFTER_MS};
 use futures::{StreamExt, stream::FuturesUnordered};
-use rollcall_presence::{JoiningNode, PROTOCOL_VERSION, Placement, PlacementCommand, ZoneName};
+use rollcall_presence::{JoiningNode, Placement, PlacementCommand, ZoneName};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout};
 
@@ -123,7 +123,7 @@ impl Registration {
         }
         let (cluster_id, partitions) = (self.node.cluster_id.clone(), self.node.partitions);
         // A new cluster has no release to go back to.
-        let first = JoiningNode { protocol_version: PROTOCOL_VERSION, ..self.node.this_node.clone() };
+        let first = JoiningNode { protocol_version: *self.node.protocols.end(), ..self.node.this_node.clone() };
         let command = if await_restore {
             PlacementCommand::BootstrapForRestore { cluster_id, partitions, replication, first }
         } else {

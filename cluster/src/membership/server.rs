@@ -19,9 +19,7 @@ use crate::{
     transport::interface::Peer,
 };
 use parking_lot::Mutex;
-use rollcall_presence::{
-    Applied, JoiningNode, PROTOCOL_VERSION, PROTOCOL_WITH_CLUSTER_NAMES, PlacementRejection, Release,
-};
+use rollcall_presence::{Applied, JoiningNode};
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::Semaphore, time::Instant};
 
@@ -74,11 +72,6 @@ impl ControlServer {
     /// The rejection of a node with another `cluster.name`.
     fn other_name(&self, newcomer: &JoiningNode) -> JoinRejection {
         tracing::warn!(node = %newcomer.name, peer = newcomer.peer, "rejected a join request: the node has another cluster.name");
-        if Release::from_label(&newcomer.version, newcomer.protocol_version).protocol < PROTOCOL_WITH_CLUSTER_NAMES {
-            // It cannot decode a new kind of rejection, but prints the text of this one.
-            let advice = "this cluster has a cluster.name, so upgrade the node and set the same name";
-            return JoinRejection::Placement(PlacementRejection::BadAddress(advice.into()));
-        }
         JoinRejection::ClusterName { ours: self.cluster_name.clone() }
     }
 
@@ -117,7 +110,7 @@ impl ControlServer {
             return Some(MembershipResponse::Identity(self.duplicates.process_identity()).sealed());
         }
         if request == MembershipRequest::NewestProtocol {
-            return Some(MembershipResponse::NewestProtocol(PROTOCOL_VERSION).sealed());
+            return Some(MembershipResponse::NewestProtocol(*self.node.protocols.end()).sealed());
         }
         if let Some(response) = fence_response(&self.node.current_placement(), &request) {
             return Some(response.sealed());

@@ -13,7 +13,7 @@ use crate::{
     protocol::types::Proposal,
     replicas::forced_restart::ForcedRestart,
 };
-use rollcall_presence::{PROTOCOL_WITH_REPAIR, PartitionId, Placement, PlacementCommand};
+use rollcall_presence::{PartitionId, Placement, PlacementCommand};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// This node as a survivor of a lost quorum.
@@ -28,13 +28,14 @@ impl Survivor {
         if let MembershipRequest::RestartPlacement { last_term, term, lost } = request {
             // In the same write as the new membership, so that the restarted group never runs without the fence.
             let fence = PlacementCommand::Fence { raft_ids: lost };
-            let first = Proposal::for_placement(fence, PROTOCOL_WITH_REPAIR, self.node.unix_ms());
+            let first = Proposal::for_placement(fence, self.node.unix_ms());
             self.force_restart(PLACEMENT, ForcedRestart { last_term_max: last_term, term, first }).await;
         }
         let placement = Placement::clone(&self.node.current_placement());
         let held = self.node.replica_set.idle_replicas().await;
         let reached = placement.members.iter().filter(|(name, member)| self.node.link().reaches(name, member.raft_id));
-        let reaches = reached.map(|(name, _)| name.clone()).collect();
+        // A member that runs an earlier release has no link either, but may still serve with others like it.
+        let reaches = reached.map(|(name, _)| name.clone()).chain(self.node.link().earlier_releases()).collect();
         let mut replicas = BTreeMap::new();
         for (id, replica) in held {
             replicas.insert(id, ReplicaState::of(&replica).ok()?);

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) struct SurvivorReport {
     /// The placement as applied there.
     pub placement: Placement,
-    /// The members to which it has a link.
+    /// The members that it knows to be running.
     pub reaches: Vec<NodeName>,
     /// Its replicas that hold data, including that of the placement group.
     pub replicas: BTreeMap<PartitionId, ReplicaState>,

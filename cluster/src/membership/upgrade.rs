@@ -1,20 +1,19 @@
-//! Raises the cluster's protocol version where announcements do not: for `rollcall finalize`, and for data of old releases.
+//! Raises the cluster's protocol version where announcements do not: for data of old releases, and for `rollcall finalize`.
 //!
-//! That ends the chance of a rollback, so it is proposed only while no member runs an earlier release.
+//! Either ends the chance of a rollback. Old data rises as soon as a quorum of the placement group runs this release, because earlier
+//! releases cannot link with it. Until then no node has the [role](crate::replicas::role) of a leader, so nothing else is proposed.
 
 use super::{
     address_book::AddressBook,
     admin::{Admin, AdminError},
     local_node::LocalNode,
+    long_wait::LongWait,
+    message::{MembershipRequest, MembershipResponse},
     placement_writer::PlacementWriter,
-    protocol_probe::{Compatibility, UPGRADE_PATH, compatibility, probe},
 };
-use crate::base::{
-    limits::{LEADER_REQUEST_TIMEOUT_MS, PLAN_EVERY_MS},
-    tasks::OnFatal,
-};
+use crate::base::limits::{LEADER_REQUEST_TIMEOUT_MS, PLAN_EVERY_MS, STARTUP_PROBE_MS};
 use futures::future::join_all;
-use rollcall_presence::{NodeName, OLDEST_PEER_PROTOCOL, PROTOCOL_VERSION, Placement, PlacementCommand};
+use rollcall_presence::{NodeName, Placement, PlacementCommand};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::{sleep, timeout};
 
@@ -27,72 +26,84 @@ pub(crate) struct Upgrader {
     pub(super) addresses: Arc<AddressBook>,
     pub(super) writer: Arc<PlacementWriter>,
     pub(super) admin: Arc<Admin>,
-    pub(super) on_fatal: OnFatal,
 }
 
 impl Upgrader {
-    /// Raises the cluster to this binary's protocol version, and returns the version in effect.
+    /// Brings a cluster that an old release has stored to the oldest supported version.
+    pub(super) async fn raise_old_cluster(self: Arc<Self>) {
+        let _ = self.node.placement().wait_for(|placement| placement.is_bootstrapped()).await;
+        let (version, mut wait) = (*self.node.protocols.start(), LongWait::begin());
+        while self.node.current_placement().protocol_version < version {
+            // Earlier releases reject the directory once the entry is in its log, so a leader that has lost its quorum must not append it.
+            if self.writer.is_confirmed().await {
+                match self.writer.raise_protocol(version).await {
+                    MembershipResponse::Done(Ok(_)) => {
+                        return tracing::info!("raised the cluster to protocol version {version}");
+                    }
+                    response => tracing::debug!(?response, "the protocol version is not raised yet"),
+                }
+            }
+            if let Some(waited_s) = wait.take_due() {
+                self.log_wait(version, waited_s);
+            }
+            sleep(Duration::from_millis(PLAN_EVERY_MS)).await;
+        }
+    }
+
+    fn log_wait(&self, version: u16, waited_s: u64) {
+        let (placement, link) = (self.node.current_placement(), self.node.link());
+        let others = placement.members.iter().filter(|(name, _)| *name != self.node.me());
+        let absent = others.filter(|(name, member)| !link.reaches(name, member.raft_id));
+        tracing::warn!(
+            waited_s,
+            absent = absent.map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(","),
+            "this node serves no clients until a quorum runs this release, and raises the cluster to protocol version {version}. Stop \
+             the absent members, upgrade them and start them again. If they are lost, run `rollcall repair`; see docs/operations/upgrade.md"
+        );
+    }
+
+    /// Raises the cluster to this binary's protocol version, and returns that. No member may run an earlier release.
     pub(crate) async fn finalize(&self) -> Result<u16, AdminError> {
-        if self.node.current_placement().protocol_version < PROTOCOL_VERSION {
+        let version = *self.node.protocols.end();
+        if self.node.current_placement().protocol_version < version {
             let running = self.running_protocols().await;
-            let blockers = finalize_blockers(&self.node.current_placement(), &running);
+            let blockers = finalize_blockers(&self.node.current_placement(), &running, version);
             if !blockers.is_empty() {
                 let blockers = blockers.join("; ");
                 return Err(AdminError::Rejected(format!("cannot finalize the upgrade: {blockers}")));
             }
-            self.admin.submit(PlacementCommand::RaiseProtocol { version: PROTOCOL_VERSION }).await?;
+            self.admin.submit(PlacementCommand::RaiseProtocol { version }).await?;
         }
         // The caller's next request to this node may need the new version.
         let mut placement = self.node.placement();
-        let applied = placement.wait_for(|placement| placement.protocol_version >= PROTOCOL_VERSION);
+        let applied = placement.wait_for(|placement| placement.protocol_version >= version);
         let _ = timeout(Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS), applied).await;
-        Ok(PROTOCOL_VERSION)
+        Ok(version)
     }
 
-    /// Brings a cluster that an old release has stored to the oldest supported version. That takes only a quorum. Terminates the
-    /// process if a member still runs an earlier release in such a cluster.
-    pub(super) async fn advance_old_cluster(self: Arc<Self>) {
-        let _ = self.node.placement().wait_for(|placement| placement.is_bootstrapped()).await;
-        while self.node.current_placement().protocol_version < OLDEST_PEER_PROTOCOL {
-            match self.running_protocols().await.into_iter().min_by_key(|(_, protocol)| *protocol) {
-                Some((name, ..PROTOCOL_VERSION)) if self.is_outdated(&name).await => {
-                    return (self.on_fatal)(&format!("{name} runs an earlier release: {UPGRADE_PATH}"));
-                }
-                Some((_, PROTOCOL_VERSION..)) if self.node.leads_placement() => {
-                    let response = self.writer.raise_protocol(OLDEST_PEER_PROTOCOL).await;
-                    tracing::info!(?response, "advancing the cluster to protocol version {OLDEST_PEER_PROTOCOL}");
-                }
-                _ => {}
-            }
-            sleep(Duration::from_millis(2 * PLAN_EVERY_MS)).await;
-        }
-    }
-
-    /// Asks the member, because this node's placement may only be behind.
-    async fn is_outdated(&self, name: &NodeName) -> bool {
-        let members = self.addresses.members();
-        let Some(member) = members.iter().find(|member| member.name == *name) else { return false };
-        compatibility(self.node.link(), &member.peer, Some(&self.node.cluster_id), self.node.partitions).await
-            == Some(Compatibility::Outdated)
-    }
-
+    /// Asks the processes, because a member may have restarted with another binary since its last announcement.
     async fn running_protocols(&self) -> RunningProtocols {
         let members = self.addresses.members();
         let probes = members.into_iter().filter(|member| member.name != *self.node.me()).map(|member| async move {
-            let protocol = probe(self.node.link(), &member.peer, Some(&self.node.cluster_id)).await?;
+            let response = self.node.link().join(&member.peer, MembershipRequest::NewestProtocol.sealed());
+            let response = timeout(Duration::from_millis(2 * STARTUP_PROBE_MS), response).await.ok()?.ok()?;
+            let MembershipResponse::NewestProtocol(protocol) = MembershipResponse::opened(&response)? else {
+                return None;
+            };
             Some((member.name, protocol))
         });
         let probes: Vec<_> = probes.collect();
-        join_all(probes).await.into_iter().flatten().chain([(self.node.me().clone(), PROTOCOL_VERSION)]).collect()
+        let own = (self.node.me().clone(), *self.node.protocols.end());
+        join_all(probes).await.into_iter().flatten().chain([own]).collect()
     }
 }
 
-/// What an operator must do about each member that prevents the finalization.
-fn finalize_blockers(placement: &Placement, running: &RunningProtocols) -> Vec<String> {
+/// What an operator must do about each member that prevents the rise to `version`.
+fn finalize_blockers(placement: &Placement, running: &RunningProtocols, version: u16) -> Vec<String> {
     let blockers = placement.members.iter().filter_map(|(name, member)| match running.get(name) {
         None => Some(format!("{name} is down, so start or remove it")),
-        Some(protocol) if *protocol < PROTOCOL_VERSION => Some(format!("{name} runs an older release, so upgrade it")),
-        Some(_) if member.is_down() || member.release().protocol < PROTOCOL_VERSION => {
+        Some(protocol) if *protocol < version => Some(format!("{name} runs an older release, so upgrade it")),
+        Some(_) if member.is_down() || member.release().protocol < version => {
             Some(format!("{name} has not rejoined yet, so wait for it"))
         }
         Some(_) => None,
@@ -124,29 +135,27 @@ mod tests {
     fn a_held_node_can_repeat_its_announcement_after_the_finalization() {
         let held = node(1, "0.6.0+p10", 9);
         let mut placement = cluster_of([held.clone(), node(2, "0.6.0+p10", 10)]);
-        assert_eq!((placement.protocol_version, admitted_protocol(&held, 9)), (9, Ok(9)));
+        assert_eq!((placement.protocol_version, admitted_protocol(&held, 9)), (9, 9));
         let raise = PlacementCommand::RaiseProtocol { version: 10 };
         assert_eq!(codec::encode(&raise), [18, 10]);
         assert_eq!(
             [(); 2].map(|()| apply_placement(&mut placement, &raise).unwrap()),
             [Applied::Changed, Applied::Unchanged]
         );
-        let again = JoiningNode { protocol_version: admitted_protocol(&held, 10).unwrap(), ..held };
+        let again = JoiningNode { protocol_version: admitted_protocol(&held, 10), ..held };
         assert_eq!(apply_placement(&mut placement, &PlacementCommand::Admit(again)), Ok(Applied::Unchanged));
     }
 
     #[test]
     fn an_older_binary_is_never_admitted_with_a_newer_version() {
-        assert_eq!(admitted_protocol(&node(1, "0.5.0+p9", 9), 10), Ok(9));
-        let rejection = admitted_protocol(&node(1, "0.4.0+p8", 8), 8).unwrap_err();
-        assert!(format!("{rejection:?}").contains("upgrade it to Rollcall"), "{rejection:?}");
+        assert_eq!(admitted_protocol(&node(1, "0.5.0+p9", 9), 10), 9);
     }
 
     #[test]
     fn a_member_that_was_rolled_back_blocks_the_finalization_before_it_has_announced_that() {
         let placement = cluster_of([node(1, "0.6.0+p10", 9), node(2, "0.6.0+p10", 9)]);
         let blockers = |running: [u16; 2]| {
-            finalize_blockers(&placement, &placement.members.keys().cloned().zip(running).collect())
+            finalize_blockers(&placement, &placement.members.keys().cloned().zip(running).collect(), 10)
         };
         assert!(blockers([10, 10]).is_empty());
         assert_eq!(blockers([10, 9]), ["n2 runs an older release, so upgrade it"]);

@@ -6,8 +6,7 @@
 use super::runtime::GroupRuntime;
 use openraft::{impls::leader_id_std, type_config::alias};
 use rollcall_presence::{
-    Applied, Entry, NodeName, Outcome, PROTOCOL_WITH_EVENTS, PlacementCommand, PlacementRejection, TimedAction,
-    TimedEntry, UnixMs,
+    Applied, Entry, NodeName, Outcome, PlacementCommand, PlacementRejection, TimedAction, TimedEntry, UnixMs,
 };
 use std::{fmt, sync::Arc};
 
@@ -36,12 +35,21 @@ pub enum Proposal {
 }
 
 impl Proposal {
-    /// The proposal of `command` at the time `at`, in the form that all nodes of `protocol_version` can read.
-    pub(crate) fn for_placement(command: PlacementCommand, protocol_version: u16, at: UnixMs) -> Self {
-        if protocol_version < PROTOCOL_WITH_EVENTS {
-            return command.into();
-        }
+    /// The proposal of `command` at the time `at`.
+    pub(crate) fn for_placement(command: PlacementCommand, at: UnixMs) -> Self {
         TimedEntry { at, action: TimedAction::Command(command) }.into()
+    }
+
+    /// The protocol version that this proposal was made under or establishes, if it names one.
+    pub(crate) fn protocol_version(&self) -> Option<u16> {
+        match self {
+            Self::Presence(entry) => Some(entry.protocol_version),
+            Self::Timed(entry) => match &entry.action {
+                TimedAction::Command(PlacementCommand::RaiseProtocol { version }) => Some(*version),
+                _ => None,
+            },
+            Self::Placement(_) | Self::RaiseVersions(_) => None,
+        }
     }
 }
 

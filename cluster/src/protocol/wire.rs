@@ -210,16 +210,15 @@ mod tests {
     }
 
     #[test]
-    fn a_placement_command_has_a_time_only_from_protocol_version_5() {
-        let encoded = |protocol_version| {
-            let drain = PlacementCommand::Drain { name: NodeName::new("n1").unwrap() };
-            let proposal = Proposal::for_placement(drain, protocol_version, 7);
+    fn a_placement_command_keeps_its_bytes_with_and_without_a_time() {
+        let drain = PlacementCommand::Drain { name: NodeName::new("n1").unwrap() };
+        let encoded = |proposal| {
             let entry = RaftEntry::new(log_id(2, 9), EntryPayload::Normal(proposal));
             assert_eq!(decode_entry(&encode_entry(&entry)).unwrap(), entry);
             encode_entry(&entry)
         };
-        assert_eq!(encoded(4), [2, 9, 3, 4, 2, b'n', b'1']);
-        assert_eq!(encoded(5), [2, 9, 5, 7, 0, 4, 2, b'n', b'1']);
+        assert_eq!(encoded(drain.clone().into()), [2, 9, 3, 4, 2, b'n', b'1']);
+        assert_eq!(encoded(Proposal::for_placement(drain, 7)), [2, 9, 5, 7, 0, 4, 2, b'n', b'1']);
     }
 
     #[test]

@@ -49,9 +49,10 @@ pub(crate) async fn stage(
     // Rows left by an interrupted transfer would make the digest wrong at the next start.
     delete_range(writer, prefix.clone(), key::after(&prefix)).await?;
     let first = stream.next().await?.ok_or_else(|| corrupt("the snapshot is empty"))?;
-    let Chunk::Header(header) = Chunk::opened(&first)? else {
+    let Chunk::Header(header, protocol_version) = Chunk::opened(&first)? else {
         return Err(corrupt("the snapshot does not begin with a header"));
     };
+    writer.require_protocol(protocol_version).await?;
     let mut received = ReceivedDigest::default();
     while let Some(chunk) = stream.next().await? {
         let Chunk::Rows(rows) = Chunk::opened(&chunk)? else {

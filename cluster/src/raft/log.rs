@@ -26,7 +26,7 @@ use crate::{
     },
 };
 use openraft::{
-    LogState, OptionalSend, RaftLogReader,
+    EntryPayload, LogState, OptionalSend, RaftLogReader,
     storage::{IOFlushed, RaftLogStorage},
 };
 use parking_lot::Mutex;
@@ -375,6 +375,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             (SealedEntry { id: entry.log_id.into(), sealed }, entry)
         };
         let entries: Vec<(SealedEntry, RaftEntry)> = entries.into_iter().map(seal).collect();
+        let versions = entries.iter().filter_map(|(_, entry)| match &entry.payload {
+            EntryPayload::Normal(proposal) => proposal.protocol_version(),
+            EntryPayload::Blank | EntryPayload::Membership(_) => None,
+        });
+        let newest = versions.max().unwrap_or(0);
+        self.writer.require_protocol(newest).await?;
         let bytes = entries.iter().map(|(sealed, _)| sealed.sealed.len()).sum();
         let permit = self.writer.append_room(bytes).await;
         let mut sealed = Vec::with_capacity(entries.len());

@@ -116,6 +116,10 @@ impl StateMachine {
             _ => None,
         };
         let (done, step) = self.state.step(id, members, |state| self.apply_payload(state, id.term, &entry.payload))?;
+        if let Effect::Placement(PlacementOutcome { placement: Some(placement), .. }) = &done {
+            // The version also rises with the admission or the removal of the last member that held it back.
+            self.writer.require_protocol(placement.protocol_version).await?;
+        }
         self.store(step).await;
         self.log.applied(id.index);
         self.log.record_deletion(&entry);
@@ -198,6 +202,7 @@ impl StateMachine {
     /// A snapshot of the current state, and the number of the step that must be on disk before the snapshot counts.
     fn streamed(&self) -> (StreamedSnapshot, u64) {
         let (header, seq, stream) = StateStream::start(&self.state);
+        let stream = stream.with_protocol_version(self.writer.protocol_version());
         (Snapshot { meta: meta(&header), snapshot: Box::new(stream) as SnapshotStream }, seq)
     }
 

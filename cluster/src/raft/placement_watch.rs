@@ -13,20 +13,28 @@ use tokio::sync::watch;
 pub(crate) struct PlacementWatch {
     sender: watch::Sender<Arc<Placement>>,
     me: Arc<(NodeName, u64)>,
+    oldest_protocol: u16,
+    awaits_upgrade: watch::Sender<bool>,
     death_count: Arc<Mutex<u64>>,
     summary: Arc<Mutex<Arc<EventSummary>>>,
 }
 
 impl PlacementWatch {
-    /// Creates the watch for the node `name` in the incarnation `generation`, without a placement yet.
-    pub(crate) fn new(name: NodeName, generation: u64) -> Self {
-        let sender = watch::Sender::new(Arc::new(Placement::default()));
-        Self { sender, me: Arc::new((name, generation)), death_count: Arc::default(), summary: Arc::default() }
+    /// Creates the watch for the node `name` in the incarnation `generation`, without a placement yet. The node does not serve below
+    /// `oldest_protocol`.
+    pub(crate) fn new(name: NodeName, generation: u64, oldest_protocol: u16) -> Self {
+        let (sender, awaits_upgrade, death_count, summary) = Default::default();
+        Self { sender, me: Arc::new((name, generation)), oldest_protocol, awaits_upgrade, death_count, summary }
     }
 
     /// The placement as it changes; the default one until a placement is known.
     pub(crate) fn subscribe(&self) -> watch::Receiver<Arc<Placement>> {
         self.sender.subscribe()
+    }
+
+    /// Whether the placement has a protocol version that is too old to serve with, as that changes.
+    pub(crate) fn awaits_upgrade(&self) -> watch::Receiver<bool> {
+        self.awaits_upgrade.subscribe()
     }
 
     /// How often this node instance was declared dead, or may have been.
@@ -63,6 +71,8 @@ impl PlacementWatch {
             if has_missed || (self.is_down(&placement) && !self.is_down(known)) {
                 *self.death_count.lock() += 1;
             }
+            let is_too_old = placement.protocol_version < self.oldest_protocol;
+            self.awaits_upgrade.send_if_modified(|was| std::mem::replace(was, is_too_old) != is_too_old);
             *known = placement;
             true
         });
@@ -86,7 +96,7 @@ mod tests {
             version: "0".into(),
             protocol_version: 1,
         };
-        let board = PlacementWatch::new(name(2), 3);
+        let board = PlacementWatch::new(name(2), 3, 1);
         let mut placement = Placement::default();
         let mut deaths_after = |command| {
             apply_placement(&mut placement, &command).unwrap();

@@ -49,7 +49,8 @@ struct TestReplica {
 }
 
 fn opened(path: &Path) -> OpenedDir {
-    let expected = ExpectedNode { node: NodeName::new("n1").unwrap(), partitions: 1 };
+    let expected =
+        ExpectedNode { node: NodeName::new("n1").unwrap(), partitions: 1, protocol_version: PROTOCOL_VERSION };
     data_dir::open(path, Engines::new(1 << 22), Some(&expected)).unwrap()
 }
 
@@ -171,6 +172,20 @@ async fn replaying_the_log_gives_the_same_state() {
 }
 
 #[tokio::test]
+async fn a_snapshot_makes_earlier_releases_reject_the_directory_only_if_they_reject_its_source() {
+    let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (mut source, mut target) = (TestReplica::open(dir.path()).await, TestReplica::open(other.path()).await);
+    for (entry, is_rejected) in [(RaftEntry::new_blank(id(0)), false), (status(1, 9), true)] {
+        source.both(vec![entry]).await;
+        let snapshot = source.machine.build_snapshot().await.unwrap();
+        target.machine.install_snapshot(&snapshot.meta, snapshot.snapshot).await.unwrap();
+        assert_eq!(target.writer.protocol_version() == PROTOCOL_VERSION, is_rejected);
+    }
+    source.close();
+    target.close();
+}
+
+#[tokio::test]
 async fn a_snapshot_is_point_in_time_and_installs_on_another_replica() {
     let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let mut source = TestReplica::open(dir.path()).await;
@@ -178,7 +193,7 @@ async fn a_snapshot_is_point_in_time_and_installs_on_another_replica() {
     let mut snapshot = source.machine.build_snapshot().await.unwrap();
     let moment = source.state.header();
     let first = snapshot.snapshot.next().await.unwrap().unwrap();
-    assert!(matches!(Chunk::opened(&first).unwrap(), Chunk::Header(header) if header == moment));
+    assert!(matches!(Chunk::opened(&first).unwrap(), Chunk::Header(header, _) if header == moment));
     // Later changes must not be part of the snapshot: changed, added and removed rows.
     source.both(vec![status(61, 1), contacts(62, 500), entry(63, 2, Intent::DeleteUser)]).await;
     assert_ne!(source.state.header().digest, moment.digest);
@@ -290,7 +305,8 @@ async fn a_log_is_not_purged_before_its_state_is_durable() {
 #[tokio::test]
 async fn a_gap_in_a_log_and_an_old_vote_are_rejected() {
     let rejected = |path: &Path| {
-        let expected = ExpectedNode { node: NodeName::new("n1").unwrap(), partitions: 1 };
+        let expected =
+            ExpectedNode { node: NodeName::new("n1").unwrap(), partitions: 1, protocol_version: PROTOCOL_VERSION };
         data_dir::open(path, Engines::new(1 << 22), Some(&expected)).err().unwrap().to_string()
     };
     let dir = tempfile::tempdir().unwrap();

@@ -1,24 +1,18 @@
-//! Compacts the stores of a stopped node, or checks that it can go back to the previous release.
+//! Compacts the stores of a stopped node.
 
 use crate::{
-    base::{group_ids::PLACEMENT, limits::RECOVER_CACHE_BYTES},
-    state::{apply_placement::placement, shared_state::SharedState},
+    base::limits::RECOVER_CACHE_BYTES,
     storage::{
         data_dir::{self, OpenedDir},
         disk::Headroom,
         layout::Engines,
-        metadata::StoredIdentity,
         reserve,
         rewrite::{Rewrite, RewriteError},
         space::database_bytes,
         start_error::StartError,
     },
 };
-use rollcall_presence::{OLDEST_PEER_PROTOCOL, PROTOCOL_VERSION};
-use std::{
-    path::{Path, PathBuf},
-    sync::Arc,
-};
+use std::path::{Path, PathBuf};
 use thiserror::Error;
 
 /// The size of the databases before and after a compaction.
@@ -67,27 +61,6 @@ pub fn compact(data_dir: &Path) -> Result<Compacted, CompactError> {
             Err(CompactError::Failed(format!("rewriting the database failed, and no data was lost: {error}")))
         }
     }
-}
-
-/// Checks that the previous release can open the directory of a stopped node. Both have the same storage format. Blocks.
-///
-/// # Errors
-/// [`CompactError`], also if the upgrade is finalized.
-pub fn downgrade(data_dir: &Path) -> Result<(), CompactError> {
-    let opened = open(data_dir)?;
-    let header = opened.states.get(&PLACEMENT).cloned().unwrap_or_default();
-    let stored = SharedState::new(PLACEMENT, Arc::clone(&opened.disks.state), header, 0).with_rows(placement);
-    close(data_dir, &opened);
-    let stored = stored.map_err(|error| CompactError::Failed(error.to_string()))?;
-    // After a crash, either may lack the finalization.
-    let is_marked = opened.identity.is_some_and(|identity| identity.format == StoredIdentity::FINALIZED);
-    if is_marked || stored.protocol_version > OLDEST_PEER_PROTOCOL {
-        return Err(CompactError::Failed(format!(
-            "the cluster runs protocol version {PROTOCOL_VERSION}, which the previous release does not support, so nothing was changed. \
-             To go back, restore a backup from before the upgrade into a new cluster"
-        )));
-    }
-    Ok(())
 }
 
 pub(super) fn open(data_dir: &Path) -> Result<OpenedDir, CompactError> {

@@ -248,6 +248,8 @@ async fn rebuild_placement(data_dir: &Path, opened: OpenedDir, surviving: &Survi
         node: identity.node.clone(),
         raft_id: identity.raft_id,
         generation: identity.generation,
+        // The data keeps its protocol version until the node starts.
+        oldest_protocol: 0,
         budgets: Arc::default(),
         gate: Arc::default(),
         clock_jumps: ClockJumps::new(Vec::new(), None),
@@ -288,8 +290,7 @@ async fn restart_groups(
     let placement_failed = |reason: String| StartError::Group { group: name_of(PLACEMENT), reason };
     let cluster_id = random_cluster_id();
     let command = PlacementCommand::Salvage { cluster_id: cluster_id.clone(), name: identity.node.clone() };
-    let protocol_version = replica_set.placement().borrow().protocol_version;
-    let proposal = Proposal::for_placement(command, protocol_version, ClusterTime::default().unix_ms());
+    let proposal = Proposal::for_placement(command, ClusterTime::default().unix_ms());
     let result = group.propose(proposal).await.map_err(|error| placement_failed(error.to_string()))?;
     result.map_err(|rejection| placement_failed(rejection.to_string()))?;
     // The new cluster has none of the former peers.

@@ -18,6 +18,8 @@ pub(crate) struct ReplicaContext {
     pub(crate) node: NodeName,
     pub(crate) raft_id: u64,
     pub(crate) generation: u64,
+    /// While the placement has an older protocol version, this node takes the role of the leader in no group.
+    pub(crate) oldest_protocol: u16,
     pub(crate) clock_jumps: Arc<ClockJumps>,
     pub(crate) disks: Disks,
     pub(crate) writer: Arc<Writer>,

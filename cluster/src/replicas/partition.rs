@@ -98,10 +98,16 @@ impl Partition {
         }
     }
 
-    /// Uses `replica` from now on. `health` says whether the disk keeps up; without that this node is not the home.
-    pub(crate) fn attach(&self, replica: Arc<Replica>, health: watch::Receiver<bool>) {
+    /// Uses `replica` from now on. This node is the home only with `health`, which says whether the disk keeps up, and unless the cluster
+    /// `awaits_upgrade`.
+    pub(crate) fn attach(
+        &self,
+        replica: Arc<Replica>,
+        health: watch::Receiver<bool>,
+        awaits_upgrade: watch::Receiver<bool>,
+    ) {
         let mut slot = self.replica.write();
-        role::follow(replica.group(), replica.state().term(), health, Arc::clone(&self.role_watch));
+        role::follow(replica.group(), replica.state().term(), health, awaits_upgrade, Arc::clone(&self.role_watch));
         *slot = Some(replica);
     }
 

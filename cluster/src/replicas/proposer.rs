@@ -12,8 +12,8 @@ use crate::{
 use futures::{StreamExt, stream::FuturesUnordered};
 use openraft::{errors::ClientWriteError, impls::ProgressResponder, raft::ClientWriteResult};
 use rollcall_presence::{
-    Command, Correction, Entry, Intent, NodeName, Outcome, PROTOCOL_VERSION, PROTOCOL_WITH_CORRECTION, Placement,
-    Policy, SessionSpec, SessionStatus, gateway::StreamCommand, limits::ENTRY_MAX_COMMANDS,
+    Command, Correction, Entry, Intent, NodeName, Outcome, PROTOCOL_VERSION, Placement, Policy, SessionSpec,
+    SessionStatus, gateway::StreamCommand, limits::ENTRY_MAX_COMMANDS,
 };
 use std::{sync::Arc, time::Duration};
 use thiserror::Error;
@@ -73,12 +73,14 @@ struct Pending {
 pub(crate) struct EntryContext {
     pub(crate) policy: watch::Receiver<Policy>,
     pub(crate) placement: watch::Receiver<Arc<Placement>>,
+    /// The protocol version for as long as no placement is known.
+    pub(crate) oldest_protocol: u16,
 }
 
 impl EntryContext {
     /// The protocol version that all members support, since some may run an older release.
     fn protocol(&self) -> u16 {
-        PROTOCOL_VERSION.min(self.placement.borrow().protocol_version.max(1))
+        PROTOCOL_VERSION.min(self.placement.borrow().protocol_version.max(self.oldest_protocol))
     }
 }
 
@@ -213,22 +215,6 @@ async fn propose_all(
     while in_flight.next().await.is_some() {}
 }
 
-/// The commands that an entry may hold under `protocol`, with their waiting callers. A command that some member could not decode is
-/// rejected as busy. Its caller tries again later, when all members may have been updated.
-fn filter_supported(protocol: u16, batch: Vec<Pending>) -> (Vec<Command>, Vec<Reply>) {
-    let mut commands = Vec::with_capacity(batch.len());
-    let mut replies = Vec::with_capacity(batch.len());
-    for Pending { command, mut reply, .. } in batch {
-        if command.intent.min_protocol_version() <= protocol {
-            commands.push(command);
-            replies.push(reply);
-        } else {
-            reply.send(Err(ProposeError::Busy));
-        }
-    }
-    (commands, replies)
-}
-
 /// Submits an entry to Raft in order, unless there is nothing to propose. The returned future passes the outcomes on, and
 /// returns the latency of a committed entry.
 async fn submit(
@@ -237,15 +223,13 @@ async fn submit(
     time: &PartitionTime,
     batch: Vec<Pending>,
 ) -> Option<impl Future<Output = Option<Duration>> + use<>> {
-    let protocol = context.protocol();
-    let (mut commands, mut replies) = filter_supported(protocol, batch);
-    let correction =
-        if protocol < PROTOCOL_WITH_CORRECTION { Correction::None } else { time.correction(&mut commands) };
+    let (mut commands, mut replies): (Vec<_>, Vec<_>) =
+        batch.into_iter().map(|pending| (pending.command, pending.reply)).unzip();
+    let correction = time.correction(&mut commands);
     if commands.is_empty() && correction == Correction::None {
         return None;
     }
-    let policy = context.policy.borrow().for_protocol_version(protocol);
-    let entry = Entry { protocol_version: protocol, policy, correction, commands };
+    let entry = Entry { protocol_version: context.protocol(), policy: *context.policy.borrow(), correction, commands };
     let (responder, written) = ProgressResponder::complete_only();
     let began = Instant::now();
     group.client_write_ff(Proposal::Presence(Arc::new(entry)), Some(responder)).await.ok()?;
@@ -276,13 +260,12 @@ fn outcomes(written: ClientWriteResult<TypeConfig>) -> Result<Vec<Arc<Outcome>>,
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tokio::sync::oneshot;
 
     #[test]
     fn entries_carry_the_protocol_version_that_all_members_support() {
         let (placement, seen) = watch::channel(Arc::new(Placement::default()));
-        let context = EntryContext { policy: watch::channel(Policy::default()).1, placement: seen };
-        assert_eq!(context.protocol(), 1, "there were never older ones");
+        let context = EntryContext { policy: watch::channel(Policy::default()).1, placement: seen, oldest_protocol: 7 };
+        assert_eq!(context.protocol(), 7);
         let at = |protocol| {
             placement.send_replace(Arc::new(Placement { protocol_version: protocol, ..Placement::default() }))
         };
@@ -290,27 +273,5 @@ mod tests {
         assert_eq!(context.protocol(), PROTOCOL_VERSION);
         at(PROTOCOL_VERSION + 1);
         assert_eq!(context.protocol(), PROTOCOL_VERSION, "never newer than this program's");
-    }
-
-    #[tokio::test]
-    async fn a_command_that_some_member_cannot_read_is_not_proposed() {
-        let permits = Arc::new(Semaphore::new(3));
-        let pending = |intent| {
-            let (reply, outcome) = oneshot::channel();
-            let user = rollcall_presence::UserId::new("alice").unwrap();
-            let command = Command { user, term: 1, at: 1, key: None, intent };
-            let admitted = Arc::clone(&permits).try_acquire_owned().unwrap();
-            let reply = Reply(Some((Box::new(|result| drop(reply.send(result))), admitted)));
-            (Pending { command, bytes: 1, reply }, outcome)
-        };
-        let ((newer, rejected), (older, dropped)) = (pending(Intent::DropExpired), pending(Intent::ClearStatus));
-        let (commands, replies) = filter_supported(1, vec![newer, older]);
-        assert_eq!((commands.len(), replies.len()), (1, 1));
-        assert_eq!(commands[0].intent, Intent::ClearStatus);
-        assert_eq!(rejected.await.unwrap(), Err(ProposeError::Busy));
-        drop(replies);
-        assert_eq!(dropped.await.unwrap(), Err(ProposeError::Unknown));
-        let (newer, _waits) = pending(Intent::DropExpired);
-        assert_eq!(filter_supported(rollcall_presence::PROTOCOL_WITH_HISTORY_AGE, vec![newer]).0.len(), 1);
     }
 }

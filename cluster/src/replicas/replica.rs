@@ -139,7 +139,8 @@ impl Replica {
         if let Some(until) = withhold_vote_until {
             allow_campaigns_after(until, id, group.clone(), Arc::clone(&probation), context);
         }
-        let entry_context = EntryContext { policy: context.policy.clone(), placement };
+        let entry_context =
+            EntryContext { policy: context.policy.clone(), placement, oldest_protocol: context.oldest_protocol };
         let time = PartitionTime::new(Arc::clone(&context.cluster_time), Arc::clone(&state));
         let proposer = Proposer::start(group.clone(), entry_context, time, context.writes_in_flight);
         let install_permit = Arc::new(Semaphore::new(1));

@@ -137,7 +137,7 @@ impl ReplicaSet {
         };
         let slots: BTreeMap<_, _> = (0..partitions).map(PartitionId).chain([PLACEMENT]).map(slot).collect();
         let partitions = (0..partitions).map(PartitionId).map(|id| Arc::clone(&slots[&id].partition)).collect();
-        let placement = PlacementWatch::new(context.node.clone(), context.generation);
+        let placement = PlacementWatch::new(context.node.clone(), context.generation, context.oldest_protocol);
         let placement_writes = Arc::new(Semaphore::new(PLACEMENT_WRITES_IN_FLIGHT));
         Arc::new(Self {
             context,
@@ -201,12 +201,15 @@ impl ReplicaSet {
         stats
     }
 
-    /// Starts every replica that is on disk, all at once.
+    /// Starts every replica that is on disk. That of the placement group comes first, because the others' roles depend on it.
     ///
     /// # Errors
     /// [`StartError`].
     pub(crate) async fn open_stored(&self) -> Result<(), StartError> {
         let held: Vec<PartitionId> = self.stored.lock().held();
+        if held.contains(&PLACEMENT) {
+            self.open(PLACEMENT).await?;
+        }
         try_join_all(held.into_iter().map(|id| self.open(id))).await.map(|_| ())
     }
 
@@ -269,7 +272,7 @@ impl ReplicaSet {
         let transfers = Arc::clone(&self.transfers);
         let replica = Replica::start(id, on_disk, receiver, self.placement(), transfers, &self.context).await;
         let replica = replica.map_err(|reason| failed(id, &reason))?;
-        slot.partition.attach(Arc::new(replica), self.context.health.clone());
+        slot.partition.attach(Arc::new(replica), self.context.health.clone(), self.awaits_upgrade());
         Ok(())
     }
 
@@ -381,6 +384,11 @@ impl ReplicaSet {
     /// The placement as applied here; the default one until a placement is known.
     pub(crate) fn placement(&self) -> watch::Receiver<Arc<Placement>> {
         self.placement.subscribe()
+    }
+
+    /// Whether the placement as applied here has a protocol version that is too old to serve with.
+    pub(crate) fn awaits_upgrade(&self) -> watch::Receiver<bool> {
+        self.placement.awaits_upgrade()
     }
 
     /// The summary of the cluster's events, as applied here.

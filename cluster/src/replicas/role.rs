@@ -1,7 +1,8 @@
 //! The role of this node in a partition: leader or follower.
 //!
 //! The role comes from the Raft group. Only the name of the leader may come from other nodes, while no replica here knows it. A leader
-//! counts only after it has applied the first entry of its term, and only while its disk keeps up.
+//! counts only after it has applied the first entry of its term, only while its disk keeps up, and only once the cluster has
+//! reached a supported protocol version. Whatever proposes or runs a timer waits for that role, so nothing does before.
 
 use super::proposer::Group;
 use crate::{base::tasks::spawn_boxed, protocol::types::TypeConfig};
@@ -24,10 +25,10 @@ pub enum Role {
 }
 
 impl Role {
-    fn of(metrics: &RaftServerMetrics<TypeConfig>, applied_term: u64, healthy: bool) -> Self {
+    fn of(metrics: &RaftServerMetrics<TypeConfig>, applied_term: u64, may_lead: bool) -> Self {
         let term = metrics.vote.leader_id().term;
         let leads = metrics.state == ServerState::Leader && metrics.current_leader == Some(metrics.id);
-        if leads && applied_term == term && healthy {
+        if leads && applied_term == term && may_lead {
             return Self::Leader { term };
         }
         // A node that gave up its leadership would name only itself.
@@ -109,6 +110,7 @@ pub(crate) fn follow(
     group: &Group,
     mut applied_term: watch::Receiver<u64>,
     mut healthy: watch::Receiver<bool>,
+    mut awaits_upgrade: watch::Receiver<bool>,
     role_watch: Arc<RoleWatch>,
 ) {
     let mut metrics = group.server_metrics();
@@ -116,13 +118,14 @@ pub(crate) fn follow(
     spawn_boxed(async move {
         loop {
             let applied = *applied_term.borrow_and_update();
-            let is_healthy = *healthy.borrow_and_update();
-            let now = Role::of(&metrics.borrow_watched(), applied, is_healthy);
+            let may_lead = *healthy.borrow_and_update() && !*awaits_upgrade.borrow_and_update();
+            let now = Role::of(&metrics.borrow_watched(), applied, may_lead);
             role_watch.set(replica, Some(now));
             let alive = tokio::select! {
                 changed = metrics.changed() => changed.is_ok(),
                 changed = applied_term.changed() => changed.is_ok(),
                 changed = healthy.changed() => changed.is_ok(),
+                changed = awaits_upgrade.changed() => changed.is_ok(),
             };
             if !alive {
                 role_watch.set(replica, None);

@@ -16,14 +16,15 @@ use crate::{
 };
 use bincode::{Decode, Encode};
 use futures::future::BoxFuture;
-use rollcall_presence::codec;
+use rollcall_presence::{PROTOCOL_VERSION, codec};
 use std::{io, sync::Arc};
 
 /// A part of a snapshot, as it is sent.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Chunk {
-    /// The header of the rows that follow. Its epoch has no meaning for the receiver.
-    Header(StateHeader),
+    /// The header of the rows that follow, and the newest protocol version that they may have been written under. The header's epoch has
+    /// no meaning for the receiver.
+    Header(StateHeader, u16),
     /// Rows: relative keys, and values in their envelopes.
     Rows(Vec<SealedRow>),
 }
@@ -73,6 +74,7 @@ pub(crate) type SnapshotStream = Box<dyn ChunkSource>;
 pub(crate) struct StateStream {
     shared_state: Arc<SharedState>,
     header: Option<StateHeader>,
+    protocol_version: u16,
     kept: Arc<OldRows>,
     users: u64,
     chunk_bytes: usize,
@@ -87,7 +89,14 @@ impl StateStream {
         let (shared_state, kept) = (Arc::clone(shared_state), Arc::default());
         let (header, seq) = shared_state.watch_rows(&kept);
         let (users, chunk_bytes, reached) = (header.ledger.users, SNAPSHOT_CHUNK_BYTES, (0, Vec::new()));
-        (header.clone(), seq, Self { shared_state, header: Some(header), kept, users, chunk_bytes, reached })
+        let (protocol_version, own) = (PROTOCOL_VERSION, Some(header.clone()));
+        (header, seq, Self { shared_state, header: own, protocol_version, kept, users, chunk_bytes, reached })
+    }
+
+    /// The same stream, for a state that has no rows of a newer protocol version than this one.
+    #[must_use]
+    pub(crate) fn with_protocol_version(self, protocol_version: u16) -> Self {
+        Self { protocol_version, ..self }
     }
 
     /// Whether it streams the state of `shared_state`.
@@ -134,7 +143,7 @@ impl ChunkSource for StateStream {
             if let Some(header) = self.header.take() {
                 // The receiver of a snapshot accepts rows in any order.
                 self.kept.0.lock().early = Some(Vec::new());
-                return Ok(Some(Chunk::Header(header).sealed()));
+                return Ok(Some(Chunk::Header(header, self.protocol_version).sealed()));
             }
             let (mut chunk, mut bytes) = (Vec::new(), 0);
             while bytes < self.chunk_bytes

@@ -10,7 +10,7 @@ use super::{
     disk::{Batch, Disk},
     inbox::{BatchWork, BulkTurn},
     key,
-    metadata::{BatchRow, LastVoteRow, LogMetadata, MetadataRow, ProbationRow, generation},
+    metadata::{BatchRow, LastVoteRow, LogMetadata, MetadataRow, ProbationRow, StoredIdentity, generation, identity},
     queue::{LogBacklog, WorkQueue},
     range_deletes::{RangeDeletes, remove},
     watermark::WatermarkWriter,
@@ -269,14 +269,27 @@ impl BatchWriter {
                 done
             }
             LogWork::PutMetadata(key, sealed, done) => {
-                let before = generation(&self.position.metadata);
+                let before = identity(&self.position.metadata);
                 self.put_metadata(&mut pending.batch, key, sealed);
-                self.renew_probations(&mut pending.batch, before);
+                if let Some(before) = before {
+                    self.raise_format(&mut pending.batch, before.format);
+                    self.renew_probations(&mut pending.batch, before.generation);
+                }
+                done
+            }
+            LogWork::RaiseFormat(format, done) => {
+                self.raise_format(&mut pending.batch, format);
                 done
             }
         };
         pending.done.push(done);
         Ok(())
+    }
+
+    fn raise_format(&mut self, batch: &mut Batch, format: u8) {
+        if let Some(identity) = identity(&self.position.metadata).filter(|identity| identity.format < format) {
+            self.put_metadata(batch, key::IDENTITY.to_vec(), StoredIdentity { format, ..identity }.sealed());
+        }
     }
 
     /// When a new start writes its identity, renews the probation rows of the previous start in the same batch. So they stay valid even if

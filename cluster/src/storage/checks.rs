@@ -30,6 +30,8 @@ use std::{collections::BTreeMap, io};
 pub(crate) struct ExpectedNode {
     pub node: NodeName,
     pub partitions: u16,
+    /// The newest protocol version that the node supports.
+    pub protocol_version: u16,
 }
 
 /// Why a store is rejected.

@@ -25,7 +25,7 @@ use super::{
     watermark::{Watermark, WatermarkError},
 };
 use crate::{base::random::random_u64, protocol::wire::StoredVote};
-use rollcall_presence::PartitionId;
+use rollcall_presence::{PROTOCOL_VERSION, PartitionId};
 use rustix::io::Errno;
 use std::{
     collections::BTreeMap,
@@ -418,7 +418,8 @@ fn check(
     if metadata_digest(&metadata) != last_batch.digest {
         return Err(checks::StoreRejection::Corrupt("the digest of its metadata rows does not match".into()));
     }
-    let identity = metadata.get(key::IDENTITY).map(|sealed| StoredIdentity::opened(sealed)).transpose();
+    let supported = expected.map_or(PROTOCOL_VERSION, |expected| expected.protocol_version);
+    let identity = metadata.get(key::IDENTITY).map(|sealed| StoredIdentity::opened_by(supported, sealed)).transpose();
     let identity = identity.map_err(|e| checks::metadata_error("the identity", &e))?;
     match (&identity, expected) {
         (Some(identity), Some(expected)) => checks::identity(identity, expected)?,

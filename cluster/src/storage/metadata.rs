@@ -36,6 +36,9 @@ fn row_hash(key: &[u8], value: &[u8]) -> u64 {
     hasher.finish()
 }
 
+/// Each later protocol version has an identity format of its own, counted from 1.
+const PROTOCOL_BEFORE_FORMATS: u16 = 5;
+
 /// The identity of the node. Each start writes it before the node serves.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct StoredIdentity {
@@ -54,13 +57,31 @@ pub(crate) struct StoredIdentity {
 }
 
 impl StoredIdentity {
-    /// The format from protocol version 9, while the node can go back to 0.5.0. All formats have the same content: a new one only makes
-    /// earlier releases reject the directory as newer.
-    pub(crate) const REVERSIBLE: u8 = 4;
-    /// The format from protocol version 10.
-    pub(crate) const FINALIZED: u8 = 5;
+    /// The format of a directory that belongs to no cluster yet.
+    pub(crate) const UNJOINED: u8 = Self::format_of(9);
     /// The first format of a node whose peers all carry sync positions.
     pub(crate) const WITH_SYNC_POSITIONS: u8 = 5;
+
+    /// The format of a directory that may hold data of this protocol version. All formats have the same content: a new one only makes
+    /// earlier releases reject the directory as newer.
+    pub(crate) const fn format_of(protocol_version: u16) -> u8 {
+        let format = protocol_version.saturating_sub(PROTOCOL_BEFORE_FORMATS);
+        if format > u8::MAX as u16 { u8::MAX } else { format as u8 }
+    }
+
+    /// The newest protocol version that the directory may hold data of.
+    pub(crate) fn protocol_version(&self) -> u16 {
+        u16::from(self.format) + PROTOCOL_BEFORE_FORMATS
+    }
+
+    /// Reads the stored form as a binary that supports protocol versions up to `protocol_version`.
+    ///
+    /// # Errors
+    /// When it is corrupt, or has a newer format.
+    pub(crate) fn opened_by(protocol_version: u16, sealed: &[u8]) -> Result<Self, MetadataError> {
+        let (format, payload) = envelope::open_version(Self::KIND, Self::format_of(protocol_version), sealed)?;
+        Ok(codec::decode(&[payload, &[format]].concat())?)
+    }
 }
 
 /// Marks a replica as being on probation.
@@ -157,8 +178,7 @@ impl MetadataRow for StoredIdentity {
     }
 
     fn opened(sealed: &[u8]) -> Result<Self, MetadataError> {
-        let (format, payload) = envelope::open_version(Self::KIND, Self::FINALIZED, sealed)?;
-        Ok(codec::decode(&[payload, &[format]].concat())?)
+        Self::opened_by(u16::MAX, sealed)
     }
 }
 impl MetadataRow for ProbationRow {
@@ -177,11 +197,16 @@ impl MetadataRow for StateHeader {
     const KIND: ContentKind = ContentKind::StateHeader;
 }
 
+/// The node's identity, according to the metadata rows.
+#[must_use]
+pub(crate) fn identity(metadata: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<StoredIdentity> {
+    StoredIdentity::opened(metadata.get(super::key::IDENTITY)?).ok()
+}
+
 /// The node's generation, according to the metadata rows.
 #[must_use]
 pub(crate) fn generation(metadata: &BTreeMap<Vec<u8>, Vec<u8>>) -> u64 {
-    let identity = metadata.get(super::key::IDENTITY).and_then(|sealed| StoredIdentity::opened(sealed).ok());
-    identity.map_or(0, |identity| identity.generation)
+    identity(metadata).map_or(0, |identity| identity.generation)
 }
 
 /// The digest of the given metadata rows.
@@ -214,15 +239,15 @@ mod tests {
     }
 
     #[test]
-    fn an_identity_keeps_its_first_format_until_the_finalization() {
+    fn an_identity_of_a_newer_protocol_version_is_rejected() {
+        assert_eq!([9, 10, 11].map(StoredIdentity::format_of), [4, 5, 6], "released binaries compare these numbers");
         let first = envelope::seal(ContentKind::Identity, &[1, b'c', 1, b'n', 7, 2, 8, 0]);
         let identity = StoredIdentity::opened(&first).unwrap();
         assert_eq!((identity.format, identity.sealed()), (1, first));
-        let finalized = StoredIdentity { format: StoredIdentity::FINALIZED, ..identity };
-        let sealed = finalized.sealed();
-        let by_previous_release = envelope::open_version(ContentKind::Identity, StoredIdentity::REVERSIBLE, &sealed);
-        assert!(matches!(by_previous_release, Err(EnvelopeError::Newer { .. })));
-        assert_eq!(StoredIdentity::opened(&sealed), Ok(finalized));
+        let raised = StoredIdentity { format: StoredIdentity::format_of(11), ..identity };
+        let by_previous_release = StoredIdentity::opened_by(10, &raised.sealed());
+        assert!(matches!(by_previous_release, Err(MetadataError::Envelope(EnvelopeError::Newer { .. }))));
+        assert_eq!(StoredIdentity::opened_by(11, &raised.sealed()), Ok(raised));
     }
 
     #[test]

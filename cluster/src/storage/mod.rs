@@ -28,7 +28,6 @@ pub(crate) mod migration;
 pub(crate) mod paced;
 pub(crate) mod packed_disk;
 mod page_cache;
-pub(crate) mod preview;
 mod queue;
 mod range_deletes;
 mod read_sync;

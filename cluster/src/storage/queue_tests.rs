@@ -33,7 +33,7 @@ fn shape(taken: &BatchWork<LogBacklog>) -> Vec<(char, u16)> {
         LogWork::Purge(p, _) => ('p', p.0),
         LogWork::DropReplica(p, ..) => ('f', p.0),
         LogWork::Probation(p, ..) => ('n', p.0),
-        LogWork::PutMetadata(..) | LogWork::Checkpoint(..) => ('d', 0),
+        LogWork::PutMetadata(..) | LogWork::RaiseFormat(..) | LogWork::Checkpoint(..) => ('d', 0),
     };
     taken.work.log.iter().map(letter).collect()
 }

@@ -65,6 +65,8 @@ pub(crate) enum LogWork {
     Probation(PartitionId, bool, Done),
     /// Set a metadata row.
     PutMetadata(Vec<u8>, Vec<u8>, Done),
+    /// Raise the format of the identity to this one, unless it is that high already. No work lowers it.
+    RaiseFormat(u8, Done),
     /// Record a checkpoint that is durable, with the headers in it. Their logs may then be purged that far.
     Checkpoint(CheckpointRow, BTreeMap<PartitionId, StateHeader>, Done),
 }
@@ -78,7 +80,7 @@ impl LogWork {
             | Self::Purge(p, _)
             | Self::DropReplica(p, ..)
             | Self::Probation(p, ..) => Some(*p),
-            Self::PutMetadata(..) | Self::Checkpoint(..) => None,
+            Self::PutMetadata(..) | Self::RaiseFormat(..) | Self::Checkpoint(..) => None,
         }
     }
 

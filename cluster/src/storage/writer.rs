@@ -8,10 +8,12 @@ use super::{
     batch_writer::{BatchWriter, WriterState},
     checkpointer::Checkpointer,
     disk::{self, Disks},
+    metadata::{StoredIdentity, identity},
     paced::DiskPace,
     queue::WorkQueue,
     sync_times::SyncTimes,
     watermark::{Watermark, WatermarkWriter},
+    work::{LogWork, completion},
 };
 use crate::base::{
     limits::{APPEND_QUEUE_MAX_BYTES, OVERLAY_MAX_BYTES, WATERMARK_LAG_MS},
@@ -21,7 +23,10 @@ use parking_lot::Mutex;
 use std::{
     io,
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::{Arc, atomic::Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicU16, Ordering},
+    },
     thread::JoinHandle,
     time::Duration,
 };
@@ -32,6 +37,8 @@ pub(crate) struct Writer {
     queue: WorkQueue,
     log_clock: BatchClock,
     state_clock: BatchClock,
+    /// The newest protocol version that the durable identity permits.
+    protocol_version: AtomicU16,
     on_fatal: OnFatal,
     append_room: Arc<Semaphore>,
     overlay_room: Arc<Semaphore>,
@@ -117,6 +124,7 @@ impl Writer {
             queue: WorkQueue::default(),
             log_clock,
             state_clock: BatchClock::new(),
+            protocol_version: identity(&position.metadata).map_or(0, |identity| identity.protocol_version()).into(),
             on_fatal,
             append_room: Arc::new(Semaphore::new(APPEND_QUEUE_MAX_BYTES)),
             overlay_room: Arc::new(Semaphore::new(OVERLAY_MAX_BYTES)),
@@ -127,6 +135,26 @@ impl Writer {
 
     pub(crate) fn queue(&self) -> &WorkQueue {
         &self.queue
+    }
+
+    /// No log or state holds data of a newer protocol version than this one.
+    pub(crate) fn protocol_version(&self) -> u16 {
+        self.protocol_version.load(Ordering::Acquire)
+    }
+
+    /// Waits until binaries that do not support `protocol_version` reject the directory. Call it before data of that version is queued:
+    /// an older binary that found such an entry in its log could commit and apply it.
+    ///
+    /// # Errors
+    /// When the writer has ended.
+    pub(crate) async fn require_protocol(&self, protocol_version: u16) -> io::Result<()> {
+        if protocol_version > self.protocol_version() {
+            let (done, wait) = completion();
+            self.queue.log(LogWork::RaiseFormat(StoredIdentity::format_of(protocol_version), done));
+            wait.await.map_err(|_| io::Error::new(io::ErrorKind::BrokenPipe, "the store's writer has stopped"))?;
+            self.protocol_version.fetch_max(protocol_version, Ordering::AcqRel);
+        }
+        Ok(())
     }
 
     /// Waits until there is room in the queue for `bytes` of appended entries.

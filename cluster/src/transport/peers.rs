@@ -58,17 +58,6 @@ impl Peers {
         Ok(Self { listener, address, tls, options })
     }
 
-    /// Creates links that accept no connections, for join requests.
-    pub(crate) fn outgoing(
-        options: PeersOptions,
-        me: Peer,
-        handler: Arc<dyn PeerHandler>,
-    ) -> Result<impl PeerLink, PeersError> {
-        let (keys, tls) = (ClusterKeys::new(&options.keys), Tls::new(options.tls.as_ref())?);
-        let context = LinkContext::new(me, options.listen, keys, tls, options.dial, handler);
-        Ok(ServedLinks { context, listening: Mutex::new(None) })
-    }
-
     /// The address on which this node listens for peers.
     pub fn local_addr(&self) -> SocketAddr {
         self.address

@@ -7,4 +7,5 @@ mod leaving;
 mod move_reports;
 mod old_copies;
 mod recovering;
+mod upgrading;
 mod zones;

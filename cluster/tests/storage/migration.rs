@@ -6,7 +6,7 @@ use crate::{
     volume::volume_or_skip,
 };
 use rollcall_cluster::{
-    CompactionStep, FileSystemSpace, Options, compact,
+    CompactionStep, FileSystemSpace, Options,
     disk::{Disk, SledDisk},
 };
 use std::{
@@ -78,12 +78,4 @@ async fn without_space_for_the_copy_nothing_changes() {
     assert!(has_states_in_sled(&data_dir) && state_dirs(&data_dir).is_empty());
     fs::remove_file(filler).unwrap();
     assert_migrates(&bench, &data_dir, &everything).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_at_the_newest_protocol_version_is_not_downgraded() {
-    let bench = TestNode::new(1);
-    bench.start().await.stop().await;
-    let error = compact::downgrade(&bench.options().data_dir).unwrap_err().to_string();
-    assert!(error.contains("restore a backup"), "{error}");
 }

@@ -16,6 +16,7 @@ mod panics;
 mod rooms;
 mod settings;
 mod stage;
+mod upgrade;
 mod users_by_status;
 mod webhooks;
 mod whole_nodes;

@@ -10,9 +10,9 @@ use rollcall_node::process::{
     serve::{Instruments, NodeCore},
     service::NodeService,
 };
-use rollcall_presence::{UserId, partition_of};
+use rollcall_presence::{OLDEST_PEER_PROTOCOL, PROTOCOL_VERSION, UserId, partition_of};
 use rollcall_testkit::{cluster::TestCluster, time::until};
-use std::sync::Arc;
+use std::{ops::RangeInclusive, sync::Arc};
 use tokio::time::Instant;
 
 /// No token is verified, but nodes compare their keys.
@@ -22,6 +22,8 @@ const SIGNING_KEY: &[u8] = b"the-signing-key-of-all-three-nodes";
 pub struct WholeNodes {
     pub cluster: TestCluster,
     nodes: Vec<Option<(NodeCore, NodeService)>>,
+    grace_ms: u64,
+    began: Instant,
 }
 
 impl WholeNodes {
@@ -31,27 +33,39 @@ impl WholeNodes {
     }
 
     pub async fn with_grace(grace_ms: u64) -> Self {
-        let (cluster, mut nodes, began) = (TestCluster::new(PARTITIONS), Vec::new(), Instant::now());
-        for n in 1..=3 {
-            let options = cluster.options(n, if n == 1 { &[] } else { &[1] });
-            let mut settings = Settings::default();
-            settings.node.data_dir.clone_from(&options.data_dir);
-            settings.presence.grace_ms = grace_ms;
-            let keys = Keys::load(&settings.auth, Some(SIGNING_KEY)).unwrap();
-            let clock = Arc::new(move || began.elapsed().as_millis() as u64);
-            let instruments = Instruments { observer: None, monotonic_clock: Some(clock) };
-            let core =
-                NodeCore::start(&settings, options, keys, cluster.environment(n, &[]), instruments).await.unwrap();
-            cluster.adopt(n, core.cluster());
-            core.wait_ready().await.unwrap();
-            core.admit_clients();
-            let service = core.service();
-            nodes.push(Some((core, service)));
+        Self::of_release(grace_ms, OLDEST_PEER_PROTOCOL..=PROTOCOL_VERSION).await
+    }
+
+    /// Three nodes that claim to serve with these protocol versions.
+    pub async fn of_release(grace_ms: u64, protocols: RangeInclusive<u16>) -> Self {
+        let (cluster, nodes) = (TestCluster::new(PARTITIONS), vec![None, None, None]);
+        let mut this = Self { cluster, nodes, grace_ms, began: Instant::now() };
+        for index in 0..3 {
+            this.start(index, protocols.clone()).await;
         }
-        cluster.settled(3, 3, 0).await;
-        cluster.until_placement_voters(3).await;
-        until("leaders are even", || cluster.led().into_values().eq([2; 3])).await;
-        Self { cluster, nodes }
+        this.cluster.settled(3, 3, 0).await;
+        this.cluster.until_placement_voters(3).await;
+        until("leaders are even", || this.cluster.led().into_values().eq([2; 3])).await;
+        this
+    }
+
+    /// Starts a node that does not run.
+    pub async fn start(&mut self, index: usize, protocols: RangeInclusive<u16>) {
+        let (n, began) = (index as u64 + 1, self.began);
+        let options = self.cluster.options_of_release(n, protocols);
+        let mut settings = Settings::default();
+        settings.node.data_dir.clone_from(&options.data_dir);
+        settings.presence.grace_ms = self.grace_ms;
+        let keys = Keys::load(&settings.auth, Some(SIGNING_KEY)).unwrap();
+        let clock = Arc::new(move || began.elapsed().as_millis() as u64);
+        let instruments = Instruments { observer: None, monotonic_clock: Some(clock) };
+        let core =
+            NodeCore::start(&settings, options, keys, self.cluster.environment(n, &[]), instruments).await.unwrap();
+        self.cluster.adopt(n, core.cluster());
+        core.wait_ready().await.unwrap();
+        core.admit_clients();
+        let service = core.service();
+        self.nodes[index] = Some((core, service));
     }
 
     pub fn core(&self, index: usize) -> &NodeCore {

@@ -65,7 +65,7 @@ async fn the_placement_comes_with_a_snapshot() {
     first.propose(found).await.unwrap().unwrap();
     for generation in 2..100 {
         let restart = PlacementCommand::Admit(JoiningNode { generation, ..newcomer(1) });
-        first.propose(Proposal::for_placement(restart, PROTOCOL_VERSION, generation)).await.unwrap().unwrap();
+        first.propose(Proposal::for_placement(restart, generation)).await.unwrap().unwrap();
     }
     first.group().trigger().snapshot().await.unwrap();
     until("a snapshot", || metrics(first.group()).snapshot.is_some()).await;

@@ -102,7 +102,7 @@ async fn a_former_sole_voter_does_not_become_leader_after_a_restart_during_catch
 
 /// A start that ends right after it has written the node's identity.
 async fn start_and_abort(path: &Path, n: u64) {
-    let expected = ExpectedNode { node: name(n), partitions: 2 };
+    let expected = ExpectedNode { node: name(n), partitions: 2, protocol_version: PROTOCOL_VERSION };
     let OpenedDir { lock, disks, watermark, position, identity, .. } =
         data_dir::open(path, Engines::new(1 << 22), Some(&expected)).unwrap();
     let writer =

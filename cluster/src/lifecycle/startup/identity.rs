@@ -54,12 +54,12 @@ pub(super) fn next_identity(
             generation: above_all,
             partitions: options.partitions,
             bootstraps: false,
-            format: StoredIdentity::REVERSIBLE,
+            format: StoredIdentity::UNJOINED,
         },
     };
     if identity.cluster_id.is_empty() && options.join.is_empty() {
         identity.cluster_id = random_cluster_id();
-        (identity.bootstraps, identity.format) = (true, StoredIdentity::FINALIZED);
+        identity.bootstraps = true;
     }
     identity
 }

@@ -1,6 +1,10 @@
 //! Makes a starting node a member of a cluster: it joins one, bootstraps one, or verifies that it still belongs to its own.
 
-use super::{identity::write_identity, links::StartedLinks, store::Store};
+use super::{
+    identity::{disk_failed, write_identity},
+    links::StartedLinks,
+    store::Store,
+};
 use crate::{
     base::{
         group_ids::PLACEMENT,
@@ -18,7 +22,7 @@ use crate::{
     transport::interface::PeerAddress,
 };
 use futures::future::try_join;
-use rollcall_presence::{JoiningNode, OLDEST_PEER_PROTOCOL, PROTOCOL_VERSION, Placement};
+use rollcall_presence::{JoiningNode, Placement};
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{sync::watch, time::timeout};
 
@@ -34,7 +38,7 @@ pub(super) fn newcomer(options: &Options, identity: &StoredIdentity, addr: Socke
         peer: options.peer_advertise.clone().unwrap_or_else(|| addr.to_string()),
         version: options.version.clone(),
         // The cluster advances as soon as all members announce the new version.
-        protocol_version: if options.auto_finalize { PROTOCOL_VERSION } else { OLDEST_PEER_PROTOCOL },
+        protocol_version: if options.auto_finalize { *options.protocols.end() } else { *options.protocols.start() },
     }
 }
 
@@ -176,6 +180,7 @@ async fn join_or_bootstrap(
         }
     };
     tracing::info!(cluster = accepted.cluster_id, members = accepted.members.len(), "joined the cluster");
+    store.writer.require_protocol(*options.protocols.start()).await.map_err(|_| disk_failed(options))?;
     store.identity.cluster_id = accepted.cluster_id;
     write_identity(&store.writer, &store.identity, options).await?;
     links.handler.extra_peers.introduce(&accepted.members);

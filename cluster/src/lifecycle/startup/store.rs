@@ -1,9 +1,6 @@
 //! Opens the store at startup: checks, migrates and compacts the data directory, starts the writer, and resumes interrupted cleanup.
 
-use super::{
-    identity::{disk_failed, next_identity, write_identity, write_row},
-    protocol::reject_outdated_cluster,
-};
+use super::identity::{disk_failed, next_identity, write_identity, write_row};
 use crate::{
     base::{
         limits::{COMPACTION_ADVICE_MIN_BYTES, COMPACTION_MIN_BYTES, SCRUB_POLL_MS, STARTUP_CHECK_BYTES},
@@ -68,10 +65,6 @@ pub(super) async fn open_store(
     environment: &mut Environment,
     on_fatal: &OnFatal,
 ) -> Result<Store, StartError> {
-    // No earlier release runs on a simulated network or disk.
-    if environment.link.is_none() && environment.disk.is_none() && environment.state_disk.is_none() {
-        reject_outdated_cluster(options).await?;
-    }
     let (opened, measured) = open(options, environment).await?;
     let OpenedDir {
         lock,
@@ -162,7 +155,11 @@ async fn open(
     environment: &mut Environment,
 ) -> Result<(OpenedDir, Option<Measurement>), StartError> {
     let (path, cache_bytes) = (options.data_dir.clone(), options.cache_bytes);
-    let expected = ExpectedNode { node: options.node.clone(), partitions: options.partitions };
+    let expected = ExpectedNode {
+        node: options.node.clone(),
+        partitions: options.partitions,
+        protocol_version: *options.protocols.end(),
+    };
     let migration = Rewrite { after: environment.compaction_step.clone(), ..Rewrite::new(cache_bytes) };
     let compaction =
         (environment.disk.is_none() && environment.state_disk.is_none()).then(|| compaction(options, environment));

@@ -1,4 +1,5 @@
-//! Decides whether this node accepts connections. It accepts none while it starts, is cut off from the cluster, is being drained, or stops.
+//! Decides whether this node accepts connections. It accepts none while it starts, awaits an upgrade, is cut off from the cluster, is
+//! being drained, or stops.
 
 use crate::base::limits::RETRY_AFTER_MS;
 use rollcall_api::service::ServiceError;
@@ -7,10 +8,15 @@ use std::{
     time::Duration,
 };
 
+/// Why a node with data of an old protocol version serves no client.
+pub(crate) const AWAITS_UPGRADE: &str =
+    "the cluster is being upgraded, and this node waits for a quorum that runs its release";
+
 /// Whether requests and connections are accepted.
 #[derive(Debug, Default)]
 pub struct Admission {
     starting: AtomicBool,
+    awaits_upgrade: AtomicBool,
     isolated: AtomicBool,
     draining: AtomicBool,
     stopping: AtomicBool,
@@ -24,6 +30,15 @@ impl Admission {
     /// would respond with old data, and another node can respond sooner.
     pub fn set_starting(&self, is: bool) {
         self.starting.store(is, Ordering::Release);
+    }
+
+    /// Sets whether the node's data has a protocol version that is too old to serve with.
+    pub(crate) fn set_awaits_upgrade(&self, is: bool) {
+        self.awaits_upgrade.store(is, Ordering::Release);
+    }
+
+    pub(crate) fn awaits_upgrade(&self) -> bool {
+        self.awaits_upgrade.load(Ordering::Acquire)
     }
 
     /// Sets whether the node is cut off from the cluster.
@@ -66,8 +81,11 @@ impl Admission {
     /// Admits a request.
     ///
     /// # Errors
-    /// `Unavailable` while the node is starting.
+    /// `Unavailable` while the node is starting, or awaits an upgrade.
     pub fn admit_request(&self) -> Result<(), ServiceError> {
+        if self.awaits_upgrade() {
+            return Err(ServiceError::Unavailable { why: AWAITS_UPGRADE, after_ms: RETRY_AFTER_MS });
+        }
         if self.starting.load(Ordering::Acquire) {
             return Err(ServiceError::Unavailable { why: "this node is starting", after_ms: RETRY_AFTER_MS });
         }

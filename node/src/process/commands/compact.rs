@@ -1,4 +1,4 @@
-//! `rollcall compact`, `rollcall downgrade` and `rollcall readmit`, which work on the database of a stopped node.
+//! `rollcall compact` and `rollcall readmit`, which work on the database of a stopped node.
 
 use crate::process::data_dir;
 use clap::Args;
@@ -21,18 +21,6 @@ use std::{
      --data-dir /var/lib/rollcall"
 )]
 pub struct CompactOptions {
-    /// Data directory of the stopped node
-    #[arg(long, value_name = "DIR", default_value = "rollcall-data")]
-    pub data_dir: PathBuf,
-}
-
-/// Which node's database is checked for the previous release.
-#[derive(Debug, Args)]
-#[command(
-    after_help = "Release 0.5.0 has the same storage format, so nothing is converted. The command fails once the upgrade is finalized. \
-     Stop the node first, and run the command as the user that the node runs as.\n\nExamples:\n  sudo -u rollcall rollcall downgrade --data-dir /var/lib/rollcall"
-)]
-pub struct DowngradeOptions {
     /// Data directory of the stopped node
     #[arg(long, value_name = "DIR", default_value = "rollcall-data")]
     pub data_dir: PathBuf,
@@ -82,18 +70,6 @@ pub fn run(options: &CompactOptions) -> Result<(), CompactCommandError> {
     let [before, after] = [before_bytes, after_bytes].map(|bytes| bytes as f64 / 1e6);
     let took = since.elapsed().as_secs_f64();
     writeln!(anstream::stdout(), "compacted the database from {before:.1} MB to {after:.1} MB in {took:.1} s")
-        .map_err(CompactCommandError::Output)
-}
-
-/// Checks that the previous release can open the database.
-///
-/// # Errors
-/// [`CompactCommandError`].
-pub fn downgrade(options: &DowngradeOptions) -> Result<(), CompactCommandError> {
-    data_dir::set_private_umask();
-    check_owner(&options.data_dir, rustix::process::geteuid().as_raw())?;
-    compact::downgrade(&options.data_dir)?;
-    writeln!(anstream::stdout(), "the previous release can start from this database; it needs no conversion")
         .map_err(CompactCommandError::Output)
 }
 

@@ -113,6 +113,7 @@ impl NodeCore {
         let guests =
             guest_expiry::spawn(&settings.retention, &assembled.node, cluster.clone(), cluster_settings.clone());
         tasks.lock().extend(guests);
+        tasks.lock().push(upgrade::monitor(&cluster, &assembled.node));
         let stopping = Arc::clone(&cluster);
         let stop_cluster = async move { stopping.stop().await }.boxed().shared();
         Ok(Self { cluster, assembled, keys, cluster_settings, data_dir, addresses, tasks, stop_cluster })

@@ -1,7 +1,7 @@
 //! The readiness, metrics and memory of this node.
 
 use super::NodeService;
-use crate::{admin::backups::awaited_restore, base::limits::RETRY_AFTER_MS};
+use crate::{admin::backups::awaited_restore, base::limits::RETRY_AFTER_MS, edge::node::admission::AWAITS_UPGRADE};
 use futures::future::BoxFuture;
 use rollcall_api::{
     SocketMemory,
@@ -15,6 +15,9 @@ const SUSPENDED: &str = "this node has founded a second cluster, and lacks the d
 
 impl HealthService for NodeService {
     fn admit_client(&self) -> Result<(), ServiceError> {
+        if self.node.admission.awaits_upgrade() {
+            return Err(ServiceError::Unavailable { why: AWAITS_UPGRADE, after_ms: RETRY_AFTER_MS });
+        }
         if self.node.homes.peers().links().is_suspended() {
             return Err(ServiceError::Unavailable { why: SUSPENDED, after_ms: RETRY_AFTER_MS });
         }
@@ -34,6 +37,9 @@ impl HealthService for NodeService {
     fn ready(&self) -> BoxFuture<'_, Result<(), &'static str>> {
         Box::pin(async move {
             self.node.admission.set_probed();
+            if self.node.admission.awaits_upgrade() {
+                return Err(AWAITS_UPGRADE);
+            }
             self.node.admission.admit_request().map_err(|_| "this node is starting")?;
             let homes = &self.node.homes;
             if homes.peers().links().is_removed() {
