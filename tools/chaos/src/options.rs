@@ -1,7 +1,7 @@
 //! The command line options of a chaos run. Their comments are the text of `--help`.
 
 use crate::harness::{ChaosPlan, FaultKind};
-use clap::{CommandFactory as _, Parser, error::ErrorKind};
+use clap::Parser;
 use std::{fs, path::PathBuf, time::Duration};
 
 /// Injects faults into a cluster of real processes, and checks the recorded history against the invariants.
@@ -23,9 +23,6 @@ pub(crate) struct Options {
     /// The names of faults, separated by commas, or `all`.
     #[arg(long, default_value = "all", value_parser = list)]
     faults: Kinds,
-    /// An earlier build: the cluster starts with it, and every `rolling-restart` changes to the other build.
-    #[arg(long, value_name = "PROGRAM", value_parser = existing_file)]
-    previous: Option<PathBuf>,
     /// Lets two faults overlap.
     #[arg(long)]
     overlap: bool,
@@ -35,17 +32,17 @@ pub(crate) struct Options {
     /// The number of users who stay online by heartbeats.
     #[arg(long, default_value_t = 8)]
     heartbeats: usize,
-    /// The number of users whose memberships in groups change. With 0 or `--previous`, the run has no groups.
+    /// The number of users whose memberships in groups change. With 0, the run has no groups.
     #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u8).range(..=100))]
     group_members: u8,
     /// The number of gateways whose streams move between rooms that a webhook names. Every second one rejoins slowly.
-    #[arg(long, default_value_t = 0, conflicts_with = "previous", value_parser = clap::value_parser!(u8).range(..=20))]
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(..=20))]
     room_gateways: u8,
     /// The number of users who are created before the first fault, and must be intact at the end.
     #[arg(long, value_name = "USERS", default_value_t = 0)]
     preload: usize,
     /// The setting `limits.resident_bytes` of every second initial node.
-    #[arg(long, conflicts_with = "previous")]
+    #[arg(long)]
     resident_bytes: Option<u64>,
     /// The multiplier for all time limits: 1 suits an optimized build on an idle machine.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=10))]
@@ -74,14 +71,6 @@ fn kinds() -> String {
 }
 
 impl Options {
-    /// Exits with a message if the options contradict each other.
-    pub(crate) fn validate(&self) {
-        if self.previous.is_some() && !self.faults.0.contains(&FaultKind::RollingRestart) {
-            let why = "--previous needs the fault rolling-restart: no node would ever run the binary under test";
-            Self::command().error(ErrorKind::ArgumentConflict, why).exit();
-        }
-    }
-
     /// The plan for these options. Without a seed, it takes one from the clock.
     pub(crate) fn plan(&self) -> ChaosPlan {
         let drawn = rollcall_tests::now_ms() % 1_000_000;
@@ -91,7 +80,6 @@ impl Options {
             passes: self.rounds,
             seed: self.seed.unwrap_or(drawn),
             kinds: self.faults.0.clone(),
-            previous: self.previous.clone(),
             overlap: self.overlap,
             writers: self.writers,
             heartbeats: self.heartbeats,

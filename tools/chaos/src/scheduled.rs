@@ -13,7 +13,6 @@ use rollcall_tests::invariants::Finding;
 use std::{path::PathBuf, process::ExitCode};
 
 pub(crate) async fn run(options: Options) -> ExitCode {
-    options.validate();
     let plan = options.plan();
     println!("{} nodes, seed {}, {} kinds of faults", plan.nodes, plan.seed, plan.kinds.len());
     let report = harness::run(&plan).await;

@@ -1,9 +1,6 @@
 //! The nodes of a run: which of them are members, which have a fault, and whether the cluster is whole.
 
-use super::{
-    Programs,
-    last_output::{is_fenced, last_lines},
-};
+use super::last_output::{is_fenced, last_lines};
 use rollcall_tests::{
     Client, Endpoints, ProcessCluster, StatusAnswer,
     history::{History, RESTART, Recorder},
@@ -41,8 +38,6 @@ pub(super) struct ClusterMembers {
     pub(super) cluster: ProcessCluster,
     pub(super) recorder: Recorder,
     pub(super) endpoints: Endpoints,
-    /// The program that nodes are started with.
-    pub(super) programs: Programs,
     /// The places of the nodes that are members, whether they run or not.
     members: Vec<usize>,
     /// Members that have a fault.
@@ -56,11 +51,11 @@ pub(super) struct ClusterMembers {
 }
 
 impl ClusterMembers {
-    pub(super) fn new(cluster: ProcessCluster, recorder: Recorder, endpoints: Endpoints, programs: Programs) -> Self {
+    pub(super) fn new(cluster: ProcessCluster, recorder: Recorder, endpoints: Endpoints) -> Self {
         let members = (0..cluster.len()).collect();
         let (struck, excused) = (BTreeSet::new(), BTreeMap::new());
         let (findings, failures) = (Vec::new(), Vec::new());
-        Self { cluster, recorder, endpoints, programs, members, struck, excused, findings, failures }
+        Self { cluster, recorder, endpoints, members, struck, excused, findings, failures }
     }
 
     /// The places of all members.
@@ -255,23 +250,20 @@ impl ClusterMembers {
         }
     }
 
-    /// Stops and starts one node after the other. If there are two programs, each node changes to the other one.
+    /// Stops and starts one node after the other.
     ///
     /// # Errors
     /// If the cluster does not become whole after a restart.
     pub(super) async fn restart_each(&mut self) -> Result<(), String> {
-        self.programs.turn();
         for at in self.all() {
             let fault = self.recorder.fault_begins(RESTART, &[self.cluster.name(at)]);
             let output = self.cluster.node(at).output().clone();
             if !tokio::task::block_in_place(|| self.cluster.terminate(at)).success() {
                 self.check_exit(at, &output.to_string());
             }
-            self.cluster.relaunch(at, |launch| self.programs.launch(launch));
             let whole = self.whole("a rolling restart").await;
             self.recorder.fault_ends(fault);
             whole?;
-            self.programs.count();
         }
         Ok(())
     }
@@ -281,7 +273,7 @@ impl ClusterMembers {
     /// # Errors
     /// If it does not serve; contains what it printed.
     pub(super) async fn join(&mut self) -> Result<usize, String> {
-        let at = self.cluster.begin_join(|launch| self.programs.launch(launch));
+        let at = self.cluster.begin_join(|launch| launch);
         self.serves(at).await.map_err(|why| format!("no node could join: {why}"))?;
         self.recorder.name(self.cluster.name(at), &self.cluster.node(at).address);
         self.members.push(at);

@@ -13,7 +13,6 @@ mod kind;
 mod last_output;
 mod members;
 mod preload;
-mod programs;
 mod report;
 mod reverted_disk;
 mod run;
@@ -23,7 +22,6 @@ mod stutter;
 
 pub(crate) use host::volume::Volumes;
 pub(crate) use kind::FaultKind;
-pub(crate) use programs::Programs;
 pub(crate) use report::{Injected, Report};
 pub(crate) use run::run;
 pub(crate) use schedule::{PlannedFault, Schedule};
@@ -46,16 +44,13 @@ pub(crate) struct ChaosPlan {
     pub(crate) seed: u64,
     /// The kinds of faults in each pass.
     pub(crate) kinds: Vec<FaultKind>,
-    /// An earlier build of the program. The cluster starts with it, and every rolling restart changes to the other build.
-    pub(crate) previous: Option<PathBuf>,
     /// Whether two faults may overlap.
     pub(crate) overlap: bool,
     /// The number of users who write and have connections.
     pub(crate) writers: usize,
     /// The number of users who stay online by heartbeats.
     pub(crate) heartbeats: usize,
-    /// The number of users whose memberships in groups change. There are no groups with fewer than two, or with a `previous` build, which
-    /// may not support them.
+    /// The number of users whose memberships in groups change. There are no groups with fewer than two.
     pub(crate) group_members: usize,
     /// The number of gateways whose streams move between rooms that a webhook names.
     pub(crate) room_gateways: usize,
@@ -77,7 +72,6 @@ impl Default for ChaosPlan {
             passes: None,
             seed: 1,
             kinds: vec![FaultKind::Kill],
-            previous: None,
             overlap: false,
             writers: 24,
             heartbeats: 8,

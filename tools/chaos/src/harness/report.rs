@@ -1,6 +1,6 @@
 //! The report of a run: the injected faults, how soon writes worked again, and the verdicts.
 
-use super::{FaultKind, Programs, host::equipment::NotRun};
+use super::{FaultKind, host::equipment::NotRun};
 use rollcall_tests::{
     history::{History, Micros, OpKind, RequestOutcome},
     invariants::{Finding, Summary},
@@ -23,8 +23,6 @@ pub(crate) struct Injected {
 pub(crate) struct Report {
     /// All injected faults.
     pub(crate) injected: Vec<Injected>,
-    /// The programs that nodes were restarted with.
-    pub(crate) programs: Programs,
     /// The kinds that the host cannot inject, and the reasons.
     pub(crate) not_run: Vec<NotRun>,
     /// What clients saw, and what else went wrong.
@@ -88,8 +86,7 @@ impl fmt::Display for Report {
                 let begun = worst(times.iter().map(|i| all_written_after(history, i.start)));
                 let ended = worst(times.iter().map(|i| all_written_after(history, i.end)));
                 let (begun, ended) = (seconds(begun), seconds(ended));
-                let more = if kind == FaultKind::RollingRestart { self.programs.to_string() } else { String::new() };
-                writeln!(f, "{kind:<16} {:>5}  {begun:>17} {ended:>17}  {}{more}", times.len(), kind.what())?;
+                writeln!(f, "{kind:<16} {:>5}  {begun:>17} {ended:>17}  {}", times.len(), kind.what())?;
             }
         }
         for (kind, why) in &self.not_run {
@@ -116,8 +113,8 @@ mod tests {
     fn report() -> Report {
         let history = holding();
         let summary = check(&history);
-        let (programs, injected) = (Programs::default(), vec![Injected { kind: FaultKind::Kill, start: 1, end: 2 }]);
-        Report { injected, programs, not_run: vec![], history, summary }
+        let injected = vec![Injected { kind: FaultKind::Kill, start: 1, end: 2 }];
+        Report { injected, not_run: vec![], history, summary }
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Runs a chaos plan from the start of the cluster to the verdict.
 
 use super::{
-    ChaosPlan, FaultKind, Injected, PlannedFault, Programs, Report, Schedule, TTL_MS,
+    ChaosPlan, FaultKind, Injected, PlannedFault, Report, Schedule, TTL_MS,
     gateway_rooms::GatewayRooms,
     heartbeats::Heartbeats,
     host::{
@@ -66,12 +66,8 @@ const PLACES_MAX: usize = 250;
 pub(crate) async fn run(plan: &ChaosPlan) -> Report {
     let more = usize::try_from(plan.lasting.as_secs() / SECONDS_A_PLACE).unwrap_or(PLACES_MAX);
     let spare = if plan.kinds.iter().any(|kind| kind.takes_a_place()) { SPARE_PLACES + more } else { 0 };
-    let (equipment, mut kinds, mut not_run) =
+    let (equipment, kinds, not_run) =
         FaultEquipment::make(&plan.kinds, (plan.nodes + spare).min(PLACES_MAX), plan.preload);
-    if plan.previous.is_some() && kinds.contains(&FaultKind::RevertedDisk) {
-        kinds.retain(|kind| *kind != FaultKind::RevertedDisk);
-        not_run.push((FaultKind::RevertedDisk, "an old copy is reliably fenced only in a finalized cluster".into()));
-    }
     let mut cluster = ProcessCluster::plan(plan.nodes)
         .on(equipment.places())
         .set("presence.grace_ms", GRACE_MS)
@@ -84,9 +80,7 @@ pub(crate) async fn run(plan: &ChaosPlan) -> Report {
         cluster = cluster.set("webhooks", rooms.insert(GatewayRooms::listen(&host).await).setting());
     }
     let mut cluster = cluster.prepare().await;
-    let programs = Programs::new(plan.previous.clone());
     for at in 0..cluster.len() {
-        cluster.relaunch(at, |launch| programs.launch(launch));
         if let Some(bytes) = plan.resident_bytes.filter(|_| at % 2 == 0) {
             cluster.relaunch(at, |launch| launch.set("limits.resident_bytes", bytes));
         }
@@ -100,8 +94,8 @@ pub(crate) async fn run(plan: &ChaosPlan) -> Report {
         BTreeSet::from_iter(kinds.iter().map(|kind| kind.recorded().to_owned())).into_iter().collect();
     let recorder = Recorder::new(guarantees, &addresses);
     let mut endpoints = Endpoints::of(&cluster);
-    endpoints.has_gateways = plan.previous.is_none();
-    let mut members = ClusterMembers::new(cluster, recorder, endpoints, programs);
+    endpoints.has_gateways = true;
+    let mut members = ClusterMembers::new(cluster, recorder, endpoints);
     if let Err(why) = members.whole("the start").await {
         members.fail(why);
     }
@@ -156,7 +150,7 @@ impl Running<'_> {
         let watcher = RecordedWatcher::new(&recorder, &endpoints, "heartbeats-w", ("the-service", "service"), 0);
         let watcher = watcher.watching(&heartbeats.users);
         let watching = tokio::spawn(watcher.clone().run(over.clone()));
-        let groups = (self.plan.group_members >= 2 && self.plan.previous.is_none())
+        let groups = (self.plan.group_members >= 2)
             .then(|| GroupLoad::begin(&recorder, &endpoints, self.plan.group_members, self.plan.seed));
         if let Some(rooms) = &mut self.rooms {
             rooms.begin(&endpoints, self.plan.room_gateways, PARTITIONS);
@@ -205,11 +199,11 @@ impl Running<'_> {
     }
 
     fn report(self, not_run: Vec<NotRun>, mut history: History) -> Report {
-        let ClusterMembers { programs, findings, failures, .. } = self.members;
+        let ClusterMembers { findings, failures, .. } = self.members;
         history.findings.extend(findings);
         history.failures.extend(failures);
         let summary = check(&history);
-        Report { injected: self.injected, programs, not_run, history, summary }
+        Report { injected: self.injected, not_run, history, summary }
     }
 
     /// The time to heal, and then to deliver what is written after that.
