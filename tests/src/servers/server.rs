@@ -294,19 +294,6 @@ impl Server {
         copy_directory(data, &self.data);
     }
 
-    /// Runs `rollcall downgrade` on the data of a stopped node.
-    ///
-    /// # Errors
-    /// What the command printed, if it fails.
-    pub fn downgrade(&self) -> Result<(), String> {
-        let output = command(None, &self.directory, &[])
-            .args(["downgrade", "--data-dir"])
-            .arg(&self.data)
-            .output()
-            .expect("the program starts");
-        if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).into_owned()) }
-    }
-
     /// Allows the node to count as slow, because the test makes it fall behind. Signals and kills do that by themselves.
     pub fn mark_disturbed(&self) {
         self.is_disturbed.store(true, Ordering::Relaxed);

@@ -2,12 +2,14 @@
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
-mod mixed_rooms;
+mod loaded_cluster;
 mod players;
 mod previous_release;
 mod stopped_cluster;
 
-use rollcall_tests::{Client, FORMING_MAX, Launch, Output, Piped, ProcessCluster, Reply, Server, eventually, now_ms};
+use rollcall_tests::{
+    Client, FORMING_MAX, Launch, Output, Piped, ProcessCluster, Server, StatusAnswer, eventually, now_ms,
+};
 use serde_json::{Map, Value, json};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,9 +19,9 @@ use std::{
 };
 
 /// The released builds, oldest first. Each has a directory of files that it made.
-const BUILDS: [&str; 7] = ["v3", "v4", "v5", "v6", "v7", "v8", PREVIOUS_BUILD];
-/// Release 0.5.0.
-const PREVIOUS_BUILD: &str = "v9";
+const BUILDS: [&str; 8] = ["v3", "v4", "v5", "v6", "v7", "v8", "v9", "v10"];
+/// The commands that have been removed, each with an upgrade step in the changelog.
+const REMOVED_COMMANDS: [&str; 1] = ["downgrade"];
 /// Those before protocol version 5.
 const OLD_BUILDS: [&str; 2] = [BUILDS[0], BUILDS[1]];
 /// The responses about the `planned` users hold until October 31, 2027. Their next scheduled status starts a few hours after this time.
@@ -42,21 +44,15 @@ fn launch() -> Launch {
     Server::launch().set("limits.history_age_s", 315_360_000)
 }
 
-/// Waits until every running node reports `protocol` as the version in effect, and warns of a held upgrade exactly if `is_held`.
-async fn await_protocol(cluster: &ProcessCluster, protocol: u16, is_held: bool) {
+/// Waits until the cluster has formed, and every running node reports `protocol` as the version in effect.
+async fn await_protocol(cluster: &ProcessCluster, protocol: u16) {
     cluster.await_formed(FORMING_MAX).await;
     for at in cluster.running() {
-        eventually(&format!("protocol version {protocol}"), async || {
-            let status = cluster.admin(at).get("/v1/cluster/status").await.must(200);
-            let warns = status["warnings"].as_array()?.iter().any(|warning| warning["code"] == "upgrade_not_finalized");
-            (status["protocol"] == protocol && warns == is_held).then_some(())
-        })
-        .await;
+        let is_final = |status: &StatusAnswer| {
+            status.0["protocol"] == protocol && status.warnings("upgrade_not_finalized").next().is_none()
+        };
+        cluster.until_status(at, &format!("protocol version {protocol}"), is_final).await;
     }
-}
-
-async fn finalize(client: &Client) -> Reply {
-    client.send("POST", "/v1/cluster/finalize", &[], None).await
 }
 
 /// Everything that the API returns about a user.
@@ -102,8 +98,10 @@ async fn is_all_there(server: &Server, build: &str) {
         if was["status"]["setting"]["show_offline"].is_null() {
             was["status"]["setting"]["show_offline"] = json!(false); // the build had no such field
         }
-        for entry in is["history"].as_array_mut().into_iter().flatten().filter_map(Value::as_object_mut) {
-            entry.retain(|field, _| !matches!(field.as_str(), "cause" | "device")); // no build had these fields
+        if was["history"][0].get("cause").is_none() {
+            for entry in is["history"].as_array_mut().into_iter().flatten().filter_map(Value::as_object_mut) {
+                entry.retain(|field, _| !matches!(field.as_str(), "cause" | "device")); // the build had no such fields
+            }
         }
         if was["status"]["setting"]["expires_at"].as_u64().is_some_and(|at| at <= now_ms()) {
             for part in ["status", "presence", "history"] {
@@ -122,7 +120,9 @@ async fn is_all_there(server: &Server, build: &str) {
                 continue;
             }
             for entry in was.get_mut("scheduled_statuses").and_then(Value::as_array_mut).into_iter().flatten() {
-                entry["meta"] = json!({}); // no build had this field
+                if entry["meta"].is_null() {
+                    entry["meta"] = json!({}); // the build had no such field
+                }
             }
             assert!(versions(&mut is) >= versions(was) && is == *was, "{path} of {build}: {is}");
         }
@@ -155,13 +155,13 @@ async fn open_data_directory(build: &str) {
     is_all_there(&server, build).await;
     let again = server.client(&new.id, "user").get("/v1/users/me/status").await.must(200);
     assert_eq!(again["setting"]["text"], "new");
-    // Each new protocol version is recorded once, despite the restart.
+    // The rise of the protocol version is recorded once, despite the restart.
     let upgrades = eventually("the upgrade is recorded", async || {
         let body = server.admin().get("/v1/cluster/events").await.must(200);
         let is_upgrade = |event: &&Value| event["kind"] == "upgrade" && event["node"].is_null();
         Some(body["events"].as_array()?.iter().filter(is_upgrade).count()).filter(|count| *count > 0)
     });
-    assert_eq!(upgrades.await, if build == PREVIOUS_BUILD { 1 } else { 2 });
+    assert_eq!(upgrades.await, 1);
 }
 
 #[tokio::test]
@@ -360,6 +360,9 @@ async fn the_commands_settings_and_metrics_of_an_earlier_build_still_exist() {
 async fn compare_names(build: &str) {
     for section in text(build, "help.txt").split("=== ").skip(1) {
         let (command, old) = section.split_once('\n').expect("a command and its help");
+        if REMOVED_COMMANDS.contains(&command) {
+            continue;
+        }
         let new = output_of(&[command, "--help"]);
         assert!(options(old).contains("--help") && options(old).is_subset(&options(&new)), "{old}\nis now\n{new}");
     }

@@ -27,6 +27,10 @@ async fn only_session(service: &Client, player: usize) -> Value {
 }
 
 impl Players {
+    pub(super) fn users() -> impl Iterator<Item = String> {
+        (0..ROOMS * PER_ROOM).map(|n| format!("player{n}"))
+    }
+
     pub(super) async fn connect(cluster: &ProcessCluster) -> Self {
         let server = |at| Server::at(&format!("http://{}", cluster.node(at).address)).expect("a URL");
         let (service, mut streams) = (cluster.service(0), Vec::new());
@@ -59,6 +63,14 @@ impl Players {
             let is_full =
                 async || (read(service, &format!("/v1/rooms/match-{room}")).await["total"] == PER_ROOM).then_some(());
             eventually("all players are in their room", is_full).await;
+        }
+    }
+
+    pub(super) async fn assert_never_offline(&self, service: &Client) {
+        for user in Self::users() {
+            let history = read(service, &format!("/v1/users/{user}/history?limit=1000")).await;
+            let entries = history["entries"].as_array().expect("entries");
+            assert!(!entries.is_empty() && entries.iter().all(|entry| entry["status"] != "offline"), "{history}");
         }
     }
 }
