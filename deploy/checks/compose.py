@@ -11,8 +11,9 @@ from pathlib import Path
 import httpx
 import yaml
 
-from checks.images import COMPOSE_FILE
+from checks.images import COMPOSE_FILE, NODE_IMAGE, PREVIOUS_IMAGE
 from checks.podman import inspect, podman
+from checks.upgrades import Writes, assert_upgraded, wait_for_advice
 from commands import run, until
 
 NODES = ("n1", "n2", "n3")
@@ -32,6 +33,7 @@ def api_service(work: Path) -> Iterator[None]:
     finally:
         service.terminate()
         service.wait()
+        SOCKET.unlink(missing_ok=True)
 
 
 class Project:
@@ -103,17 +105,47 @@ def check_recreation(project: Project, client: httpx.Client) -> None:
     assert "reading" in client.get("/v1/users/alice/export").raise_for_status().text
 
 
-def compose_file(work: Path, cgroup: str) -> None:
+@contextmanager
+def started_project(work: Path, cgroup: str) -> Iterator[Project]:
     project = Project(work, cgroup)
     with api_service(work):
         try:
             project.start()
-            headers = {"Authorization": f"Bearer {project.rollcall('token', 'ops', '--scope', 'admin')}"}
-            with httpx.Client(base_url=URL, headers=headers, timeout=30, trust_env=False) as client:
-                wait_for_proxy(client)
-                assert client.get("/metrics").status_code == 404, "clients reach /metrics"
-                check_audit_log(project, client)
-                check_recreation(project, client)
+            yield project
         finally:
             (work / "containers.log").write_text(project.compose("logs"))
             project.compose("down", "--volumes", "--timeout=0")
+
+
+def compose_file(work: Path, cgroup: str) -> None:
+    with started_project(work, cgroup) as project:
+        headers = {"Authorization": f"Bearer {project.rollcall('token', 'ops', '--scope', 'admin')}"}
+        with httpx.Client(base_url=URL, headers=headers, timeout=30, trust_env=False) as client:
+            wait_for_proxy(client)
+            assert client.get("/metrics").status_code == 404, "clients reach /metrics"
+            check_audit_log(project, client)
+            check_recreation(project, client)
+
+
+def compose_upgrade(work: Path, cgroup: str) -> None:
+    """The steps of docs/operations/upgrade.md, after an attempt to upgrade a single node."""
+    current = podman("image", "inspect", "--format={{.Id}}", NODE_IMAGE)
+    podman("tag", PREVIOUS_IMAGE, NODE_IMAGE)
+    with started_project(work, cgroup) as project:
+        writes = Writes(URL, project.rollcall("token", "ops", "--scope", "service"))
+        writes.add()
+        project.compose(
+            "exec", "-T", "n1", "bash", "-o", "pipefail", "-c", "rollcall backup - | rollcall restore --check -"
+        )
+        podman("tag", current, NODE_IMAGE)
+        assert "valid" in project.compose("run", "--rm", "--no-deps", "-T", "n1", "config", "--check")
+
+        project.compose("up", "--detach", "--no-deps", "n3")
+        wait_for_advice(lambda: project.compose("logs", "n3"))
+        writes.add()
+        assert inspect(container("n3"), "{{.State.Running}} {{.RestartCount}}") == "true 0"
+
+        project.compose("stop", *NODES)
+        project.start()
+        assert_upgraded(project.rollcall("status", "--json"))
+        writes.verify()

@@ -5,10 +5,12 @@ import os
 import sys
 from pathlib import Path
 
-from checks.compose import compose_file
+from checks.compose import compose_file, compose_upgrade
 from checks.images import NODE_IMAGE, build_images
+from checks.package_upgrade import package_upgrade
 from checks.podman import inspect, isolate_podman, podman
 from checks.units import debian_package
+from checks.upgrades import previous_artifacts
 from commands import run
 
 CLONE_NEWNET = 0x40000000
@@ -48,9 +50,10 @@ def released_image(artifacts: Path, cgroup: str) -> None:
 
 def main(artifacts: Path, work: Path, cgroup: str) -> None:
     """`cgroup` is the parent of all containers. The caller removes it."""
+    previous = previous_artifacts()
     isolate_podman(work)
     print(podman("--version"))
-    build_images(artifacts, work, cgroup)
+    build_images(artifacts, previous, work, cgroup)
     leave_network(work)
     dockerfile(cgroup)
     print("ok       dockerfile")
@@ -58,7 +61,11 @@ def main(artifacts: Path, work: Path, cgroup: str) -> None:
     print("ok       released_image")
     compose_file(work, cgroup)
     print("ok       compose_file")
+    compose_upgrade(work, cgroup)
+    print("ok       compose_upgrade")
     debian_package(artifacts, work, cgroup)
+    package_upgrade(artifacts, previous, work, cgroup)
+    print("ok       package_upgrade")
 
 
 if __name__ == "__main__":

@@ -14,6 +14,7 @@ COMPOSE_FILE = ROOT / "deploy/compose.yml"
 # Where Docker looks for an image without a registry in its name.
 LIBRARY = "docker.io/library"
 NODE_IMAGE = f"{LIBRARY}/rollcall"
+PREVIOUS_IMAGE = f"{NODE_IMAGE}:previous"
 SYSTEMD_IMAGE = "localhost/systemd"
 INSTALL = "RUN apt-get update && apt-get install --yes --no-install-recommends"
 # The user and the path are those of HAProxy's official image.
@@ -29,7 +30,7 @@ CMD ["/lib/systemd/systemd"]
 """
 
 
-def build_images(artifacts: Path, work: Path, cgroup: str) -> None:
+def build_images(artifacts: Path, previous: Path, work: Path, cgroup: str) -> None:
     base = f"{LIBRARY}/{re.findall(r'(?m)^FROM ([^ ]+)$', DOCKERFILE.read_text())[-1]}"
     bootstrap(work / "base.tar", "--variant=apt")
     podman("import", "--change=ENV=PATH=/usr/sbin:/usr/bin", work / "base.tar", base)
@@ -37,9 +38,13 @@ def build_images(artifacts: Path, work: Path, cgroup: str) -> None:
     build = ["build", "--format=docker", "--pull-never", "--network=host", f"--cgroup-parent={cgroup}"]
 
     # The released binary replaces the stage that compiles one.
-    [package] = artifacts.glob("*.deb")
-    run("dpkg-deb", "--extract", package, work / "build")
-    podman(*build, f"--build-context=build={work}/build", "--file", DOCKERFILE, "--tag", NODE_IMAGE, ROOT)
+    for image, release, files in (
+        (NODE_IMAGE, artifacts, work / "build"),
+        (PREVIOUS_IMAGE, previous, work / "previous"),
+    ):
+        [package] = release.glob("*.deb")
+        run("dpkg-deb", "--extract", package, files)
+        podman(*build, f"--build-context=build={files}", "--file", DOCKERFILE, "--tag", image, ROOT)
 
     proxy = yaml.safe_load(COMPOSE_FILE.read_text())["services"]["haproxy"]["image"]
     context = work / "context"

@@ -19,6 +19,7 @@ from checks.control_plane import ControlPlane, create_certificate
 from checks.load import Load
 from checks.machines import Machines
 from checks.pod import SUBNET, Pod
+from checks.upgrades import assert_upgraded, previous_artifacts, wait_for_advice
 from commands import ROOT, offline_helm, run, until
 
 NODES = [f"rollcall-{ordinal}" for ordinal in range(3)]
@@ -261,7 +262,8 @@ def pacing(cluster: Cluster) -> None:
 
 
 def previous_release(cluster: Cluster) -> None:
-    artifacts = Path(os.environ["PREVIOUS_ARTIFACTS"]).resolve()
+    """The steps of docs/operations/upgrade.md, after a stalled rollout has been rolled back."""
+    artifacts = previous_artifacts()
     [chart] = artifacts.glob("rollcall-[0-9]*.tgz")
     image = Image(artifacts, cluster.work / "previous-image")
     assert image.name not in cluster.machines.images, f"{artifacts} holds the current release"
@@ -276,19 +278,41 @@ def previous_release(cluster: Cluster) -> None:
     def identities() -> tuple[str, Any]:
         return cluster.kubectl("get", "statefulsets,services,pvc", "--output=jsonpath={..metadata.uid}"), cluster.keys()
 
+    def stall(*options: str) -> str:
+        """Starts a rollout, whose first pod keeps running without becoming ready. Returns the chart's notes."""
+        old = [cluster.pods[name] for name in NODES]
+        notes = cluster.upgrade(*options)
+        until(lambda: cluster.pods[NODES[2]] is not old[2] and cluster.pods[NODES[2]].log.exists(), lambda: "no pod")
+        new = cluster.pods[NODES[2]]
+        wait_for_advice(new.log.read_text)
+        cluster.kubectl("rollout", "status", "statefulset/rollcall", "--timeout=10s", status=1)
+        assert not any((new.ready, new.restarts, old[0].deleted, old[1].deleted)), "the rollout did not stall"
+        return notes
+
     wait(upgraded=False)
     before, load = identities(), Load(cluster.machines)
     with load.running():
-        cluster.upgrade()
-        wait(upgraded=True)
+        cluster.kubectl("create", "job", "before-upgrade", "--from=cronjob/rollcall-backup")
+        cluster.kubectl("wait", "job/before-upgrade", "--for=condition=Complete", "--timeout=90s")
+        stall()
         cluster.helm("rollback", "rollcall")
         wait(upgraded=False)
-        cluster.upgrade("--set=commonLabels.team=chat,serviceAccount.create=true,networkPolicy.enabled=true")
-        wait(upgraded=True)
-        cluster.cli("finalize")
+        notes = stall("--set=commonLabels.team=chat,serviceAccount.create=true,networkPolicy.enabled=true")
+    passed(f"a rollout from {image.name} stalls, and is rolled back: {len(load.acknowledged)} writes, none failed")
+
+    check = "rollcall config --check --config /etc/rollcall/rollcall.toml"
+    delete = "delete pods --namespace default --selector app.kubernetes.io/name=rollcall"
+    assert f"{NODES[2]} -- {check}" in notes, notes
+    assert delete in notes, notes
+    cluster.pods[NODES[2]].exec(*check.split())
+    began = time.monotonic()
+    cluster.kubectl(*delete.split())
+    wait(upgraded=True)
+    took_s = time.monotonic() - began
+    assert_upgraded(cluster.cli("status", "--json"))
     load.verify()
     assert identities() == before, "an object or a key was replaced"
-    passed(f"upgrade from {image.name} in place, rollback and upgrade: {len(load.acknowledged)} writes, none failed")
+    passed(f"deleting all pods finishes the upgrade in place, in {took_s:.0f} s")
 
 
 def manifests(cluster: Cluster) -> None:
@@ -320,10 +344,8 @@ def main(artifacts: str, work: str, *chosen: str) -> None:
     scenarios = {scenario.__name__: scenario for scenario in everything}
     if unknown := set(chosen) - scenarios.keys():
         sys.exit(f"unknown scenario: {', '.join(unknown)}; choose from {', '.join(scenarios)}")
-    if "previous_release" in (chosen or scenarios) and "PREVIOUS_ARTIFACTS" not in os.environ:
-        sys.exit(
-            "set PREVIOUS_ARTIFACTS to the directory with the previous release's artifacts, or name other scenarios"
-        )
+    if "previous_release" in (chosen or scenarios):
+        previous_artifacts()
     threading.excepthook = abort
     cluster = Cluster(Path(artifacts), Path(work))
     print(run("kube-apiserver", "--version").strip(), "and Helm", cluster.helm("version", "--short").strip())

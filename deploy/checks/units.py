@@ -16,8 +16,8 @@ NOT_UPLOADED = "users-not-uploaded.backup.gz"
 RCLONE_CONF = f"[store]\ntype = alias\nremote = {BACKUPS}/uploads\n"
 
 
-def shell(script: str, **options: Any) -> str:
-    return podman("exec", CONTAINER, "bash", "-euo", "pipefail", "-c", script, timeout=TIMEOUT_S, **options)
+def shell(script: str, container: str = CONTAINER, **options: Any) -> str:
+    return podman("exec", container, "bash", "-euo", "pipefail", "-c", script, timeout=TIMEOUT_S, **options)
 
 
 def show(unit: str, name: str) -> str:
@@ -125,13 +125,17 @@ def purge() -> None:
     assert backups(), "the purge deleted the backups"
 
 
+def boot(container: str, cgroup: str, *options: str) -> None:
+    # systemd needs the capabilities to set up the units' sandboxes.
+    systemd = ["--systemd=always", "--cap-add=SYS_ADMIN,SYS_PTRACE", f"--cgroup-parent={cgroup}"]
+    podman("run", "--detach", "--name", container, *systemd, *options, SYSTEMD_IMAGE)
+    until(lambda: shell("systemctl is-active multi-user.target || true", container) == "active", lambda: "no boot")
+
+
 def debian_package(artifacts: Path, work: Path, cgroup: str) -> None:
     [package] = artifacts.glob("*.deb")
-    # systemd needs the capabilities to set up the units' sandboxes.
-    options = ["--systemd=always", "--cap-add=SYS_ADMIN,SYS_PTRACE", "--network=none", f"--cgroup-parent={cgroup}"]
-    podman("run", "--detach", "--name", CONTAINER, *options, f"--volume={package}:/rollcall.deb:ro", SYSTEMD_IMAGE)
+    boot(CONTAINER, cgroup, "--network=none", f"--volume={package}:/rollcall.deb:ro")
     try:
-        until(lambda: shell("systemctl is-active multi-user.target || true") == "active", lambda: "no boot")
         for step in (installation, restarts, backup, failed_backup, failed_upload, empty_configuration, purge):
             step()
             print(f"ok       systemd: {step.__name__}")
