@@ -36,6 +36,9 @@ impl Upgrader {
         while self.node.current_placement().protocol_version < version {
             // Earlier releases reject the directory once the entry is in its log, so a leader that has lost its quorum must not append it.
             if self.writer.is_confirmed().await {
+                tracing::info!(
+                    "raising the cluster to protocol version {version}: earlier releases will reject its data"
+                );
                 match self.writer.raise_protocol(version).await {
                     MembershipResponse::Done(Ok(_)) => {
                         return tracing::info!("raised the cluster to protocol version {version}");
