@@ -63,7 +63,8 @@ pub(super) async fn wait_for_protocol(cluster: &Cluster) {
 pub(super) fn warn_until_finalized(cluster: &Cluster, warnings: &Warnings) -> Option<JoinHandle<()>> {
     const SETTING: &str = "cluster.auto_finalize";
     let (mut placement, warnings) = (cluster.placement(), warnings.clone());
-    if placement.borrow().protocol_version >= PROTOCOL_VERSION {
+    // The setting does not hold back the rise to the oldest supported version.
+    if placement.borrow().protocol_version.max(OLDEST_PEER_PROTOCOL) >= PROTOCOL_VERSION {
         return None;
     }
     let detail = format!(
