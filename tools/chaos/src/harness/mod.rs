@@ -26,7 +26,7 @@ pub(crate) use report::{Injected, Report};
 pub(crate) use run::run;
 pub(crate) use schedule::{PlannedFault, Schedule};
 
-use std::{path::PathBuf, time::Duration};
+use std::time::Duration;
 
 /// The setting `presence.session_ttl_ms` of a run, short enough that a pause can outlast it.
 pub(crate) const TTL_MS: u64 = 10_000;
