@@ -14,8 +14,8 @@ use tokio::time::sleep;
 
 /// The name of the side that dials, in the links of every node.
 pub(super) const PEERS: &str = "peers";
-/// A cluster that commits nothing for this long has stored its webhooks' progress.
-const IDLE: Duration = Duration::from_secs(6);
+/// A cluster that commits nothing for this long has stored its webhooks' progress, which it does every 15 s.
+const IDLE: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Copy)]
 pub(super) enum Binary {
