@@ -1,7 +1,7 @@
 //! What nodes tell each other about their health, and what a node knows from that.
 
 use bincode::{Decode, Encode};
-use rollcall_presence::NodeName;
+use rollcall_presence::{NodeName, message_codec};
 use std::{collections::BTreeMap, time::Duration};
 
 /// What is slow about a node.
@@ -23,7 +23,7 @@ pub enum Slowness {
 }
 
 /// The health of a node, as it reports it.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct NodeHealth {
     /// `None` if it is well.
     pub slowness: Option<Slowness>,
@@ -32,6 +32,7 @@ pub struct NodeHealth {
     /// The p99 latency of its latest syncs.
     pub sync_p99: Option<Duration>,
 }
+message_codec!(NodeHealth { slowness, peer_rtt, sync_p99 });
 
 /// What a node knows about the health of the cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -43,7 +44,7 @@ pub struct HealthStats {
 }
 
 /// The content of a probe.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct HealthReport {
     pub health: NodeHealth,
     /// The latency by which the sender's disk is compared; `None` while it is idle.
@@ -57,6 +58,7 @@ pub(crate) struct HealthReport {
     /// The members to which the sender has no link.
     pub unreachable: Vec<NodeName>,
 }
+message_codec!(HealthReport { health, sync_latency, suspects, catching_up, has_wrong_clock, unreachable });
 
 impl HealthReport {
     /// Whether the sender, which is one of `voters`, has links to enough of them to win an election.

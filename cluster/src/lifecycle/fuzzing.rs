@@ -5,7 +5,10 @@
 //! is encoded and decoded again without a change.
 
 use crate::{
-    membership::message::{MembershipRequest, MembershipResponse},
+    membership::{
+        admission::Join, call::Call, health_probes::Probe, heartbeat::Heartbeat, identify::Identify,
+        placement_writer::Propose, pressure_reports::PressureReport, survivor::SurveyRequest, verification::Inquiry,
+    },
     protocol::{
         envelope::{self, ContentKind},
         wire::{self as stored, open_entry},
@@ -50,18 +53,23 @@ fn peer_message(body: &[u8]) {
     assert_round_trip::<HelloReply>(body);
 }
 
-/// Reads a control request or response, both as it came and inside an envelope.
+/// Reads a control request or reply of every type.
 fn control(body: &[u8]) {
-    for kind in [ContentKind::Request, ContentKind::Response] {
-        for sealed in [body, &envelope::seal(kind, body)] {
-            if let Some(request) = MembershipRequest::opened(sealed) {
-                assert_eq!(MembershipRequest::opened(&request.sealed()), Some(request));
-            }
-            if let Some(response) = MembershipResponse::opened(sealed) {
-                assert_eq!(MembershipResponse::opened(&response.sealed()), Some(response));
-            }
-        }
+    call::<Identify>(body);
+    call::<Join>(body);
+    call::<Heartbeat>(body);
+    call::<Propose>(body);
+    call::<Probe>(body);
+    call::<PressureReport>(body);
+    call::<Inquiry>(body);
+    call::<SurveyRequest>(body);
+}
+
+fn call<C: Call<Reply: PartialEq> + PartialEq>(body: &[u8]) {
+    if let Some(request) = C::decoded(body) {
+        assert!(C::decoded(&request.encoded()) == Some(request));
     }
+    assert_round_trip::<C::Reply>(body);
 }
 
 /// Reads a log entry, or a row that describes a store, both as it came and inside an envelope.

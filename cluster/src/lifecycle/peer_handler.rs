@@ -5,8 +5,12 @@
 
 use crate::{
     membership::{
-        WaitingNode, extra_peers::ExtraPeers, message::MembershipRequest, respond_while_waiting, server::ControlServer,
-        verification::LocalCopy,
+        WaitingNode,
+        call::{Call, Caller},
+        extra_peers::ExtraPeers,
+        identify::{Identify, Identity},
+        server::ControlServer,
+        verification::{Inquiry, LocalCopy},
     },
     protocol::messages::{RaftRequest, RaftResponse},
     replicas::replica_set::ReplicaSet,
@@ -14,7 +18,7 @@ use crate::{
 };
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use rollcall_presence::PartitionId;
+use rollcall_presence::{PartitionId, codec};
 use std::sync::{Arc, OnceLock, Weak};
 
 pub(crate) struct NodeHandler {
@@ -70,13 +74,13 @@ impl NodeHandler {
 
     async fn handle_join_request(&self, request: Vec<u8>, is_remote: bool) -> Option<Vec<u8>> {
         if let Some(control) = self.control() {
-            return control.handle_join_request(request, is_remote).await;
+            return control.handle(Caller::Dialer { is_remote }, &request).await;
         }
-        if let Some(MembershipRequest::Verify(inquiry)) = MembershipRequest::opened(&request) {
-            return Some(self.copy.get()?.upgrade()?.respond(*inquiry, None, || false)?.sealed());
+        if let Some(inquiry) = Inquiry::decoded(&request) {
+            return Some(codec::encode(&self.copy.get()?.upgrade()?.respond(inquiry, None, || false)?));
         }
-        let waiting = self.waiting.lock().clone()?;
-        respond_while_waiting(waiting, &request)
+        Identify::decoded(&request)?;
+        Some(codec::encode(&Identity::Waiting(self.waiting.lock().clone()?)))
     }
 }
 
@@ -115,7 +119,7 @@ impl PeerHandler for NodeHandler {
     }
 
     fn control<'a>(&'a self, from: &'a Peer, request: Vec<u8>) -> BoxFuture<'a, Option<Vec<u8>>> {
-        Box::pin(async move { self.control()?.handle_member_request(from, request).await })
+        Box::pin(async move { self.control()?.handle(Caller::Member(from), &request).await })
     }
 
     fn join(&self, request: Vec<u8>) -> BoxFuture<'_, Option<Vec<u8>>> {

@@ -1,13 +1,25 @@
 //! The addresses of the members, for the links and for nodes that join.
 
 use super::{
+    admission::{JoinAccepted, JoinRejection},
     extra_peers::ExtraPeers,
     local_node::LocalNode,
-    message::{JoinAccepted, JoinRejection, MemberInfo, MembershipResponse},
 };
 use crate::transport::{interface::PeerAddress, is_local_only};
-use rollcall_presence::{JoiningNode, NodeName};
+use rollcall_presence::{JoiningNode, NodeName, message_codec};
 use std::{collections::BTreeMap, sync::Arc};
+
+/// What a node without the placement needs to know about a member.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct MemberInfo {
+    pub name: NodeName,
+    pub raft_id: u64,
+    /// Counts its starts.
+    pub generation: u64,
+    /// The address at which nodes reach it.
+    pub peer: String,
+}
+message_codec!(MemberInfo { name, raft_id, generation, peer });
 
 /// Combines the placement with the addresses that peers have announced.
 pub(super) struct AddressBook {
@@ -63,18 +75,17 @@ impl AddressBook {
         Some(JoinRejection::Unadvertised { name, peer })
     }
 
-    pub(super) fn join_accepted(&self) -> MembershipResponse {
-        let (placement, me) = (self.node.current_placement(), &self.node.this_node);
-        let mut members = self.extra_peers.members(&placement);
+    /// The [members](Self::members), with this node as it runs now.
+    pub(super) fn members_for_peers(&self) -> Vec<MemberInfo> {
+        let (mut members, me) = (self.members(), &self.node.this_node);
         if let Some(mine) = members.iter_mut().find(|member| member.raft_id == me.raft_id) {
             (mine.generation, mine.peer) = (me.generation, me.peer.clone());
         }
-        MembershipResponse::Accepted(JoinAccepted {
-            cluster_id: placement.cluster_id.clone(),
-            partitions: u16::try_from(placement.partitions.len()).unwrap_or(u16::MAX),
-            replication: placement.replication,
-            members,
-        })
+        members
+    }
+
+    pub(super) fn join_accepted(&self) -> JoinAccepted {
+        JoinAccepted { cluster_id: self.node.cluster_id.clone(), members: self.members_for_peers() }
     }
 
     pub(super) fn apply_join_accepted(&self, accepted: &JoinAccepted) {

@@ -4,7 +4,6 @@
 use super::{
     leader_client::{LeaderClient, LeaderRequestError},
     local_node::LocalNode,
-    message::{MembershipRequest, MembershipResponse},
     quorum_contact::Contact,
     removal::Removal,
 };
@@ -123,13 +122,12 @@ impl Admin {
     }
 
     pub(super) async fn submit(&self, command: PlacementCommand) -> Result<(), AdminError> {
-        let request = MembershipRequest::Propose(command);
-        match self.client.request_leader(&request, Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS)).await {
-            Ok(MembershipResponse::Done(Ok(_))) => Ok(()),
-            Ok(MembershipResponse::Done(Err(PlacementRejection::UnknownMember(_)))) => Err(AdminError::Unknown),
-            Ok(MembershipResponse::Done(Err(PlacementRejection::LastReplica(_)))) => Err(AdminError::LastReplica),
-            Ok(MembershipResponse::Done(Err(rejection))) => Err(AdminError::Rejected(rejection.to_string())),
-            Ok(_) | Err(LeaderRequestError::OutcomeUnknown) => Err(AdminError::OutcomeUnknown),
+        match self.client.propose(command).await {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(PlacementRejection::UnknownMember(_))) => Err(AdminError::Unknown),
+            Ok(Err(PlacementRejection::LastReplica(_))) => Err(AdminError::LastReplica),
+            Ok(Err(rejection)) => Err(AdminError::Rejected(rejection.to_string())),
+            Err(LeaderRequestError::OutcomeUnknown) => Err(AdminError::OutcomeUnknown),
             Err(LeaderRequestError::NoLeader) => Err(AdminError::NoLeader),
         }
     }

@@ -4,23 +4,16 @@
 //! the same list. Without a response it waits: a node that does not respond may belong to an existing cluster. So a first node that lost
 //! its disk bootstraps no second cluster, but joins the one that it was in.
 
-use super::message::{MembershipRequest, MembershipResponse, WaitingNode};
+use super::identify::{Identity, WaitingNode, identify};
 use crate::transport::interface::PeerLink;
 use futures::future::join_all;
 use std::collections::BTreeSet;
 
-/// The response of a node that waits for a cluster to `request`.
-pub(crate) fn respond_while_waiting(waiting: WaitingNode, request: &[u8]) -> Option<Vec<u8>> {
-    let decoded = MembershipRequest::opened(request)?;
-    (decoded == MembershipRequest::Waiting).then(|| MembershipResponse::Waiting(waiting).sealed())
-}
-
 /// Checks which nodes in the list of `me` also wait for a cluster; `None` for each one that does not report that.
 pub(super) async fn find_waiting_nodes(link: &dyn PeerLink, me: &WaitingNode) -> Vec<Option<WaitingNode>> {
-    let request = MembershipRequest::Waiting.sealed();
-    let responses = join_all(me.join.iter().map(|address| link.join(address, request.clone()))).await;
-    let waiting = responses.into_iter().map(|response| match MembershipResponse::opened(&response.ok()?) {
-        Some(MembershipResponse::Waiting(waiting)) => Some(waiting),
+    let responses = join_all(me.join.iter().map(|address| identify(link, address, me.raft_id))).await;
+    let waiting = responses.into_iter().map(|response| match response {
+        Ok(Identity::Waiting(waiting)) => Some(waiting),
         _ => None,
     });
     waiting.collect()

@@ -10,8 +10,7 @@ use super::{
     fenced_nodes::FenceMonitor,
     health_probes::HealthProber,
     heartbeat::HeartbeatSender,
-    leader_client::LeaderClient,
-    leader_service::LeaderService,
+    leader_client::{LeaderClient, LeaderService},
     local_node::LocalNode,
     local_replicas::ReplicaManager,
     placement_leader::PlacementLeader,
@@ -122,13 +121,13 @@ impl ControlPlane {
         let writer = Arc::new(PlacementWriter::new(node.clone()));
         let (clock, replace_ms) = (wall_clock.clone(), options.replace_after_ms);
         let leader = Arc::new(PlacementLeader::new(node.clone(), contact.clone(), writer.clone(), clock, replace_ms));
-        let service = Arc::new(LeaderService {
+        let service = LeaderService {
             node: node.clone(),
             addresses: addresses.clone(),
             writer: writer.clone(),
             leader: leader.clone(),
-        });
-        let client = Arc::new(LeaderClient { node: node.clone(), service: service.clone() });
+        };
+        let client = Arc::new(LeaderClient { node: node.clone(), service });
         let admin = Arc::new(Admin::new(node.clone(), contact.clone(), removal.clone(), client.clone()));
         let upgrader = Arc::new(Upgrader {
             node: node.clone(),
@@ -152,7 +151,6 @@ impl ControlPlane {
             duplicates: duplicates.clone(),
             survivor: survivor.clone(),
             health: health.clone(),
-            service,
             verifier: Self::new_verifier(&node, &addresses, &contact, &removal, options),
             cluster_name: options.cluster_name.clone(),
             request_permits: Semaphore::new(CONTROL_IN_FLIGHT),

@@ -6,8 +6,9 @@
 //! which Raft does not tolerate, so the earlier checks are the ones that protect data.
 
 use super::{
+    address_book::MemberInfo,
+    identify::{Identity, ProcessIdentity, identify},
     local_node::LocalNode,
-    message::{MembershipRequest, MembershipResponse, ProcessIdentity},
     quorum_contact::Contact,
     removal::Removal,
 };
@@ -40,39 +41,28 @@ impl DuplicateSearch<'_> {
     /// Returns the address of a duplicate for which `wins` holds. Probes this node's own addresses, and those that the members have for
     /// it. Takes at most [`STARTUP_PROBE_MS`]: addresses that stay silent prove nothing.
     pub(crate) async fn find(&self, wins: impl Fn(&str, &ProcessIdentity) -> bool) -> Option<String> {
-        let request = |address: String, request: &MembershipRequest| {
-            let sealed = request.sealed();
-            async move {
-                let response = self.link.join(&address, sealed).await.ok()?;
-                Some((address, MembershipResponse::opened(&response)?))
-            }
+        // Only a process at one of this node's addresses counts. The others may name further ones.
+        let request = |address: String, is_own: bool| async move {
+            let (process, members) = self.identify(&address, STARTUP_PROBE_MS).await?;
+            Some((address, is_own, process, members))
         };
         let members = self.placement.members.values();
         let (own, others): (Vec<_>, Vec<_>) = members.partition(|member| member.raft_id == self.me.raft_id);
         let mut probed: BTreeSet<String> =
             own.iter().map(|member| &member.peer).chain([&self.me.peer]).cloned().collect();
         let others: BTreeSet<&String> = others.iter().map(|member| &member.peer).chain(self.join).collect();
-        let greeting = MembershipRequest::CheckCluster { cluster_id: self.cluster_id.to_owned() };
-        let probes = probed.iter().map(|address| request(address.clone(), &MembershipRequest::Identify));
-        let greetings = others.into_iter().map(|address| request(address.clone(), &greeting));
+        let probes = probed.iter().map(|address| request(address.clone(), true));
+        let greetings = others.into_iter().map(|address| request(address.clone(), false));
         let mut responses: FuturesUnordered<_> = probes.chain(greetings).collect();
         let search = async {
             while let Some(response) = responses.next().await {
-                match response {
-                    Some((_, MembershipResponse::Accepted(accepted))) => {
-                        let known = accepted.members.into_iter().find(|member| member.raft_id == self.me.raft_id);
-                        if let Some(known) = known.filter(|known| probed.insert(known.peer.clone())) {
-                            responses.push(request(known.peer, &MembershipRequest::Identify));
-                        }
-                    }
-                    Some((address, MembershipResponse::Identity(other)))
-                        if other.cluster_id == self.cluster_id
-                            && other.raft_id == self.me.raft_id
-                            && wins(&address, &other) =>
-                    {
-                        return Some(address);
-                    }
-                    _ => {}
+                let Some((address, is_own, other, members)) = response else { continue };
+                if is_own && other.raft_id == self.me.raft_id && wins(&address, &other) {
+                    return Some(address);
+                }
+                let known = members.into_iter().find(|member| member.raft_id == self.me.raft_id);
+                if let Some(known) = known.filter(|known| probed.insert(known.peer.clone())) {
+                    responses.push(request(known.peer, true));
                 }
             }
             None
@@ -82,26 +72,27 @@ impl DuplicateSearch<'_> {
 
     /// Whether a process with this node's identity, other than the one with `nonce`, responds at `address`.
     async fn is_duplicate_at(&self, address: &str, nonce: u64) -> bool {
-        let response = self.request(address, &MembershipRequest::Identify, PREVIOUS_ADDRESS_PROBE_MS).await;
-        matches!(response, Some(MembershipResponse::Identity(other))
-            if other.cluster_id == self.cluster_id && other.raft_id == self.me.raft_id && other.nonce != nonce)
+        let response = self.identify(address, PREVIOUS_ADDRESS_PROBE_MS).await;
+        response.is_some_and(|(other, _)| other.raft_id == self.me.raft_id && other.nonce != nonce)
     }
 
     /// Whether another member has the address and generation of this process.
     async fn is_known_to_a_member(&self) -> bool {
-        let (me, request) = (self.me, MembershipRequest::CheckCluster { cluster_id: self.cluster_id.to_owned() });
+        let me = self.me;
         let others = self.placement.members.values().filter(|member| member.raft_id != me.raft_id);
-        let responses = join_all(others.map(|member| self.request(&member.peer, &request, STARTUP_PROBE_MS))).await;
-        responses.into_iter().any(|response| {
-            let Some(MembershipResponse::Accepted(accepted)) = response else { return false };
-            let mut members = accepted.members.iter();
-            members.any(|known| (known.raft_id, known.generation, &known.peer) == (me.raft_id, me.generation, &me.peer))
-        })
+        let responses = join_all(others.map(|member| self.identify(&member.peer, STARTUP_PROBE_MS))).await;
+        let mut members = responses.into_iter().flatten().flat_map(|(_, members)| members);
+        members.any(|known| (known.raft_id, known.generation, &known.peer) == (me.raft_id, me.generation, &me.peer))
     }
 
-    async fn request(&self, address: &str, request: &MembershipRequest, timeout_ms: u64) -> Option<MembershipResponse> {
-        let response = timeout(Duration::from_millis(timeout_ms), self.link.join(address, request.sealed())).await;
-        MembershipResponse::opened(&response.ok()?.ok()?)
+    /// The process at `address` and the members that it knows, if it belongs to this cluster.
+    async fn identify(&self, address: &str, timeout_ms: u64) -> Option<(ProcessIdentity, Vec<MemberInfo>)> {
+        match timeout(Duration::from_millis(timeout_ms), identify(self.link, address, self.me.raft_id)).await {
+            Ok(Ok(Identity::Running { process, members, .. })) if process.cluster_id == self.cluster_id => {
+                Some((process, members))
+            }
+            _ => None,
+        }
     }
 }
 

@@ -1,12 +1,8 @@
 //! Reports backups and restores to the placement leader, which commits them to the event log.
 
-use super::{
-    leader_client::LeaderClient,
-    message::{MembershipRequest, MembershipResponse},
-};
-use crate::base::limits::LEADER_REQUEST_TIMEOUT_MS;
+use super::leader_client::LeaderClient;
 use parking_lot::Mutex;
-use rollcall_presence::{EventReport, limits::RESTORE_GAP_MS};
+use rollcall_presence::{EventReport, TimedAction, limits::RESTORE_GAP_MS};
 use std::{sync::Arc, time::Duration};
 use tokio::time::Instant;
 
@@ -30,9 +26,8 @@ impl EventReporter {
         if self.is_reported(report) {
             return;
         }
-        let max_wait = Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS);
-        let response = self.client.request_leader(&MembershipRequest::Report(report), max_wait).await;
-        if !matches!(response, Ok(MembershipResponse::Done(Ok(_)))) {
+        let response = self.client.propose_action(TimedAction::Report(report)).await;
+        if !matches!(response, Ok(Ok(_))) {
             tracing::warn!(
                 ?report,
                 ?response,

@@ -4,8 +4,8 @@
 //! queries the other members by address before its groups start, and keeps querying those to which it has no link.
 
 use super::{
+    identify::{Identity, identify},
     local_node::LocalNode,
-    message::{JoinRejection, MembershipRequest, MembershipResponse},
     removal::Removal,
 };
 use crate::{
@@ -61,15 +61,13 @@ pub(crate) async fn is_fenced(
     }
     // The survivors may have moved to other addresses.
     addresses.extend(join);
-    let request = MembershipRequest::IsFenced { raft_id }.sealed();
     let mut responses = FuturesUnordered::new();
     for address in addresses {
-        responses.push(link.join(address, request.clone()));
+        responses.push(identify(link, address, raft_id));
     }
     let fenced = async {
         while let Some(response) = responses.next().await {
-            let response = response.ok().and_then(|bytes| MembershipResponse::opened(&bytes));
-            if response == Some(MembershipResponse::Rejected(JoinRejection::Removed)) {
+            if matches!(response, Ok(Identity::Running { is_caller_fenced: true, .. })) {
                 return true;
             }
         }
@@ -107,19 +105,6 @@ impl FenceMonitor {
         let unlinked = unlinked_members(self.node.link(), &placement, self.node.this_node.raft_id);
         unlinked.into_iter().map(|member| member.raft_id).collect()
     }
-}
-
-/// The response to a node without a link, if it is fenced or sends a fence check. A fence is final, so it needs no leader.
-pub(super) fn fence_response(placement: &Placement, request: &MembershipRequest) -> Option<MembershipResponse> {
-    let (raft_id, otherwise) = match request {
-        MembershipRequest::IsFenced { raft_id } => (*raft_id, Some(MembershipResponse::OutcomeUnknown)),
-        MembershipRequest::Join { newcomer, .. } | MembershipRequest::Announce { newcomer, .. } => {
-            (newcomer.raft_id, None)
-        }
-        _ => return None,
-    };
-    let is_fenced = placement.is_fenced(raft_id);
-    is_fenced.then_some(MembershipResponse::Rejected(JoinRejection::Removed)).or(otherwise)
 }
 
 #[cfg(test)]

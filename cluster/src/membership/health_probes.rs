@@ -1,6 +1,12 @@
-//! Probes every peer at a fixed rate. A probe measures the round trip, and carries this node's health report.
+//! Probes every peer at a fixed rate. A probe measures the round trip, and carries this node's health report and sync position.
+//!
+//! The position thus reaches also the members with which this node exchanges no Raft messages.
 
-use super::{local_node::LocalNode, message::MembershipRequest};
+use super::{
+    call::{Call, Caller, Received, call_member},
+    local_node::LocalNode,
+    server::ControlServer,
+};
 use crate::{
     base::{
         group_ids::PLACEMENT,
@@ -11,13 +17,33 @@ use crate::{
         detector::{Detector, LocalHealth},
         report::HealthReport,
     },
+    protocol::messages::SyncPosition,
     transport::interface::LinkError,
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use parking_lot::Mutex;
-use rollcall_presence::{NodeName, Placement};
+use rollcall_presence::{NodeName, Placement, message_codec};
 use std::sync::Arc;
 use tokio::time::Instant;
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Probe {
+    pub health: HealthReport,
+    pub position: SyncPosition,
+}
+message_codec!(Probe { health, position });
+
+impl Call for Probe {
+    const TAG: u8 = 4;
+    type Reply = Received;
+
+    async fn handle(self, server: &ControlServer, caller: Caller<'_>) -> Option<Received> {
+        let from = caller.member()?;
+        server.verifier.copy.gate.state().observe(from.raft_id, self.position);
+        server.health.lock().record_report(from.name.clone(), from.generation, self.health, Instant::now());
+        Some(Received)
+    }
+}
 
 /// Feeds the slow-node detector.
 pub(super) struct HealthProber {
@@ -36,20 +62,21 @@ impl HealthProber {
                 _ = ticks.tick() => {}
             }
             let placement = self.node.current_placement();
-            let report = self.update_health(&placement);
-            let request = MembershipRequest::Probe(Box::new(report.clone())).sealed();
+            let context = self.node.replica_set.context();
+            let position = context.gate.sync_position(context.writer.synced_batch());
+            let request = Arc::new(Probe { health: self.update_health(&placement), position });
             // A peer without a link is absent, not slow.
             for name in placement.members.keys() {
-                if name != self.node.me() && !report.unreachable.contains(name) {
+                if name != self.node.me() && !request.health.unreachable.contains(name) {
                     probes.push(self.probe(name.clone(), request.clone()));
                 }
             }
         }
     }
 
-    async fn probe(&self, peer: NodeName, request: Vec<u8>) {
+    async fn probe(&self, peer: NodeName, request: Arc<Probe>) {
         let sent_at = Instant::now();
-        let response = self.node.link().control(&peer, request, HEALTH_PROBE_TIMEOUT).await;
+        let response = call_member(self.node.link(), &peer, &*request, HEALTH_PROBE_TIMEOUT).await;
         if !matches!(response, Err(LinkError::Unreachable(_))) {
             self.health.lock().record_round_trip(peer, sent_at.elapsed(), Instant::now());
         }

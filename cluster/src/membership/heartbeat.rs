@@ -3,22 +3,78 @@
 //! A node sends one every half second, however many partitions there are.
 
 use super::{
+    call::{Call, Caller, call_member},
     fence::EpochFence,
-    leader_client::LeaderClient,
+    leader_client::{LeaderCall, LeaderClient, LeaderService},
     local_node::LocalNode,
-    message::{Heartbeat, HeartbeatResponse, JoinRejection, MembershipRequest, MembershipResponse},
     quorum_contact::{Confirmed, Contact},
     removal::Removal,
+    server::ControlServer,
 };
-use crate::base::{
-    limits::{HEARTBEAT_INTERVAL_MS, HEARTBEAT_TIMEOUT_MS},
-    time::wall_clock::WallClock,
+use crate::{
+    base::{
+        limits::{HEARTBEAT_INTERVAL_MS, HEARTBEAT_TIMEOUT_MS},
+        time::wall_clock::WallClock,
+    },
+    replicas::proposer::ProposeError,
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use parking_lot::Mutex;
-use rollcall_presence::Placement;
+use rollcall_presence::{NodeName, Placement, UnixMs, message_codec};
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout};
+
+const MAX_WAIT: Duration = Duration::from_millis(HEARTBEAT_TIMEOUT_MS);
+
+/// A node instance, and what it is doing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Heartbeat {
+    pub name: NodeName,
+    pub raft_id: u64,
+    pub generation: u64,
+    /// Its wall clock.
+    pub unix_ms: UnixMs,
+    /// The partitions that it leads.
+    pub leads: Vec<u16>,
+}
+message_codec!(Heartbeat { name, raft_id, generation, unix_ms, leads });
+
+/// The response to a heartbeat, given once a quorum has confirmed that the responding node leads the placement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct HeartbeatResponse {
+    /// The epoch of its placement.
+    pub epoch: u64,
+    /// The median time of the clocks of a majority, if the leader knows that.
+    pub median_unix_ms: Option<UnixMs>,
+}
+message_codec!(HeartbeatResponse { epoch, median_unix_ms });
+
+impl Call for Heartbeat {
+    const TAG: u8 = 2;
+    /// `None` if the node is no longer a member.
+    type Reply = Result<Option<HeartbeatResponse>, ProposeError>;
+
+    async fn handle(self, server: &ControlServer, caller: Caller<'_>) -> Option<Self::Reply> {
+        let is_from_origin = caller.member()?.name == self.name;
+        let handling = async {
+            // The sender may not reach the placement leader. A heartbeat is forwarded at most once.
+            match server.node.placement_leader().filter(|leader| is_from_origin && leader != server.node.me()) {
+                Some(leader) => {
+                    let reply = call_member(server.node.link(), &leader, &self, MAX_WAIT).await;
+                    reply.unwrap_or(Err(ProposeError::NotLeader { leader: Some(leader) }))
+                }
+                None => server.client.decide_here(self).await,
+            }
+        };
+        Some(server.limited(handling).await)
+    }
+}
+
+impl LeaderCall for Heartbeat {
+    async fn decide(self, service: &LeaderService) -> Self::Reply {
+        service.leader.renew_lease(&self).await
+    }
+}
 
 /// Renews this node's lease.
 pub(super) struct HeartbeatSender {
@@ -56,52 +112,43 @@ impl HeartbeatSender {
         }
         let (own_clock, mut sent_at) = (self.node.cluster_time().local(), Instant::now());
         let heartbeat = Heartbeat {
+            name: self.node.me().clone(),
+            raft_id: self.node.this_node.raft_id,
             generation: self.node.this_node.generation,
             unix_ms: (self.wall_clock)(),
-            epoch: placement.epoch,
             leads: self.node.led_partitions().into_iter().map(|partition| partition.0).collect(),
         };
-        let max_wait = Duration::from_millis(HEARTBEAT_TIMEOUT_MS);
-        let request = MembershipRequest::Heartbeat(heartbeat.clone());
         let mut response =
-            timeout(max_wait, self.client.request_leader(&request, max_wait)).await.ok().and_then(Result::ok);
+            timeout(MAX_WAIT, self.client.request_leader(&heartbeat, MAX_WAIT)).await.ok().and_then(Result::ok);
         if response.is_none() && placement.members.len() > 2 {
             sent_at = Instant::now();
-            response = self.relay_heartbeat(&placement, heartbeat).await;
+            response = self.relay_heartbeat(&placement, &heartbeat).await;
         }
         match response {
-            Some(MembershipResponse::HeartbeatResponse(ack)) => {
+            Some(Some(ack)) => {
                 // Alone, the median clock is this node's own.
                 let is_known = placement.members.len() > 1 || self.node.cluster_time().is_steady(own_clock);
-                if is_known && ack.median_unix_ms > 0 {
-                    self.node.cluster_time().sample(own_clock, sent_at, ack.median_unix_ms);
+                if is_known && let Some(median_unix_ms) = ack.median_unix_ms {
+                    self.node.cluster_time().sample(own_clock, sent_at, median_unix_ms);
                 }
                 self.confirm(sent_at, ack);
             }
             // A removed node gets no more entries of the placement group, so it may learn of its removal only here.
-            Some(MembershipResponse::Rejected(JoinRejection::Removed)) => {
+            Some(None) => {
                 self.removal.record();
             }
-            _ => {}
+            None => {}
         }
     }
 
     /// Sends the heartbeat through the other members, in case only the link to the placement leader is cut. It goes to all of them in
     /// parallel, and the first response counts.
-    async fn relay_heartbeat(&self, placement: &Placement, heartbeat: Heartbeat) -> Option<MembershipResponse> {
-        let (name, raft_id) = (self.node.me().clone(), self.node.this_node.raft_id);
-        let request = MembershipRequest::Relayed { name, raft_id, heartbeat }.sealed();
-        let max_wait = Duration::from_millis(HEARTBEAT_TIMEOUT_MS);
+    async fn relay_heartbeat(&self, placement: &Placement, heartbeat: &Heartbeat) -> Option<Option<HeartbeatResponse>> {
         let others = placement.members.keys().filter(|other| *other != self.node.me());
         let mut pending: FuturesUnordered<_> =
-            others.map(|other| self.node.link().control(other, request.clone(), max_wait)).collect();
-        while let Some(response) = pending.next().await {
-            let response = response.ok().and_then(|response| MembershipResponse::opened(&response));
-            if let Some(
-                response @ (MembershipResponse::HeartbeatResponse(_)
-                | MembershipResponse::Rejected(JoinRejection::Removed)),
-            ) = response
-            {
+            others.map(|other| call_member(self.node.link(), other, heartbeat, MAX_WAIT)).collect();
+        while let Some(reply) = pending.next().await {
+            if let Ok(Ok(response)) = reply {
                 return Some(response);
             }
         }

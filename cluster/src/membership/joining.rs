@@ -5,8 +5,10 @@
 //! cluster to join, and one of them [bootstraps](super::bootstrap) the cluster.
 
 use super::{
+    admission::{Join, JoinAccepted, JoinRejection},
     bootstrap::{find_waiting_nodes, should_bootstrap, waiting_reason},
-    message::{JoinAccepted, JoinRejection, MembershipRequest, MembershipResponse, WaitingNode},
+    call::call_address,
+    identify::{Identity, WaitingNode, identify},
 };
 use crate::{
     base::limits::{JOIN_BACKOFF_MS, JOIN_LOG_INTERVAL_MS},
@@ -18,8 +20,6 @@ use parking_lot::Mutex;
 use rollcall_presence::{JoiningNode, PlacementRejection};
 use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
-
-const NO_LEADER: &str = "that node cannot reach its placement leader";
 
 /// The request of a node that wants to join.
 pub(crate) struct JoinParams<'a> {
@@ -35,16 +35,13 @@ pub(crate) struct JoinParams<'a> {
 }
 
 impl JoinParams<'_> {
-    /// The name that the cluster must have. It is checked only at the first join.
-    fn required_name(&self) -> Option<&str> {
-        self.cluster_name.filter(|_| self.cluster_id.is_none())
-    }
-
-    fn request(&self) -> MembershipRequest {
-        let (partitions, newcomer) = (self.partitions, self.newcomer.clone());
-        match self.required_name() {
-            Some(name) => MembershipRequest::JoinNamed { cluster_name: name.into(), partitions, newcomer },
-            None => MembershipRequest::Join { cluster_id: self.cluster_id.clone(), partitions, newcomer },
+    fn request(&self) -> Join {
+        Join {
+            node: self.newcomer.clone(),
+            cluster_id: self.cluster_id.clone(),
+            cluster_name: self.cluster_name.map(Into::into),
+            partitions: self.partitions,
+            is_restart: false,
         }
     }
 }
@@ -106,7 +103,7 @@ async fn join_with_retry(
     max_wait: Duration,
     results: &JoinResults,
 ) -> Result<JoinOutcome, StartError> {
-    let request = params.request().sealed();
+    let request = params.request();
     let mut deadline = Instant::now() + max_wait;
     // Nodes that bootstrap the cluster together have to wait at the same time, and may be started minutes apart.
     let is_awaited =
@@ -115,19 +112,17 @@ async fn join_with_retry(
     let mut pause_ms = JOIN_BACKOFF_MS.0;
     loop {
         for address in params.addresses {
-            let reason = match timeout_at(deadline, link.join(address, request.clone())).await {
-                Err(_) => "timed out".to_owned(),
-                Ok(Err(JoinFailure::WrongKey { address })) => return Err(StartError::WrongKey { address }),
-                Ok(Err(JoinFailure::Unreachable { reason, .. })) => reason,
-                Ok(Err(failure @ JoinFailure::EarlierRelease { .. })) => failure.to_string(),
-                Ok(Ok(response)) => match MembershipResponse::opened(&response) {
-                    Some(MembershipResponse::Accepted(accepted)) => return Ok(JoinOutcome::Admitted(accepted)),
-                    Some(MembershipResponse::Rejected(rejection)) => {
-                        return Err(start_error(params, address, rejection));
-                    }
-                    Some(_) => NO_LEADER.to_owned(),
-                    None => "malformed response; check that both nodes run compatible versions".to_owned(),
-                },
+            let Ok(response) = timeout_at(deadline, call_address(link, address, &request)).await else {
+                results.record(address, "timed out".into());
+                continue;
+            };
+            let reason = match response {
+                Ok(Ok(Ok(accepted))) => return Ok(JoinOutcome::Admitted(accepted)),
+                Ok(Ok(Err(rejection))) => return Err(start_error(params, address, rejection)),
+                Ok(Err(_)) => "that node cannot reach its placement leader".to_owned(),
+                Err(JoinFailure::WrongKey { address }) => return Err(StartError::WrongKey { address }),
+                Err(JoinFailure::Unreachable { reason, .. }) => reason,
+                Err(failure @ JoinFailure::EarlierRelease { .. }) => failure.to_string(),
             };
             results.record(address, reason);
         }
@@ -171,26 +166,24 @@ pub(crate) async fn verify_cluster(
     params: &JoinParams<'_>,
     max_wait: Duration,
 ) -> Result<(), StartError> {
-    let cluster_id = params.cluster_id.clone().unwrap_or_default();
-    let request = MembershipRequest::CheckCluster { cluster_id }.sealed();
     let mut responses: FuturesUnordered<_> = params
         .addresses
         .iter()
-        .map(|address| link.join(address, request.clone()).map(move |response| (address, response)))
+        .map(|address| identify(link, address, params.newcomer.raft_id).map(move |response| (address, response)))
         .collect();
     let check = async {
         while let Some((address, response)) = responses.next().await {
             match response {
                 Err(JoinFailure::WrongKey { address }) => return Err(StartError::WrongKey { address }),
-                Err(JoinFailure::Unreachable { .. } | JoinFailure::EarlierRelease { .. }) => {}
-                Ok(response) => match MembershipResponse::opened(&response) {
-                    Some(MembershipResponse::Rejected(rejection @ JoinRejection::WrongCluster { .. })) => {
-                        return Err(start_error(params, address, rejection));
-                    }
-                    // It is of the same cluster. Everything else is settled once the groups run.
-                    Some(MembershipResponse::Accepted(_) | MembershipResponse::Rejected(_)) => return Ok(()),
-                    _ => {}
-                },
+                // It is of the same cluster. Everything else is settled once the groups run.
+                Ok(Identity::Running { process, .. }) if params.cluster_id.as_ref() == Some(&process.cluster_id) => {
+                    return Ok(());
+                }
+                Ok(Identity::Running { process, .. }) => {
+                    return Err(start_error(params, address, JoinRejection::WrongCluster { ours: process.cluster_id }));
+                }
+                Ok(Identity::Waiting(_))
+                | Err(JoinFailure::Unreachable { .. } | JoinFailure::EarlierRelease { .. }) => {}
             }
         }
         Ok(())

@@ -3,17 +3,34 @@
 //! Every request is idempotent, so it is retried until it gets a response or times out.
 
 use super::{
-    leader_service::LeaderService,
+    address_book::AddressBook,
+    call::{Call, call_member},
     local_node::LocalNode,
-    message::{MembershipRequest, MembershipResponse},
+    placement_leader::PlacementLeader,
+    placement_writer::{PlacementResult, PlacementWriter, Propose},
 };
 use crate::{
-    base::limits::LEADER_RETRY_MS,
-    transport::interface::{LinkError, Peer},
+    base::limits::{LEADER_REQUEST_TIMEOUT_MS, LEADER_RETRY_MS},
+    replicas::proposer::ProposeError,
+    transport::interface::LinkError,
 };
-use rollcall_presence::NodeName;
+use rollcall_presence::{NodeName, PlacementCommand, TimedAction};
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout, timeout_at};
+
+/// A call that only the placement leader decides.
+pub(super) trait LeaderCall: Call + Clone {
+    /// The reply of a node that leads the placement, as far as it knows.
+    fn decide(self, service: &LeaderService) -> impl Future<Output = Self::Reply> + Send;
+}
+
+/// The parts with which the placement leader decides.
+pub(super) struct LeaderService {
+    pub(super) node: Arc<LocalNode>,
+    pub(super) addresses: Arc<AddressBook>,
+    pub(super) writer: Arc<PlacementWriter>,
+    pub(super) leader: Arc<PlacementLeader>,
+}
 
 /// Why there is no response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,19 +44,33 @@ pub(crate) enum LeaderRequestError {
 /// A client of the placement leader, which may be this node.
 pub(crate) struct LeaderClient {
     pub(super) node: Arc<LocalNode>,
-    pub(super) service: Arc<LeaderService>,
+    pub(super) service: LeaderService,
 }
 
 impl LeaderClient {
+    /// Has the placement leader commit `command`.
+    ///
+    /// # Errors
+    /// [`LeaderRequestError`]. The inner error is the rejection of the placement.
+    pub(crate) async fn propose(&self, command: PlacementCommand) -> Result<PlacementResult, LeaderRequestError> {
+        self.propose_action(TimedAction::Command(command)).await
+    }
+
+    pub(super) async fn propose_action(&self, action: TimedAction) -> Result<PlacementResult, LeaderRequestError> {
+        let decided =
+            self.request_leader(&Propose { action }, Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS)).await?;
+        Ok(decided.result)
+    }
+
     /// Sends a request to the placement leader, and retries for up to `max_wait`.
     ///
     /// # Errors
     /// [`LeaderRequestError`].
-    pub(crate) async fn request_leader(
+    pub(super) async fn request_leader<T>(
         &self,
-        request: &MembershipRequest,
+        request: &impl LeaderCall<Reply = Result<T, ProposeError>>,
         max_wait: Duration,
-    ) -> Result<MembershipResponse, LeaderRequestError> {
+    ) -> Result<T, LeaderRequestError> {
         let deadline = Instant::now() + max_wait;
         let mut sent = false;
         let mut hint = None;
@@ -47,15 +78,12 @@ impl LeaderClient {
             let follows_hint = hint.is_some();
             let leader = hint.take().or_else(|| self.node.placement_leader());
             if let Some(leader) = leader.clone() {
-                match timeout_at(deadline, self.request_node(&leader, request, deadline)).await {
-                    Ok(Ok(MembershipResponse::NotLeader { leader: other })) => {
-                        hint = other.filter(|other| *other != leader);
-                    }
-                    Ok(Ok(MembershipResponse::OutcomeUnknown)) | Ok(Err(LinkError::NoResponse(_))) | Err(_) => {
-                        sent = true
-                    }
-                    Ok(Ok(MembershipResponse::Busy)) | Ok(Err(LinkError::Unreachable(_))) => {}
-                    Ok(Ok(response)) => return Ok(response),
+                let reply = timeout_at(deadline, self.request_node(&leader, request, deadline)).await;
+                match reply.unwrap_or(Err(ProposeError::Unknown)) {
+                    Ok(decision) => return Ok(decision),
+                    Err(ProposeError::NotLeader { leader: other }) => hint = other.filter(|other| *other != leader),
+                    Err(ProposeError::Unknown) => sent = true,
+                    Err(ProposeError::Busy) => {}
                 }
             }
             if Instant::now() >= deadline {
@@ -71,19 +99,30 @@ impl LeaderClient {
     }
 
     /// Sends a request to one node, which may be this one.
-    async fn request_node(
+    async fn request_node<T>(
         &self,
         node: &NodeName,
-        request: &MembershipRequest,
+        request: &impl LeaderCall<Reply = Result<T, ProposeError>>,
         deadline: Instant,
-    ) -> Result<MembershipResponse, LinkError> {
+    ) -> Result<T, ProposeError> {
         if node == self.node.me() {
-            let me = &self.node.this_node;
-            let from = Peer { name: me.name.clone(), raft_id: me.raft_id, generation: me.generation };
-            return Ok(self.service.handle_as_leader(Some(&from), request.clone()).await);
+            return self.decide_here(request.clone()).await;
         }
-        let left = deadline.saturating_duration_since(Instant::now());
-        let response = self.node.link().control(node, request.sealed(), left).await?;
-        MembershipResponse::opened(&response).ok_or_else(|| LinkError::NoResponse(node.clone()))
+        match call_member(self.node.link(), node, request, deadline.saturating_duration_since(Instant::now())).await {
+            Ok(reply) => reply,
+            Err(LinkError::Unreachable(_)) => Err(ProposeError::NotLeader { leader: None }),
+            Err(LinkError::NoResponse(_)) => Err(ProposeError::Unknown),
+        }
+    }
+
+    /// Decides a request if this node leads the placement.
+    pub(super) async fn decide_here<T>(
+        &self,
+        request: impl LeaderCall<Reply = Result<T, ProposeError>>,
+    ) -> Result<T, ProposeError> {
+        if !self.node.leads_placement() {
+            return Err(ProposeError::NotLeader { leader: self.node.placement_leader() });
+        }
+        request.decide(&self.service).await
     }
 }

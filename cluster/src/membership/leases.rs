@@ -3,7 +3,7 @@
 //! The caller supplies the time, in ms of any monotonic clock. A node is declared dead only after a full lease of silence. The lease counts
 //! from when this leader first knew of the node instance, and only while this leader was awake all the time. Broken links do not count.
 
-use super::{clock, message::Heartbeat};
+use super::{clock, heartbeat::Heartbeat};
 use crate::base::limits::{AWAKE_MAX_MS, CLOCK_SKEW_MAX_MS, CLOCKS_MIN, LEASE_MS};
 use rollcall_presence::{Member, MemberPhase, MemberState, NodeName, Placement, PlacementCommand};
 use std::collections::{BTreeMap, BTreeSet};
@@ -251,7 +251,7 @@ mod tests {
     }
 
     fn lease(generation: u64, leads: &[u16]) -> Heartbeat {
-        Heartbeat { generation, unix_ms: 1_000, epoch: 1, leads: leads.to_vec() }
+        Heartbeat { name: NodeName::new("n").unwrap(), raft_id: 1, generation, unix_ms: 1_000, leads: leads.to_vec() }
     }
 
     fn carry_out(placement: &mut Placement, verdicts: &[PlacementCommand]) {

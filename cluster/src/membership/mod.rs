@@ -6,13 +6,15 @@
 //! Each job is a struct that holds only the parts that it uses. [`control_plane`] connects them. From the bottom up:
 //!
 //! - Shared state: [`local_node`], [`quorum_contact`], [`removal`] and [`address_book`].
-//! - On the placement leader: [`placement_writer`], [`placement_leader`] and [`leader_service`].
-//! - Requests: [`leader_client`], [`admin`], [`upgrade`], [`event_reports`], [`survivor`] and [`server`].
+//! - On the placement leader: [`placement_writer`], [`placement_leader`] and [`admission`].
+//! - Requests: [`call`], [`identify`], [`leader_client`], [`admin`], [`upgrade`], [`event_reports`], [`survivor`] and [`server`].
 //! - Tasks of every node: [`registration`], [`heartbeat`], [`local_replicas`], [`reconciler`], [`verification`] and the monitors.
 
 mod address_book;
 mod admin;
+pub(crate) mod admission;
 mod bootstrap;
+pub(crate) mod call;
 mod clock;
 pub(crate) mod control_plane;
 mod duplicates;
@@ -20,21 +22,20 @@ mod event_reports;
 pub(crate) mod extra_peers;
 mod fence;
 pub(crate) mod fenced_nodes;
-mod health_probes;
-mod heartbeat;
+pub(crate) mod health_probes;
+pub(crate) mod heartbeat;
+pub(crate) mod identify;
 mod joining;
 mod leader_choice;
 pub(crate) mod leader_client;
-mod leader_service;
 mod leases;
 pub(crate) mod local_node;
 mod local_replicas;
 mod long_wait;
-pub(crate) mod message;
 mod next_step;
 mod placement_leader;
-mod placement_writer;
-mod pressure_reports;
+pub(crate) mod placement_writer;
+pub(crate) mod pressure_reports;
 mod quorum_contact;
 mod reachability;
 mod reconciler;
@@ -48,8 +49,7 @@ pub(crate) mod verification;
 mod vote_probe;
 
 pub use admin::AdminError;
-pub(crate) use bootstrap::respond_while_waiting;
 pub(crate) use duplicates::DuplicateSearch;
+pub(crate) use identify::WaitingNode;
 pub(crate) use joining::{JoinOutcome, JoinParams, join, verify_cluster};
-pub(crate) use message::WaitingNode;
 pub use quorum_contact::QuorumContact;

@@ -4,10 +4,10 @@
 //! changes or a lease may have run out, and plans at most every 100 ms.
 
 use super::{
+    heartbeat::{Heartbeat, HeartbeatResponse},
     leases::LeaseTable,
     local_node::LocalNode,
     long_wait::LongWait,
-    message::{Heartbeat, HeartbeatResponse, JoinRejection, MembershipResponse},
     placement_writer::PlacementWriter,
     quorum_contact::Contact,
 };
@@ -17,8 +17,7 @@ use crate::{
         limits::{AWAKE_EVERY_MS, CLOCK_SKEW_MAX_MS, PLAN_EVERY_MS, SWEEP_MS},
         time::{ticks::aligned_interval, wall_clock::WallClock},
     },
-    replicas::role::Role,
-    transport::interface::Peer,
+    replicas::{proposer::ProposeError, role::Role},
 };
 use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
@@ -203,12 +202,12 @@ impl PlacementLeader {
         let response = self.writer.commit(command.clone()).await;
         *placement = self.node.current_placement();
         match response {
-            MembershipResponse::Done(Ok(_)) => {
+            Ok(Ok(_)) => {
                 tracing::debug!(?command, epoch = placement.epoch, "placement changed");
                 true
             }
             // The next leader commits it. Until there is one, this happens repeatedly.
-            MembershipResponse::NotLeader { .. } => {
+            Err(ProposeError::NotLeader { .. }) => {
                 tracing::debug!(
                     ?command,
                     "placement change not committed: this node is no longer the placement leader"
@@ -217,7 +216,7 @@ impl PlacementLeader {
             }
             response => {
                 tracing::info!(?command, ?response, "placement change not applied");
-                matches!(response, MembershipResponse::Done(_))
+                response.is_ok()
             }
         }
     }
@@ -233,31 +232,18 @@ impl PlacementLeader {
         BTreeSet::from_iter(is_skewed.then(|| self.node.me().clone()))
     }
 
-    /// Handles a heartbeat. It gets a response only once a quorum has confirmed the leadership.
-    pub(super) async fn renew_lease(&self, from: &Peer, heartbeat: &Heartbeat) -> MembershipResponse {
-        let Some(group) = self.node.placement_group() else { return MembershipResponse::NotLeader { leader: None } };
-        if self.record_heartbeat(from.raft_id, heartbeat) {
+    /// Handles a heartbeat, and responds once a quorum has confirmed the leadership. `None` if the sender is not a member.
+    pub(super) async fn renew_lease(&self, heartbeat: &Heartbeat) -> Result<Option<HeartbeatResponse>, ProposeError> {
+        if self.leases.lock().record_heartbeat(heartbeat.raft_id, heartbeat, self.now_ms(), (self.wall_clock)()) {
             self.lease_changed.notify_one();
         }
-        if !self.writer.is_confirmed().await {
-            return MembershipResponse::NotLeader { leader: None };
-        }
+        self.writer.confirm().await?;
         let placement = self.node.current_placement();
-        let known = placement.members.get(&from.name);
-        if known.is_none_or(|member| member.raft_id != from.raft_id) {
-            return MembershipResponse::Rejected(JoinRejection::Removed);
+        if placement.members.get(&heartbeat.name).is_none_or(|member| member.raft_id != heartbeat.raft_id) {
+            return Ok(None);
         }
-        let median_unix_ms =
-            self.leases.lock().median_unix_ms(&placement, self.now_ms(), (self.wall_clock)()).unwrap_or(0);
-        MembershipResponse::HeartbeatResponse(HeartbeatResponse {
-            term: group.term(),
-            epoch: placement.epoch,
-            median_unix_ms,
-        })
-    }
-
-    fn record_heartbeat(&self, raft_id: u64, heartbeat: &Heartbeat) -> bool {
-        self.leases.lock().record_heartbeat(raft_id, heartbeat, self.now_ms(), (self.wall_clock)())
+        let median_unix_ms = self.leases.lock().median_unix_ms(&placement, self.now_ms(), (self.wall_clock)());
+        Ok(Some(HeartbeatResponse { epoch: placement.epoch, median_unix_ms }))
     }
 
     /// Time since the start, ms.

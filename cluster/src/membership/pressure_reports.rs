@@ -2,10 +2,32 @@
 //!
 //! The reports are not part of the placement, because a node with a full disk may be unable to commit anything.
 
-use super::{local_node::LocalNode, message::MembershipRequest};
+use super::{
+    call::{Call, Caller, Received, call_member},
+    local_node::LocalNode,
+    server::ControlServer,
+};
 use crate::base::{limits::PRESSURE_INTERVAL_MS, pressure::Pressure, time::ticks::aligned_interval};
 use futures::future::join_all;
+use rollcall_presence::message_codec;
 use std::{sync::Arc, time::Duration};
+
+/// The pressure on the sender. It is sent more often than a health probe, and only while there is any.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct PressureReport {
+    pub pressure: Pressure,
+}
+message_codec!(PressureReport { pressure });
+
+impl Call for PressureReport {
+    const TAG: u8 = 5;
+    type Reply = Received;
+
+    async fn handle(self, server: &ControlServer, caller: Caller<'_>) -> Option<Received> {
+        server.node.replica_set.context().capacity.record(&caller.member()?.name, self.pressure);
+        Some(Received)
+    }
+}
 
 /// Runs until it is aborted.
 pub(super) async fn share_pressure(local: Arc<LocalNode>) {
@@ -22,10 +44,8 @@ pub(super) async fn share_pressure(local: Arc<LocalNode>) {
         }
         if own.max(before) > Pressure::Normal {
             let others = placement.members.keys().filter(|node| *node != local.me());
-            join_all(
-                others.map(|node| local.link().control(node, MembershipRequest::Pressure(own).sealed(), interval)),
-            )
-            .await;
+            let report = PressureReport { pressure: own };
+            join_all(others.map(|node| call_member(local.link(), node, &report, interval))).await;
         }
         before = own;
         ticks.tick().await;

@@ -10,7 +10,6 @@ use super::{
     leader_client::LeaderClient,
     local_node::{LocalNode, name_by_id},
     long_wait::LongWait,
-    message::{MembershipRequest, MembershipResponse},
     next_step::{DesiredGroup, ObservedGroup, Step, next_step, transfer_blocker},
     quorum_contact::Contact,
     vote_probe::are_voters_ready,
@@ -19,7 +18,7 @@ use crate::{
     base::{
         group_ids::{PLACEMENT, name_of},
         injected::{self, InjectedClusterBug},
-        limits::{LEADER_REQUEST_TIMEOUT_MS, REMOVAL_ACK_TIMEOUT_MS, STEP_MS, SWEEP_MS, TRANSFER_HOOK_TIMEOUT_MS},
+        limits::{REMOVAL_ACK_TIMEOUT_MS, STEP_MS, SWEEP_MS, TRANSFER_HOOK_TIMEOUT_MS},
         tasks::spawn_boxed,
         time::ticks::aligned_interval,
     },
@@ -292,10 +291,8 @@ impl Reconciler {
             voters: target.voters,
             learners: target.learners,
         };
-        let request = MembershipRequest::Propose(reached);
-        let response = self.client.request_leader(&request, Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS)).await;
-        match response {
-            Ok(MembershipResponse::Done(Ok(_))) => {}
+        match self.client.propose(reached).await {
+            Ok(Ok(_)) => {}
             response => tracing::debug!(partition = %id, ?response, "failed to report a completed membership change"),
         }
         // Whether the report was accepted or not, the placement as applied here will show it soon.

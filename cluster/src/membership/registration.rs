@@ -6,10 +6,11 @@
 use super::{
     address_book::AddressBook,
     admin::Admin,
+    admission::{Admission, Join, JoinRejection},
+    call::call_address,
     duplicates::DuplicateMonitor,
     leader_client::LeaderClient,
     local_node::LocalNode,
-    message::{JoinRejection, MembershipRequest, MembershipResponse},
     placement_writer::PlacementWriter,
     quorum_contact::Contact,
     removal::Removal,
@@ -106,9 +107,8 @@ impl Registration {
         if placement.zones.get(self.node.me()) == zone.as_ref() {
             return;
         }
-        let request = MembershipRequest::Propose(PlacementCommand::SetZone { name: self.node.me().clone(), zone });
-        let response = self.client.request_leader(&request, Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS)).await;
-        if !matches!(response, Ok(MembershipResponse::Done(Ok(_)))) {
+        let response = self.client.propose(PlacementCommand::SetZone { name: self.node.me().clone(), zone }).await;
+        if !matches!(response, Ok(Ok(_))) {
             tracing::debug!(?response, "this node's zone is not recorded yet");
         }
     }
@@ -130,7 +130,7 @@ impl Registration {
             PlacementCommand::Bootstrap { cluster_id, partitions, replication, first }
         };
         match self.writer.commit(command).await {
-            MembershipResponse::Done(Ok(_)) => {
+            Ok(Ok(_)) => {
                 tracing::info!(cluster = self.node.cluster_id, "bootstrapped a new cluster")
             }
             response => tracing::warn!(?response, "cluster bootstrap has not completed yet"),
@@ -138,9 +138,12 @@ impl Registration {
     }
 
     async fn announce(&self, by_address: bool) -> AnnounceOutcome {
-        let request = MembershipRequest::Announce {
-            cluster_id: self.node.cluster_id.clone(),
-            newcomer: self.node.this_node.clone(),
+        let request = Join {
+            node: self.node.this_node.clone(),
+            cluster_id: Some(self.node.cluster_id.clone()),
+            cluster_name: None,
+            partitions: self.node.partitions,
+            is_restart: true,
         };
         let max_wait = Duration::from_millis(if by_address {
             LEADER_REQUEST_TIMEOUT_MS / 5
@@ -152,50 +155,46 @@ impl Registration {
             response = self.request_by_address(&request).await;
         }
         match response {
-            Some(MembershipResponse::Accepted(accepted)) => {
+            Some(Ok(accepted)) => {
                 self.addresses.apply_join_accepted(&accepted);
                 return AnnounceOutcome::Accepted;
             }
-            Some(MembershipResponse::Rejected(JoinRejection::Removed)) => {
+            Some(Err(JoinRejection::Removed)) => {
                 self.removal.record();
                 return AnnounceOutcome::Removed;
             }
-            Some(MembershipResponse::Rejected(rejection)) => {
+            Some(Err(rejection)) => {
                 tracing::error!(
                     ?rejection,
                     "the cluster rejected this node's registration; its Raft groups keep running, but it gets no \
                      new assignments"
                 );
             }
-            response => tracing::debug!(?response, "this node's restart is not registered yet"),
+            None => tracing::debug!("this node's restart is not registered yet"),
         }
         AnnounceOutcome::Pending
     }
 
     /// Sends the request to all known addresses in parallel. Any member passes the request on to the placement leader. If there is none, it
     /// records this node's new address.
-    async fn request_by_address(&self, request: &MembershipRequest) -> Option<MembershipResponse> {
+    async fn request_by_address(&self, request: &Join) -> Option<Admission> {
         // Members that have moved count with their new addresses. The local placement learns of those only once this node is reached.
         let members = self.addresses.members();
         let known = members.iter().filter(|member| member.name != *self.node.me()).map(|member| member.peer.as_str());
         let addresses: BTreeSet<&str> = known.chain(self.join.iter().map(String::as_str)).collect();
         let send = |address| async move {
-            let pending = self.node.link().join(address, request.sealed());
-            (address, timeout(Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS), pending).await)
+            let pending = call_address(self.node.link(), address, request);
+            Some((address, timeout(Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS), pending).await.ok()?))
         };
         let mut responses: FuturesUnordered<_> = addresses.into_iter().map(send).collect();
-        while let Some((address, response)) = responses.next().await {
+        while let Some(responded) = responses.next().await {
+            let Some((address, response)) = responded else { continue };
             match response {
-                Ok(Ok(bytes)) => match MembershipResponse::opened(&bytes) {
-                    // It says nothing about this node's cluster. The verifier warns of it.
-                    Some(MembershipResponse::Rejected(JoinRejection::WrongCluster { .. })) => {}
-                    Some(response @ (MembershipResponse::Accepted(_) | MembershipResponse::Rejected(_))) => {
-                        return Some(response);
-                    }
-                    response => tracing::debug!(address, ?response, "no response from the placement leader"),
-                },
-                Ok(Err(error)) => tracing::debug!(%error, "no response from a known address"),
-                Err(_) => {}
+                // It says nothing about this node's cluster. The verifier warns of it.
+                Ok(Ok(Err(JoinRejection::WrongCluster { .. }))) => {}
+                Ok(Ok(admission)) => return Some(admission),
+                Ok(Err(error)) => tracing::debug!(address, ?error, "no response from the placement leader"),
+                Err(error) => tracing::debug!(%error, "no response from a known address"),
             }
         }
         None

@@ -1,8 +1,9 @@
 //! This node's part in a repair: it reports its replicas, and restarts the groups that are assigned to it.
 
 use super::{
+    call::{Call, Caller},
     local_node::LocalNode,
-    message::{MembershipRequest, MembershipResponse},
+    server::ControlServer,
     survivor_report::{ReplicaState, SurvivorReport},
 };
 use crate::{
@@ -13,8 +14,37 @@ use crate::{
     protocol::types::Proposal,
     replicas::forced_restart::ForcedRestart,
 };
-use rollcall_presence::{PartitionId, Placement, PlacementCommand};
+use rollcall_presence::{PartitionId, Placement, PlacementCommand, message_codec};
 use std::{collections::BTreeMap, sync::Arc};
+
+/// Requests a survivor's report, after an optional restart.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct SurveyRequest {
+    pub restart: Option<PlacementRestart>,
+}
+message_codec!(SurveyRequest { restart });
+
+/// Makes a survivor the only voter of the placement group, and fences the lost nodes.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct PlacementRestart {
+    /// The term of that survivor's last entry, as surveyed. The request is ignored if its log has moved on.
+    pub last_term: u64,
+    pub term: u64,
+    /// The Raft ids of the lost nodes.
+    pub lost: Vec<u64>,
+}
+message_codec!(PlacementRestart { last_term, term, lost });
+
+impl Call for SurveyRequest {
+    const TAG: u8 = 7;
+    type Reply = SurvivorReport;
+
+    async fn handle(self, server: &ControlServer, caller: Caller<'_>) -> Option<SurvivorReport> {
+        caller.member()?;
+        let _permit = server.request_permits.try_acquire().ok()?;
+        server.survivor.survey(self).await
+    }
+}
 
 /// This node as a survivor of a lost quorum.
 pub(crate) struct Survivor {
@@ -24,8 +54,8 @@ pub(crate) struct Survivor {
 
 impl Survivor {
     /// Handles a request of the node that coordinates a repair, and responds with this node's report.
-    pub(crate) async fn handle_repair_request(&self, request: MembershipRequest) -> Option<MembershipResponse> {
-        if let MembershipRequest::RestartPlacement { last_term, term, lost } = request {
+    pub(crate) async fn survey(&self, request: SurveyRequest) -> Option<SurvivorReport> {
+        if let Some(PlacementRestart { last_term, term, lost }) = request.restart {
             // In the same write as the new membership, so that the restarted group never runs without the fence.
             let fence = PlacementCommand::Fence { raft_ids: lost };
             let first = Proposal::for_placement(fence, self.node.unix_ms());
@@ -41,7 +71,7 @@ impl Survivor {
             replicas.insert(id, ReplicaState::of(&replica).ok()?);
         }
         replicas.retain(|_, state| state.last().is_some());
-        Some(MembershipResponse::Survey(Box::new(SurvivorReport { placement, reaches, replicas })))
+        Some(SurvivorReport { placement, reaches, replicas })
     }
 
     /// Restarts the partitions whose repair `placement` assigns to this node.

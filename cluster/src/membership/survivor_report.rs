@@ -1,11 +1,10 @@
 //! What a survivor reports about its replicas during a repair. Creating a report changes nothing.
 
 use crate::{protocol::wire::StoredLogId, replicas::replica::Replica};
-use bincode::{Decode, Encode};
-use rollcall_presence::{NodeName, PartitionId, Placement};
+use rollcall_presence::{NodeName, PartitionId, Placement, message_codec};
 use std::collections::{BTreeMap, BTreeSet};
 
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SurvivorReport {
     /// The placement as applied there.
     pub placement: Placement,
@@ -14,8 +13,9 @@ pub(crate) struct SurvivorReport {
     /// Its replicas that hold data, including that of the placement group.
     pub replicas: BTreeMap<PartitionId, ReplicaState>,
 }
+message_codec!(SurvivorReport { placement, reaches, replicas });
 
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ReplicaState {
     /// The term of its vote.
     pub term: u64,
@@ -33,6 +33,7 @@ pub(crate) struct ReplicaState {
     pub revision: u64,
     pub users: u64,
 }
+message_codec!(ReplicaState { term, applied, tail, voters, committed_voters, leads, complete, revision, users });
 
 impl ReplicaState {
     /// Reads the state of `replica`.

@@ -6,9 +6,9 @@
 use super::{
     address_book::AddressBook,
     admin::{Admin, AdminError},
+    identify::{Identity, identify},
     local_node::LocalNode,
     long_wait::LongWait,
-    message::{MembershipRequest, MembershipResponse},
     placement_writer::PlacementWriter,
 };
 use crate::base::limits::{LEADER_REQUEST_TIMEOUT_MS, PLAN_EVERY_MS, STARTUP_PROBE_MS};
@@ -35,12 +35,12 @@ impl Upgrader {
         let (version, mut wait) = (*self.node.protocols.start(), LongWait::begin());
         while self.node.current_placement().protocol_version < version {
             // Earlier releases reject the directory once the entry is in its log, so a leader that has lost its quorum must not append it.
-            if self.writer.is_confirmed().await {
+            if self.writer.confirm().await.is_ok() {
                 tracing::info!(
                     "raising the cluster to protocol version {version}: earlier releases will reject its data"
                 );
-                match self.writer.raise_protocol(version).await {
-                    MembershipResponse::Done(Ok(_)) => {
+                match self.writer.commit(PlacementCommand::RaiseProtocol { version }).await {
+                    Ok(Ok(_)) => {
                         return tracing::info!("raised the cluster to protocol version {version}");
                     }
                     response => tracing::debug!(?response, "the protocol version is not raised yet"),
@@ -88,12 +88,13 @@ impl Upgrader {
     async fn running_protocols(&self) -> RunningProtocols {
         let members = self.addresses.members();
         let probes = members.into_iter().filter(|member| member.name != *self.node.me()).map(|member| async move {
-            let response = self.node.link().join(&member.peer, MembershipRequest::NewestProtocol.sealed());
-            let response = timeout(Duration::from_millis(2 * STARTUP_PROBE_MS), response).await.ok()?.ok()?;
-            let MembershipResponse::NewestProtocol(protocol) = MembershipResponse::opened(&response)? else {
-                return None;
-            };
-            Some((member.name, protocol))
+            let identifying = identify(self.node.link(), &member.peer, self.node.this_node.raft_id);
+            match timeout(Duration::from_millis(2 * STARTUP_PROBE_MS), identifying).await {
+                Ok(Ok(Identity::Running { process, newest_protocol, .. })) if process.raft_id == member.raft_id => {
+                    Some((member.name, newest_protocol))
+                }
+                _ => None,
+            }
         });
         let probes: Vec<_> = probes.collect();
         let own = (self.node.me().clone(), *self.node.protocols.end());
@@ -117,7 +118,7 @@ fn finalize_blockers(placement: &Placement, running: &RunningProtocols, version:
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::membership::leader_service::admitted_protocol;
+    use crate::membership::admission::admitted_protocol;
     use rollcall_presence::{Applied, JoiningNode, apply_placement, codec};
 
     fn node(raft_id: u64, version: &str, protocol_version: u16) -> JoiningNode {

@@ -34,10 +34,6 @@ pub(crate) enum ContentKind {
     SnapshotChunk = 8,
     /// A slot of the watermark file.
     Watermark = 7,
-    /// A control request, as it is sent.
-    Request = 9,
-    /// The response to such a request.
-    Response = 10,
     /// A part of a backup.
     Backup = 11,
     /// The mark of a replica on probation.

@@ -1,6 +1,6 @@
 //! Lets Raft messages pass only between nodes that have verified each other, and records how far each peer has synced.
 //!
-//! From protocol version 10, every request and response carries its sender's [`SyncPosition`]. A node that has acknowledged an entry is
+//! Every request and response carries its sender's [`SyncPosition`]. A node that has acknowledged an entry is
 //! therefore known to have it. The verifier of the control plane decides which runs of which peers may pass.
 
 use crate::{
@@ -61,7 +61,7 @@ pub(crate) struct Conflict {
 /// The state of a [`Gate`]. Peers are identified by their Raft ids.
 #[derive(Debug, Default)]
 pub(crate) struct GateState {
-    /// Whether all members carry positions. Until then every message passes, because earlier releases cannot be verified.
+    /// Whether peers must be verified. Only groups that run without a control plane, and so without a verifier, do without.
     pub(crate) is_enforced: bool,
     pub(crate) standing: Standing,
     /// Whether all messages wait, because the members that are not verified have yet to be asked.
@@ -93,7 +93,6 @@ impl GateState {
 
     /// Records the position in a message that has just arrived. If it is of another run, the peer must be verified again.
     pub(crate) fn observe(&mut self, raft_id: u64, position: SyncPosition) {
-        self.is_enforced = true;
         if !self.advance(raft_id, position) {
             self.verified.remove(&raft_id);
         }
@@ -169,9 +168,14 @@ impl Gate {
         }
     }
 
-    /// The position for the messages of this node, which has synced the batch `synced`; `None` while some peer may not understand it.
+    /// The position of this node, which has synced the batch `synced`.
+    pub(crate) fn sync_position(&self, synced: u64) -> SyncPosition {
+        SyncPosition { run: self.run, batch: synced }
+    }
+
+    /// The same for Raft messages; `None` if the gate is not enforced.
     pub(crate) fn position(&self, synced: u64) -> Option<SyncPosition> {
-        self.state().is_enforced.then_some(SyncPosition { run: self.run, batch: synced })
+        self.state().is_enforced.then(|| self.sync_position(synced))
     }
 
     /// Waits until a request of `group` may go to the peer `to`. Returns whether it may.

@@ -38,11 +38,6 @@ impl PlacementGroup {
         self.replica.confirm_leadership().await
     }
 
-    /// The latest term that this node knows.
-    pub(crate) fn term(&self) -> u64 {
-        self.replica.metrics().current_term
-    }
-
     /// The number of committed voters; `None` in a joint configuration.
     pub(crate) fn voter_count(&self) -> Option<usize> {
         match &self.replica.metrics().committed_membership_config.membership().get_joint_config()[..] {

@@ -41,6 +41,11 @@ pub enum ProposeError {
     #[error("the write was not confirmed; it may take effect later")]
     Unknown,
 }
+rollcall_presence::message_codec!(enum ProposeError {
+    0 => Busy,
+    1 => NotLeader { leader },
+    2 => Unknown,
+});
 
 /// Takes the result of a proposal. It runs on the task that proposes, and must not block.
 pub type OnOutcome = Box<dyn FnOnce(Result<Arc<Outcome>, ProposeError>) + Send>;

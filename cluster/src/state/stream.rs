@@ -14,13 +14,12 @@ use crate::{
         metadata::{Digest, StateHeader},
     },
 };
-use bincode::{Decode, Encode};
 use futures::future::BoxFuture;
-use rollcall_presence::{PROTOCOL_VERSION, codec};
+use rollcall_presence::{PROTOCOL_VERSION, codec, message_codec};
 use std::{io, sync::Arc};
 
 /// A part of a snapshot, as it is sent.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Chunk {
     /// The header of the rows that follow, and the newest protocol version that they may have been written under. The header's epoch has
     /// no meaning for the receiver.
@@ -28,6 +27,10 @@ pub(crate) enum Chunk {
     /// Rows: relative keys, and values in their envelopes.
     Rows(Vec<SealedRow>),
 }
+message_codec!(enum Chunk {
+    0 => Header(header, protocol_version),
+    1 => Rows(rows),
+});
 
 impl Chunk {
     /// The stored form.

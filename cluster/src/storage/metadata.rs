@@ -59,8 +59,6 @@ pub(crate) struct StoredIdentity {
 impl StoredIdentity {
     /// The format of a directory that belongs to no cluster yet.
     pub(crate) const UNJOINED: u8 = Self::format_of(9);
-    /// The first format of a node whose peers all carry sync positions.
-    pub(crate) const WITH_SYNC_POSITIONS: u8 = 5;
 
     /// The format of a directory that may hold data of this protocol version. All formats have the same content: a new one only makes
     /// earlier releases reject the directory as newer.

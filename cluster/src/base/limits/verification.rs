@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-/// How often a node sends its sync position to its peers, and stores theirs if they have changed. A crash loses at most that much.
-pub(crate) const SYNC_POSITION_INTERVAL: Duration = Duration::from_millis(500);
+/// How often a node stores the sync positions of its peers, if they have changed. A crash loses at most that much.
+pub(crate) const PEER_RECORDS_INTERVAL: Duration = Duration::from_millis(500);
 /// A peer that was silent for this long is verified again: the other members may have held an election and committed entries meanwhile.
 pub(crate) const VERIFICATION_TTL: Duration = Duration::from_secs(2);
 /// How long a Raft message waits for the verification of its peer, which takes one round trip.

@@ -130,7 +130,7 @@ fn begin_run(
         .map_err(|error| StartError::Corrupt { path: path.clone(), reason: format!("its lineage: {error}") })?;
     lineage.begin(random_u64(), position.last_batch.number);
     let state = GateState {
-        is_enforced: found.is_some_and(|identity| identity.format >= StoredIdentity::WITH_SYNC_POSITIONS),
+        is_enforced: true,
         standing: if copy_markers::is_readmitted(path) { Standing::Readmitted } else { Standing::Starting },
         is_held: found.is_some(),
         records,

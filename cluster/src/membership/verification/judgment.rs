@@ -86,7 +86,6 @@ mod tests {
             lineage,
             synced: 10,
             seen: None,
-            is_enforced: true,
             diverged: BTreeSet::new(),
             replicas: Some(
                 [(GROUP, ReplicaEvidence { commit, last: None, agreement: theirs.0, is_serving: theirs.1 })].into(),

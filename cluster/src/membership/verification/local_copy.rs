@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     base::injected::{self, InjectedClusterBug},
-    membership::message::{JoinRejection, MembershipRequest, MembershipResponse},
+    membership::call::call_address,
     protocol::messages::SyncPosition,
     raft::{commit_point::Agreement, gate::Gate},
     replicas::replica_set::ReplicaSet,
@@ -57,23 +57,12 @@ impl LocalCopy {
         to: Option<NodeName>,
         seen: Option<SyncPosition>,
         replicas: Option<&ReplicaSet>,
-    ) -> Vec<u8> {
+    ) -> Inquiry {
         let replicas = replicas.map(ReplicaSet::replicas).unwrap_or_default();
         let commits = replicas.iter().filter_map(|(id, replica)| Some((*id, replica.commit_point()?))).collect();
-        let (StoredIdentity { cluster_id, node: from, raft_id, .. }, state) =
-            (self.identity.clone(), self.gate.state());
-        let (is_enforced, diverged) = (state.is_enforced, state.records.diverged.clone());
-        MembershipRequest::Verify(Box::new(Inquiry {
-            cluster_id,
-            from,
-            raft_id,
-            to,
-            seen,
-            is_enforced,
-            diverged,
-            commits,
-        }))
-        .sealed()
+        let StoredIdentity { cluster_id, node: from, raft_id, .. } = self.identity.clone();
+        let diverged = self.gate.state().records.diverged.clone();
+        Inquiry { cluster_id, from, raft_id, to, seen, diverged, commits }
     }
 
     /// The response to `inquiry`. `is_lone_founder` is asked only if the caller belongs to another cluster.
@@ -82,16 +71,16 @@ impl LocalCopy {
         inquiry: Inquiry,
         replicas: Option<&ReplicaSet>,
         is_lone_founder: impl FnOnce() -> bool,
-    ) -> Option<MembershipResponse> {
+    ) -> Option<Result<Evidence, String>> {
         let StoredIdentity { cluster_id, node: name, raft_id, generation, .. } = self.identity.clone();
         if inquiry.cluster_id != cluster_id {
             // Under another name, the caller has only found an address that was reused.
             inquiry.to.as_ref().filter(|to| **to == name)?;
             let caller = ForeignPeer { name: inquiry.from, cluster_id: inquiry.cluster_id, is_caller: true };
             self.foreign.record(caller, is_lone_founder());
-            return Some(MembershipResponse::Rejected(JoinRejection::WrongCluster { ours: cluster_id }));
+            return Some(Err(cluster_id));
         }
-        self.learn(inquiry.is_enforced, &inquiry.diverged);
+        self.learn(&inquiry.diverged);
         let replicas = replicas.map(|set| {
             let evidence = set.replicas().into_iter().filter_map(|(id, replica)| {
                 let agreement = inquiry.commits.get(&id).map_or(Agreement::Consistent, |it| replica.compare(*it));
@@ -111,7 +100,7 @@ impl LocalCopy {
         let state = self.gate.state();
         // A diverged node remembers a history that the cluster has left.
         let is_witness = !state.records.diverged.contains(&raft_id);
-        Some(MembershipResponse::Evidence(Box::new(Evidence {
+        Some(Ok(Evidence {
             name,
             raft_id,
             generation,
@@ -119,16 +108,14 @@ impl LocalCopy {
             lineage: self.lineage.clone(),
             synced: self.writer.synced_batch(),
             seen: state.records.positions.get(&inquiry.raft_id).copied().filter(|_| is_witness),
-            is_enforced: state.is_enforced,
             diverged: state.records.diverged.clone(),
             replicas: replicas.filter(|_| state.closure.is_none()),
-        })))
+        }))
     }
 
     /// Adopts what a peer knows of the cluster. Only this node can tell whether it has diverged itself.
-    fn learn(&self, is_enforced: bool, diverged: &BTreeSet<u64>) {
+    fn learn(&self, diverged: &BTreeSet<u64>) {
         let mut state = self.gate.state();
-        state.is_enforced |= is_enforced;
         let room = MEMBERS_MAX.saturating_sub(state.records.diverged.len());
         let others = diverged.iter().filter(|id| **id != self.identity.raft_id && !state.records.diverged.contains(id));
         let others: Vec<u64> = others.copied().take(room).collect();
@@ -137,7 +124,7 @@ impl LocalCopy {
 
     /// Fences this node if `evidence` shows that it is an old copy.
     pub(super) fn check_own_past(&self, evidence: &Evidence) {
-        self.learn(evidence.is_enforced, &evidence.diverged);
+        self.learn(&evidence.diverged);
         if self.is_behind(evidence.seen) {
             self.gate.fence(evidence.name.clone());
         }
@@ -164,15 +151,14 @@ impl LocalCopy {
         addresses: BTreeMap<String, Option<NodeName>>,
         max_wait: Duration,
     ) -> bool {
-        let ask =
-            |(address, to): (String, _)| async move { link.join(&address, self.inquiry(to, None, None)).await.ok() };
+        let ask = |(address, to): (String, _)| async move {
+            call_address(link, &address, &self.inquiry(to, None, None)).await
+        };
         let mut responses: FuturesUnordered<_> = addresses.into_iter().map(ask).collect();
         let mut has_response = false;
         let asking = async {
             while let Some(response) = responses.next().await {
-                if let Some(MembershipResponse::Evidence(evidence)) =
-                    response.and_then(|it| MembershipResponse::opened(&it))
-                {
+                if let Ok(Ok(evidence)) = response {
                     has_response |= evidence.raft_id != self.identity.raft_id;
                     self.check_own_past(&evidence);
                 }

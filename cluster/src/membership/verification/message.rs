@@ -1,6 +1,10 @@
-//! The request and the response of a verification. Earlier releases ignore the request.
+//! The call with which a node asks a peer for the evidence that it needs to verify it.
 
 use crate::{
+    membership::{
+        call::{Call, Caller},
+        server::ControlServer,
+    },
     protocol::{messages::SyncPosition, wire::StoredLogId},
     raft::{
         commit_point::{Agreement, CommitPoint},
@@ -8,12 +12,11 @@ use crate::{
     },
     storage::lineage::Lineage,
 };
-use bincode::{Decode, Encode};
-use rollcall_presence::{NodeName, PartitionId};
+use rollcall_presence::{NodeName, PartitionId, message_codec};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A request for a peer's [`Evidence`].
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Inquiry {
     pub(crate) cluster_id: String,
     pub(crate) from: NodeName,
@@ -22,16 +25,25 @@ pub(crate) struct Inquiry {
     pub(crate) to: Option<NodeName>,
     /// The furthest position at which the sender has seen that member.
     pub(crate) seen: Option<SyncPosition>,
-    /// Whether the sender knows that all members carry positions.
-    pub(crate) is_enforced: bool,
     /// The Raft ids of the diverged nodes that the sender knows of, which may include its own.
     pub(crate) diverged: BTreeSet<u64>,
     /// What the sender has committed in each of its groups.
     pub(crate) commits: BTreeMap<PartitionId, CommitPoint>,
 }
+message_codec!(Inquiry { cluster_id, from, raft_id, to, seen, diverged, commits });
+
+impl Call for Inquiry {
+    const TAG: u8 = 6;
+    /// The error is the id of the responding node's cluster, if that is another one.
+    type Reply = Result<Evidence, String>;
+
+    async fn handle(self, server: &ControlServer, _: Caller<'_>) -> Option<Self::Reply> {
+        server.verifier.respond(self)
+    }
+}
 
 /// What a node knows of its own past, and of the past of the node that asks.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Evidence {
     pub(crate) name: NodeName,
     pub(crate) raft_id: u64,
@@ -43,15 +55,14 @@ pub(crate) struct Evidence {
     /// The furthest position at which it has seen the node that asks.
     pub(crate) seen: Option<SyncPosition>,
     /// As in [`Inquiry`].
-    pub(crate) is_enforced: bool,
-    /// As in [`Inquiry`].
     pub(crate) diverged: BTreeSet<u64>,
     /// Its replicas that have committed anything; `None` while its groups do not run.
     pub(crate) replicas: Option<BTreeMap<PartitionId, ReplicaEvidence>>,
 }
+message_codec!(Evidence { name, raft_id, generation, standing, lineage, synced, seen, diverged, replicas });
 
 /// What a node knows of one of its replicas.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ReplicaEvidence {
     pub(crate) commit: CommitPoint,
     /// Its last entry, if it can be elected.
@@ -61,48 +72,4 @@ pub(crate) struct ReplicaEvidence {
     /// What it has found at the commit point of the node that asks.
     pub(crate) agreement: Agreement,
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{
-        membership::message::{MembershipRequest, MembershipResponse},
-        protocol::envelope::HEADER_BYTES,
-    };
-
-    #[test]
-    fn golden_bytes() {
-        let (name, group) = (NodeName::new("n").unwrap(), PartitionId(3));
-        let commit = CommitPoint { id: StoredLogId { term: 4, index: 5 }, at: Some(6), leader: None };
-        let inquiry = MembershipRequest::Verify(Box::new(Inquiry {
-            cluster_id: "c".into(),
-            from: name.clone(),
-            raft_id: 7,
-            to: None,
-            seen: None,
-            is_enforced: true,
-            diverged: [8].into(),
-            commits: [(group, commit)].into(),
-        }));
-        assert_eq!(inquiry.sealed()[HEADER_BYTES..], [15, 1, b'c', 1, b'n', 7, 0, 0, 1, 1, 8, 1, 3, 4, 5, 1, 6, 0]);
-        let position = SyncPosition { run: 9, batch: 10 };
-        assert_eq!(MembershipRequest::Synced(position).sealed()[HEADER_BYTES..], [16, 9, 10]);
-        let evidence = MembershipResponse::Evidence(Box::new(Evidence {
-            name,
-            raft_id: 7,
-            generation: 2,
-            standing: Standing::Readmitted,
-            lineage: Lineage::default(),
-            synced: 11,
-            seen: Some(position),
-            is_enforced: true,
-            diverged: [8].into(),
-            replicas: Some(
-                [(group, ReplicaEvidence { commit, last: None, is_serving: true, agreement: Agreement::Conflict })]
-                    .into(),
-            ),
-        }));
-        let wanted = [11, 1, b'n', 7, 2, 2, 0, 11, 1, 9, 10, 1, 1, 8, 1, 1, 3, 4, 5, 1, 6, 0, 0, 1, 2];
-        assert_eq!(evidence.sealed()[HEADER_BYTES..], wanted);
-    }
-}
+message_codec!(ReplicaEvidence { commit, last, is_serving, agreement });

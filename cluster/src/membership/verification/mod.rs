@@ -20,5 +20,6 @@ mod verifier;
 
 pub use foreign::ForeignPeer;
 pub(crate) use local_copy::LocalCopy;
+pub(crate) use message::Inquiry;
 pub use verifier::PeerFindings;
 pub(crate) use verifier::Verifier;

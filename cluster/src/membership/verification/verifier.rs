@@ -10,16 +10,16 @@ use crate::{
     base::{
         group_ids::{PLACEMENT, name_of},
         limits::{
-            DIVERGENCE_REPORTS, FINDING_TTL, LONGEST_LOG_ELECTIONS, READMISSION_WAIT, SURVEY_TIMEOUT,
-            SYNC_POSITION_INTERVAL, VERIFICATION_INTERVAL, VERIFICATION_RETRY, VERIFICATION_TIMEOUT,
+            DIVERGENCE_REPORTS, FINDING_TTL, LONGEST_LOG_ELECTIONS, PEER_RECORDS_INTERVAL, READMISSION_WAIT,
+            SURVEY_TIMEOUT, VERIFICATION_INTERVAL, VERIFICATION_RETRY, VERIFICATION_TIMEOUT,
         },
         tasks::OnFatal,
         time::ticks::aligned_interval,
     },
     membership::{
         address_book::AddressBook,
+        call::{call_address, call_member},
         local_node::{LocalNode, name_by_id},
-        message::{JoinRejection, MembershipRequest, MembershipResponse},
         quorum_contact::Contact,
         removal::Removal,
     },
@@ -35,7 +35,7 @@ use futures::{
     future::{BoxFuture, join_all},
     stream::FuturesUnordered,
 };
-use rollcall_presence::{ClusterEvent, EventDetail, NodeName, PROTOCOL_WITH_SYNC_POSITIONS, limits::EVENTS_MAX};
+use rollcall_presence::{ClusterEvent, EventDetail, NodeName, limits::EVENTS_MAX};
 use std::{
     collections::{BTreeMap, btree_map::Entry},
     path::PathBuf,
@@ -88,7 +88,7 @@ impl Verifier {
     /// Runs until the node is removed, or must exit.
     pub(crate) async fn run(self: Arc<Self>) {
         let (gate, started) = (&self.copy.gate, Instant::now());
-        let (mut ticks, mut steps) = (aligned_interval(SYNC_POSITION_INTERVAL), FuturesUnordered::new());
+        let (mut ticks, mut steps) = (aligned_interval(PEER_RECORDS_INTERVAL), FuturesUnordered::new());
         // When each peer may be asked again, by its Raft id and whether it has a link.
         let (mut next_at, mut is_surveying) = (BTreeMap::<(u64, bool), Instant>::new(), false);
         let mut is_awaited = false;
@@ -100,10 +100,7 @@ impl Verifier {
                     Step::Surveyed => is_surveying = false,
                     Step::Nothing => {}
                 },
-                _ = ticks.tick() => {
-                    self.maintain_records();
-                    steps.push(self.send_position().boxed());
-                }
+                _ = ticks.tick() => self.maintain_records(),
                 () = gate.needs_attention() => {}
                 () = sleep(VERIFICATION_RETRY), if is_awaited => {}
             }
@@ -189,16 +186,16 @@ impl Verifier {
                 (self.node.link(), self.copy.inquiry(Some(name.clone()), seen, Some(&self.node.replica_set)));
             let response = match &address {
                 Some(address) => {
-                    timeout(VERIFICATION_TIMEOUT, link.join(address, request)).await.ok().and_then(Result::ok)
+                    timeout(VERIFICATION_TIMEOUT, call_address(link, address, &request)).await.ok().and_then(Result::ok)
                 }
-                None => link.control(&name, request, VERIFICATION_TIMEOUT).await.ok(),
+                None => call_member(link, &name, &request, VERIFICATION_TIMEOUT).await.ok(),
             };
-            match response.and_then(|response| MembershipResponse::opened(&response)) {
-                Some(MembershipResponse::Evidence(evidence)) if evidence.raft_id == raft_id => {
-                    self.apply(*evidence, seen, address.is_none());
+            match response {
+                Some(Ok(evidence)) if evidence.raft_id == raft_id => {
+                    self.apply(evidence, seen, address.is_none());
                 }
-                Some(MembershipResponse::Rejected(JoinRejection::WrongCluster { ours })) => {
-                    self.copy.foreign.record(ForeignPeer { name, cluster_id: ours, is_caller: false }, false);
+                Some(Err(cluster_id)) => {
+                    self.copy.foreign.record(ForeignPeer { name, cluster_id, is_caller: false }, false);
                 }
                 _ => {}
             }
@@ -239,16 +236,6 @@ impl Verifier {
         }
     }
 
-    /// Reaches also the members with which this node exchanges no Raft messages.
-    async fn send_position(&self) -> Step {
-        if let Some(position) = self.copy.gate.position(self.copy.writer.synced_batch()) {
-            let (request, placement) = (MembershipRequest::Synced(position).sealed(), self.node.current_placement());
-            let others = placement.members.keys().filter(|name| *name != self.node.me());
-            join_all(others.map(|name| self.node.link().control(name, request.clone(), VERIFICATION_INTERVAL))).await;
-        }
-        Step::Nothing
-    }
-
     /// Forgets former members and expired findings, and stores the rest.
     fn maintain_records(&self) {
         let placement = self.node.current_placement();
@@ -256,7 +243,6 @@ impl Verifier {
             self.node.is_registered(&placement) && self.contact.current().confirmed && !self.contact.is_behind();
         let mut guard = self.copy.gate.state();
         let state = &mut *guard;
-        state.is_enforced |= placement.protocol_version >= PROTOCOL_WITH_SYNC_POSITIONS;
         state.conflicts.retain(|id, it| it.found_at.elapsed() < FINDING_TTL && !state.records.diverged.contains(id));
         state.verified.retain(|_, peer| peer.heard_at.elapsed() < FINDING_TTL);
         if is_current {
@@ -295,7 +281,7 @@ impl Verifier {
     }
 
     /// The response to a peer's inquiry.
-    pub(in crate::membership) fn respond(&self, inquiry: Inquiry) -> Option<MembershipResponse> {
+    pub(super) fn respond(&self, inquiry: Inquiry) -> Option<Result<Evidence, String>> {
         // A copy from before the first join knows no peer that could have fenced it, and has committed entries on its own.
         if self.copy.is_behind_for(&inquiry) && self.has_had_no_peer() {
             self.copy.gate.state().records.diverged.insert(self.copy.identity.raft_id);
@@ -304,7 +290,7 @@ impl Verifier {
         let raft_id = inquiry.raft_id;
         let response = self.copy.respond(inquiry, Some(&self.node.replica_set), || self.is_lone_founder());
         // The histories may have forked since this node verified the peer. The peer withholds its appends, so only a new verification shows that.
-        if let Some(MembershipResponse::Evidence(evidence)) = &response
+        if let Some(Ok(evidence)) = &response
             && evidence.replicas.iter().flatten().any(|(_, replica)| replica.agreement == Agreement::Conflict)
         {
             self.copy.gate.state().verified.remove(&raft_id);

@@ -2,13 +2,14 @@
 
 use super::{RepairError, RepairPlan, RepairStage, plan::Survey};
 use crate::{
-    base::limits::{LEADER_REQUEST_TIMEOUT_MS, REPAIR_RESURVEY_MS, REPAIR_SURVEY_MS},
+    base::limits::{REPAIR_RESURVEY_MS, REPAIR_SURVEY_MS},
     membership::{
+        call::call_member,
         leader_client::LeaderClient,
         local_node::LocalNode,
-        message::{MembershipRequest, MembershipResponse},
         removal::Removal,
-        survivor::Survivor,
+        survivor::{PlacementRestart, SurveyRequest, Survivor},
+        survivor_report::SurvivorReport,
     },
 };
 use futures::future::join_all;
@@ -47,8 +48,12 @@ impl RepairDriver<'_> {
         }
         if let Some((node, last_term)) = source {
             let lost = second.lost_ids().collect();
-            let request = MembershipRequest::RestartPlacement { last_term, term: restart.term, lost };
-            return self.request_survivor(&node, request).await.map(drop).ok_or(RepairError::Interrupted);
+            let restart = Some(PlacementRestart { last_term, term: restart.term, lost });
+            return self
+                .request_survivor(&node, SurveyRequest { restart })
+                .await
+                .map(drop)
+                .ok_or(RepairError::Interrupted);
         }
         let (raft_ids, previous) = (second.unfenced(), first.placement.repairs.restart);
         let command = if raft_ids.is_empty() {
@@ -63,12 +68,8 @@ impl RepairDriver<'_> {
             PlacementCommand::Fence { raft_ids }
         };
         tracing::warn!(?command, "repairing the cluster");
-        match self
-            .client
-            .request_leader(&MembershipRequest::Propose(command), Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS))
-            .await
-        {
-            Ok(MembershipResponse::Done(Ok(_))) => Ok(()),
+        match self.client.propose(command).await {
+            Ok(Ok(_)) => Ok(()),
             _ => Err(RepairError::Interrupted),
         }
     }
@@ -92,10 +93,7 @@ impl RepairDriver<'_> {
             return Err(RepairError::NotMember);
         }
         let pending = survivors(&known, lost).map(|node| async move {
-            match self.request_survivor(node, MembershipRequest::Survey).await {
-                Some(MembershipResponse::Survey(report)) => Some((node.clone(), *report)),
-                _ => None,
-            }
+            Some((node.clone(), self.request_survivor(node, SurveyRequest { restart: None }).await?))
         });
         let pending: Vec<_> = pending.collect();
         let mut reports: BTreeMap<_, _> = join_all(pending).await.into_iter().flatten().collect();
@@ -117,12 +115,11 @@ impl RepairDriver<'_> {
         Ok(Survey { placement, reports })
     }
 
-    async fn request_survivor(&self, node: &NodeName, request: MembershipRequest) -> Option<MembershipResponse> {
+    async fn request_survivor(&self, node: &NodeName, request: SurveyRequest) -> Option<SurvivorReport> {
         if node == self.node.me() {
-            return self.survivor.handle_repair_request(request).await;
+            return self.survivor.survey(request).await;
         }
-        let response = self.node.link().control(node, request.sealed(), Duration::from_millis(REPAIR_SURVEY_MS)).await;
-        MembershipResponse::opened(&response.ok()?)
+        call_member(self.node.link(), node, &request, Duration::from_millis(REPAIR_SURVEY_MS)).await.ok()
     }
 }
 
