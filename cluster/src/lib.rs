@@ -3,7 +3,7 @@
 //! It relies on `presence` for the meaning of commands. It guarantees that an outcome is durable on a quorum before the caller gets it,
 //! that entries are applied once and in order, and that the next start reports any loss of acknowledged data.
 //!
-//! Each module is a layer, and uses only those below it. From the top: `lifecycle`, `recovery`, `membership`, `replicas`, `health`,
+//! Each module is a layer, and uses only those below it. From the top: `lifecycle`, `recovery`, `migration`, `membership`, `replicas`, `health`,
 //! `raft`, `transport`, `state`, `storage`, `protocol` and `base`. Start at [`Cluster`].
 //!
 //! Public functions return boxed futures. An `async fn` would be compiled again in every crate that awaits it, and openraft, rustls and
@@ -14,6 +14,7 @@ mod base;
 mod health;
 mod lifecycle;
 mod membership;
+mod migration;
 mod protocol;
 mod raft;
 mod recovery;

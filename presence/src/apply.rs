@@ -18,18 +18,22 @@ mod sessions;
 mod time_correction;
 
 use crate::{
-    PROTOCOL_WITH_FULL_SWEEP, PROTOCOL_WITH_VERSION_FLOOR, UnixMs,
+    UnixMs,
     command::{Command, Intent, ListKind, Policy},
     displacement::{Displace, Displaceable},
     gateway::Lease,
     groups::UserGroups,
     history::{HistoryEntry, SessionEnd},
     id::{GatewayId, SessionId, UserId},
-    idempotency::{KeyLookup, KeyTable, PROTOCOL_WITH_LATE_REVOCATION, PROTOCOL_WITH_SESSION_TOMBSTONES},
+    idempotency::{KeyLookup, KeyTable},
     ledger::{Ledger, version_floor},
     limits::HISTORY_DROP_MAX,
     outcome::{ChangedRow, CommandReply, Outcome, Rejection},
     profile_claim::MissingClaims,
+    protocol::{
+        PROTOCOL_WITH_FULL_SWEEP, PROTOCOL_WITH_LATE_REVOCATION, PROTOCOL_WITH_SESSION_TOMBSTONES,
+        PROTOCOL_WITH_VERSION_FLOOR,
+    },
     public::{self, PublicPresence},
     record::{Privacy, Profile, SessionKind, UserRecord},
     restored::{RestorePart, RestoreProgress},

@@ -10,9 +10,6 @@ use crate::{
 use alloc::{boxed::Box, vec::Vec};
 use bincode::{Decode, Encode};
 
-/// The first protocol version with [`Calendar`].
-pub const PROTOCOL_WITH_CALENDARS: u16 = 10;
-
 /// The entries that replace those whose id starts with `prefix`.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Calendar {

@@ -7,31 +7,25 @@ mod encoding;
 mod opens;
 
 use crate::{
-    PROTOCOL_WITH_CORRECTION, PROTOCOL_WITH_DELETIONS, PROTOCOL_WITH_FULL_SWEEP, PROTOCOL_WITH_GATEWAYS,
-    PROTOCOL_WITH_GROUPS, PROTOCOL_WITH_HISTORY_AGE, PROTOCOL_WITH_MAJORITY_LEASES, PROTOCOL_WITH_PACKED_ROWS,
-    PROTOCOL_WITH_PROFILE_CLAIMS, PROTOCOL_WITH_RESTORE, PROTOCOL_WITH_ROOM_EVENTS, PROTOCOL_WITH_SESSION_META,
-    PROTOCOL_WITH_SESSION_STATUS, PROTOCOL_WITH_VERSION_FLOOR, UnixMs,
-    calendar::{Calendar, PROTOCOL_WITH_CALENDARS},
-    dnd::{DndChange, PROTOCOL_WITH_DND, QuietWindow},
+    UnixMs,
+    calendar::Calendar,
+    dnd::{DndChange, QuietWindow},
     gateway::{LeaseCommand, StreamCommand, StreamRef},
-    groups::{ActiveGroups, PROTOCOL_WITH_GROUP_TIMES},
-    history::{Cause, PROTOCOL_WITH_CAUSES},
+    groups::ActiveGroups,
+    history::Cause,
     id::{GroupId, RoomId, ScheduledStatusId, SessionId, UserId},
-    last_session::PROTOCOL_WITH_GUESTS,
     limits,
     occupancy::OccupancyUpdate,
     opening::Opening,
-    profile_claim::{MissingClaims, PROTOCOL_WITH_MISSING_CLAIMS, ProfileClaim},
+    profile_claim::{MissingClaims, ProfileClaim},
+    protocol::{PROTOCOL_WITH_CORRECTION, PROTOCOL_WITH_HISTORY_AGE},
     record::{ConnectionRef, Privacy, Profile, SessionUpdate},
     request_key::RequestKey,
     restored::RestorePart,
-    restrictions::{PROTOCOL_WITH_RESTRICTIONS, RestrictionChange},
-    room_removals::PROTOCOL_WITH_ROOM_REMOVALS,
-    scheduled::{
-        PROTOCOL_WITH_DISMISS, PROTOCOL_WITH_SCHEDULED_META, PROTOCOL_WITH_SCHEDULED_STATUSES, ScheduledContent,
-    },
+    restrictions::RestrictionChange,
+    scheduled::ScheduledContent,
     status_write::StatusWrite,
-    webhook::{PROTOCOL_WITH_WEBHOOK_STATE, PROTOCOL_WITH_WEBHOOK_USERS, WebhookUpdate},
+    webhook::WebhookUpdate,
 };
 use alloc::{boxed::Box, vec::Vec};
 use bincode::{
@@ -53,7 +47,7 @@ pub struct Policy {
     /// Maximum history entries per user.
     pub history_max: u32,
     /// History retention, ms; [`HISTORY_AGE_NEVER`] keeps entries forever. Since
-    /// [`PROTOCOL_WITH_HISTORY_AGE`](crate::PROTOCOL_WITH_HISTORY_AGE).
+    /// protocol version 2.
     pub history_age_ms: u64,
 }
 
@@ -103,7 +97,7 @@ pub struct Entry {
     /// The limits of the home that proposed it.
     pub policy: Policy,
     /// Corrects the partition's time; such an entry may have no commands. Since
-    /// [`PROTOCOL_WITH_CORRECTION`](crate::PROTOCOL_WITH_CORRECTION).
+    /// protocol version 4.
     pub correction: Correction,
     /// The commands, applied in this order.
     pub commands: Vec<Command>,
@@ -246,7 +240,7 @@ pub enum Intent {
     },
     /// Drops history entries that are too old, at most [`HISTORY_DROP_MAX`](limits::HISTORY_DROP_MAX) at a time. Also
     /// drops expired idempotency keys, including the last key of a deleted user, and the expired group mark of a user without a record.
-    /// From [`PROTOCOL_WITH_FULL_SWEEP`] on, it drops the history entries beyond the maximum number too.
+    /// From protocol version 8 on, it drops the history entries beyond the maximum number too.
     DropExpired,
     /// Restores one part of a user from a backup, unless the user exists already.
     Restore(Box<RestorePart>),
@@ -315,7 +309,7 @@ pub enum Intent {
     },
     /// Fills in the [last session](crate::UserRecord::last_session) of a record that lacks it.
     BackfillLastSession {
-        /// When the cluster reached [`PROTOCOL_WITH_GUESTS`]. A time in the future means now.
+        /// When the cluster reached protocol version 8. A time in the future means now.
         finalized_at: UnixMs,
     },
     /// Changes the snooze or the schedule. The home fills in the window of a new schedule.
@@ -378,58 +372,6 @@ impl Intent {
     #[must_use]
     pub fn for_session_update(session: SessionId, update: SessionUpdate) -> Option<Self> {
         (!update.is_empty()).then_some(Self::UpdateSession(session, update))
-    }
-
-    /// The first protocol version that has the tag with which this intent is encoded. Older nodes cannot decode it.
-    #[must_use]
-    pub fn min_protocol_version(&self) -> u16 {
-        match self {
-            Self::OpenSession(opening) => opening.min_protocol_version(),
-            Self::UpdateSession(_, update) => match update {
-                SessionUpdate { activity: Some(_), session_status: None, meta: None } => 1,
-                SessionUpdate { session_status: Some(_), meta: None, .. } => PROTOCOL_WITH_SESSION_STATUS,
-                _ => PROTOCOL_WITH_SESSION_META,
-            },
-            Self::PutStatus(write) => write.min_protocol_version(),
-            Self::Stream(_, command) => match &**command {
-                StreamCommand::PutStatus(write) => write.min_protocol_version().max(PROTOCOL_WITH_GATEWAYS),
-                StreamCommand::Expire(_) => PROTOCOL_WITH_MAJORITY_LEASES,
-                _ => PROTOCOL_WITH_GATEWAYS,
-            },
-            Self::EndLostSession { .. } => PROTOCOL_WITH_CAUSES,
-            Self::SyncCalendar(_) => PROTOCOL_WITH_CALENDARS,
-            Self::PutScheduledStatus { content, .. } if !content.meta.is_empty() => PROTOCOL_WITH_SCHEDULED_META,
-            Self::Restore(part) if part.has_scheduled_meta() => PROTOCOL_WITH_SCHEDULED_META,
-            Self::Restore(part) if part.has_overridden_texts() => PROTOCOL_WITH_DISMISS,
-            Self::Restore(part) if part.history.iter().any(|entry| entry.end.is_some()) => PROTOCOL_WITH_CAUSES,
-            Self::RaiseRevision => PROTOCOL_WITH_VERSION_FLOOR,
-            Self::RemoveFromRoom(_) | Self::ClearRoomRemoval(..) => PROTOCOL_WITH_ROOM_REMOVALS,
-            Self::PutScheduledStatus { .. } | Self::DeleteScheduledStatus(_) | Self::AdvanceScheduledStatuses => {
-                PROTOCOL_WITH_SCHEDULED_STATUSES
-            }
-            Self::Restore(part) if part.has_scheduled_statuses() => PROTOCOL_WITH_SCHEDULED_STATUSES,
-            Self::DropExpired => PROTOCOL_WITH_HISTORY_AGE,
-            Self::DropRemains => PROTOCOL_WITH_FULL_SWEEP,
-            Self::DeleteInactive { .. } | Self::BackfillLastSession { .. } => PROTOCOL_WITH_GUESTS,
-            Self::ChangeDnd(..) | Self::AdvanceDnd(_) => PROTOCOL_WITH_DND,
-            Self::Restore(part) if part.is_extended() => PROTOCOL_WITH_DND,
-            Self::UseGroups { .. } => PROTOCOL_WITH_GROUP_TIMES,
-            Self::Restore(part) if part.groups.has_times() => PROTOCOL_WITH_GROUP_TIMES,
-            Self::Restore(part) if part.has_groups() => PROTOCOL_WITH_GROUPS,
-            Self::Restore(_) => PROTOCOL_WITH_RESTORE,
-            Self::SaveWebhookProgress { .. } => PROTOCOL_WITH_DELETIONS,
-            Self::UpdateWebhook { update: WebhookUpdate::SetUsers(_), .. } => PROTOCOL_WITH_WEBHOOK_USERS,
-            Self::UpdateWebhook { .. } => PROTOCOL_WITH_WEBHOOK_STATE,
-            Self::ConvertRows { .. } => PROTOCOL_WITH_PACKED_ROWS,
-            Self::ChangeGroups { .. } | Self::SetGroups { .. } => PROTOCOL_WITH_GROUPS,
-            Self::UpdateOccupancy(_) => PROTOCOL_WITH_ROOM_EVENTS,
-            Self::ClaimProfile(_, None) => PROTOCOL_WITH_PROFILE_CLAIMS,
-            Self::ClaimProfile(_, Some(_)) => PROTOCOL_WITH_MISSING_CLAIMS,
-            Self::Restrict(_) | Self::ImportLastSeen(_) => PROTOCOL_WITH_RESTRICTIONS,
-            Self::Lease(LeaseCommand::Claim(..) | LeaseCommand::Install(..)) => PROTOCOL_WITH_MAJORITY_LEASES,
-            Self::Lease(_) => PROTOCOL_WITH_GATEWAYS,
-            _ => 1,
-        }
     }
 
     /// Why sessions end when this intent ends any.

@@ -7,9 +7,6 @@ use crate::{UnixMs, id::SessionId};
 use alloc::vec::Vec;
 use bincode::{Decode, Encode};
 
-/// The first protocol version in which a connection may displace an idle session, and name its previous one.
-pub const PROTOCOL_WITH_IDLE_DISPLACEMENT: u16 = 10;
-
 /// A session that a new one may displace.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Displaceable {

@@ -13,9 +13,6 @@ use core::ops::Range;
 use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
 
-/// The first protocol version with snoozes, quiet hours, and texts that stay while offline.
-pub const PROTOCOL_WITH_DND: u16 = 8;
-
 /// The times of a [`Period`] are below this.
 pub const MINUTES_PER_DAY: u16 = 24 * 60;
 

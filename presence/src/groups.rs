@@ -21,9 +21,6 @@ use bincode::{
 };
 use core::cmp::Ordering;
 
-/// The first protocol version that stores [`UserGroups::expiring`] and [`UserGroups::removed`].
-pub const PROTOCOL_WITH_GROUP_TIMES: u16 = 6;
-
 /// A membership is renewed at most this often within the time for which it is kept, so that most tokens cost no write.
 const RENEWALS_MAX: u64 = 10;
 
@@ -87,7 +84,7 @@ impl<C> Decode<C> for UserGroups {
 bincode::impl_borrow_decode!(UserGroups);
 
 impl UserGroups {
-    /// Whether its encoding needs [`PROTOCOL_WITH_GROUP_TIMES`].
+    /// Whether its encoding needs protocol version 6.
     #[must_use]
     pub fn has_times(&self) -> bool {
         !self.expiring.is_empty() || !self.removed.is_empty()

@@ -10,9 +10,6 @@ use bincode::{
 };
 use serde::{Deserialize, Serialize};
 
-/// The first protocol version in which an entry has its [`SessionEnd`].
-pub const PROTOCOL_WITH_CAUSES: u16 = 10;
-
 /// One entry of a user's history. Without `end`, its encoding is that of older protocol versions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HistoryEntry {
@@ -28,7 +25,7 @@ pub struct HistoryEntry {
     pub text: Option<Box<str>>,
     /// What caused the entry.
     pub reason: Reason,
-    /// The end of a session, if that caused the entry. Since [`PROTOCOL_WITH_CAUSES`].
+    /// The end of a session, if that caused the entry. Since protocol version 10.
     pub end: Option<SessionEnd>,
 }
 
@@ -113,12 +110,12 @@ pub enum Reason {
     /// Only the devices changed.
     DeviceChanged = 9,
     /// A session status or its text changed. Since
-    /// [`PROTOCOL_WITH_SESSION_STATUS`](crate::PROTOCOL_WITH_SESSION_STATUS).
+    /// protocol version 4.
     SessionStatus = 10,
-    /// A snooze or quiet hours started or ended. Since [`PROTOCOL_WITH_DND`](crate::dnd::PROTOCOL_WITH_DND).
+    /// A snooze or quiet hours started or ended. Since protocol version 8.
     DndChanged = 11,
     /// A scheduled status started, ended or was edited. Since
-    /// [`PROTOCOL_WITH_SCHEDULED_STATUSES`](crate::scheduled::PROTOCOL_WITH_SCHEDULED_STATUSES).
+    /// protocol version 9.
     ScheduledStatus = 12,
 }
 

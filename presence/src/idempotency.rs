@@ -21,12 +21,6 @@ use bincode::{
     error::{DecodeError, EncodeError},
 };
 
-/// The first protocol version in which a revoked session leaves a tombstone.
-pub const PROTOCOL_WITH_SESSION_TOMBSTONES: u16 = 9;
-
-/// The first protocol version in which a session that has already ended can be revoked.
-pub const PROTOCOL_WITH_LATE_REVOCATION: u16 = 10;
-
 /// Replaces the number of replies in an encoded table that has the newer fields.
 const EXTENDED: u8 = 250;
 const _: () = assert!(KEYS_MAX < EXTENDED as usize);

@@ -3,13 +3,10 @@
 use crate::UnixMs;
 use bincode::{Decode, Encode};
 
-/// The first protocol version that stores a [`LastSession`], and deletes inactive guests.
-pub const PROTOCOL_WITH_GUESTS: u16 = 8;
-
 /// What is known of a user's last session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum LastSession {
-    /// The user has a session, or none has ended since [`PROTOCOL_WITH_GUESTS`].
+    /// The user has a session, or none has ended since protocol version 8.
     Unknown,
     /// The user never had a session.
     Never,

@@ -3,6 +3,8 @@
 //! Limits that the API fixes (`docs/reference/http-api.md`, `docs/reference/websocket.md`) are constants. Configurable limits are part of
 //! each entry ([`Policy`](crate::Policy)), so that every replica applies the same ones.
 
+use crate::protocol::PROTOCOL_WITH_BATCHED_TRIMS;
+
 /// Longest user id, bytes.
 pub const USER_ID_MAX_BYTES: usize = 128;
 /// Longest session id, bytes.
@@ -167,7 +169,7 @@ pub const fn history_trim_batch(history_max: u32) -> u32 {
 /// or at once if the limit was lowered.
 #[must_use]
 pub fn history_trim_due(entries: &core::ops::Range<u64>, history_max: u32, protocol_version: u16) -> Option<u64> {
-    let is_batched = protocol_version >= crate::PROTOCOL_WITH_BATCHED_TRIMS;
+    let is_batched = protocol_version >= PROTOCOL_WITH_BATCHED_TRIMS;
     let batch = if is_batched { history_trim_batch(history_max).into() } else { 1 };
     let excess = entries.end.saturating_sub(history_max.into()).saturating_sub(entries.start);
     (entries.end % batch == u64::from(history_max) % batch || excess >= batch).then_some(batch)

@@ -21,9 +21,6 @@ pub struct ProfileClaim {
     pub issued_at_s: u64,
 }
 
-/// The first protocol version in which a token removes [`MissingClaims`].
-pub const PROTOCOL_WITH_MISSING_CLAIMS: u16 = 7;
-
 /// The parts of a profile that a token removes, because it lacks their claims.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct MissingClaims {

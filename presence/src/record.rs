@@ -127,7 +127,7 @@ pub struct Session {
     pub device: Device,
     /// Whether the user is at the device.
     pub activity: Activity,
-    /// The session status. Since [`PROTOCOL_WITH_SESSION_STATUS`](crate::PROTOCOL_WITH_SESSION_STATUS).
+    /// The session status. Since protocol version 4.
     pub session_status: SessionStatus,
     /// How the cluster knows that it is alive.
     pub kind: SessionKind,
@@ -395,7 +395,7 @@ pub struct UserRecord {
     pub history_next: u64,
     /// Whether a profile row exists.
     pub has_profile: bool,
-    /// How many groups the user is in. Since [`PROTOCOL_WITH_GROUPS`](crate::PROTOCOL_WITH_GROUPS).
+    /// How many groups the user is in. Since protocol version 5.
     pub groups: u32,
     /// Only a token that was issued after this second may set the profile.
     pub profile_mark_s: u64,

@@ -7,7 +7,7 @@ use crate::{
     codec::ExtendedFlag,
     dnd::{DndRules, QuietWindow},
     groups::UserGroups,
-    history::{HistoryEntry, Reason},
+    history::HistoryEntry,
     id::UserId,
     last_session::LastSession,
     limits::{
@@ -26,8 +26,6 @@ use bincode::{
     error::{DecodeError, EncodeError},
 };
 
-/// The first protocol version that stores which backup a user was restored from.
-pub const PROTOCOL_WITH_RESTORE_SOURCE: u16 = 8;
 /// How many skipped users a restore names: as many as an operator would repair one by one.
 pub const SKIPPED_USERS_NAMED_MAX: usize = 100;
 
@@ -51,7 +49,7 @@ pub struct RestorePart {
     pub blocks: Vec<(UserId, UnixMs)>,
     /// Some of the history, oldest first.
     pub history: Vec<HistoryEntry>,
-    /// Some of the groups, and in one part their mark. Since [`PROTOCOL_WITH_GROUPS`](crate::PROTOCOL_WITH_GROUPS).
+    /// Some of the groups, and in one part their mark. Since protocol version 5.
     pub groups: UserGroups,
     /// Everything that is not a list or history. Only the last part has it.
     pub last: Option<Box<BackupRecord>>,
@@ -97,7 +95,7 @@ pub struct BackupRecord {
     pub extension: BackupExtension,
 }
 
-/// What backups keep since [`PROTOCOL_WITH_DND`](crate::dnd::PROTOCOL_WITH_DND). Without scheduled statuses, its encoding is that version's.
+/// What backups keep since protocol version 8. Without scheduled statuses, its encoding is that version's.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BackupExtension {
     /// The snooze and the schedule.
@@ -202,41 +200,15 @@ pub enum RestoreOutcome {
     Accepted = 0,
     /// The part was not applied: the user existed already, or the part came out of order.
     Skipped = 1,
-    /// The last part was not applied, because the same backup has restored the user before. Since [`PROTOCOL_WITH_RESTORE_SOURCE`].
+    /// The last part was not applied, because the same backup has restored the user before. Since protocol version 8.
     RestoredEarlier = 2,
 }
 
 impl RestorePart {
-    /// Whether this part has groups or their mark. Older protocol versions cannot decode it then.
+    /// Whether this part has groups or their mark.
     #[must_use]
     pub fn has_groups(&self) -> bool {
         self.groups != UserGroups::default()
-    }
-
-    /// Whether this part has anything that needs [`PROTOCOL_WITH_DND`](crate::dnd::PROTOCOL_WITH_DND).
-    #[must_use]
-    pub fn is_extended(&self) -> bool {
-        self.last.as_ref().is_some_and(|kept| kept.setting.show_offline || kept.extension != BackupExtension::default())
-            || self.history.iter().any(|entry| entry.reason == Reason::DndChanged)
-    }
-
-    /// Whether this part has anything that needs [`PROTOCOL_WITH_SCHEDULED_STATUSES`](crate::scheduled::PROTOCOL_WITH_SCHEDULED_STATUSES).
-    #[must_use]
-    pub fn has_scheduled_statuses(&self) -> bool {
-        self.last.as_ref().is_some_and(|kept| !kept.extension.scheduled.is_empty())
-            || self.history.iter().any(|entry| entry.reason == Reason::ScheduledStatus)
-    }
-
-    /// Whether this part has anything that needs [`PROTOCOL_WITH_DISMISS`](crate::scheduled::PROTOCOL_WITH_DISMISS).
-    #[must_use]
-    pub fn has_overridden_texts(&self) -> bool {
-        self.last.as_ref().is_some_and(|kept| kept.extension.scheduled.has_overridden_texts())
-    }
-
-    /// Whether this part has anything that needs [`PROTOCOL_WITH_SCHEDULED_META`](crate::scheduled::PROTOCOL_WITH_SCHEDULED_META).
-    #[must_use]
-    pub fn has_scheduled_meta(&self) -> bool {
-        self.last.iter().flat_map(|kept| kept.extension.scheduled.entries()).any(|entry| !entry.content.meta.is_empty())
     }
 
     /// The highest version in this part.

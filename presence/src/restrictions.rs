@@ -3,9 +3,6 @@
 use crate::{UnixMs, id::UserId, limits::ISSUED_AHEAD_MAX_S};
 use bincode::{Decode, Encode};
 
-/// The first protocol version with bans, revoked tokens, activity queries and imported last-seen times.
-pub const PROTOCOL_WITH_RESTRICTIONS: u16 = 7;
-
 /// The end of a ban that lasts until it is lifted.
 pub const FOREVER: UnixMs = UnixMs::MAX;
 

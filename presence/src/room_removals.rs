@@ -5,9 +5,6 @@ use crate::{id::RoomId, limits::ROOM_REMOVALS_MAX, ring::room_fingerprint};
 use alloc::vec::Vec;
 use bincode::{Decode, Encode};
 
-/// The first protocol version in which a session stores its removals from rooms.
-pub const PROTOCOL_WITH_ROOM_REMOVALS: u16 = 9;
-
 /// The latest removals of a session that no plain join has followed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct RoomRemovals {

@@ -18,18 +18,6 @@ use bincode::{
 };
 use serde::{Deserialize, Serialize};
 
-/// The first protocol version with scheduled statuses.
-pub const PROTOCOL_WITH_SCHEDULED_STATUSES: u16 = 9;
-
-/// The first protocol version in which a manual status names the entries that it dismisses.
-pub const PROTOCOL_WITH_DISMISS: u16 = 10;
-
-/// The first protocol version in which clearing a banned user's manual status deletes their entries.
-pub const PROTOCOL_WITH_BANNED_TEXT_REMOVAL: u16 = 10;
-
-/// The first protocol version in which an entry has metadata.
-pub const PROTOCOL_WITH_SCHEDULED_META: u16 = 10;
-
 /// The status of an entry. A stronger one compares as greater.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -84,7 +72,7 @@ pub enum Phase {
     Running = 1,
     /// The manual status was written while it ran. It is kept, so that a calendar's next sync does not bring it back.
     Dismissed = 2,
-    /// Like `Running`, but the text of the manual status wins over its own. Since [`PROTOCOL_WITH_DISMISS`].
+    /// Like `Running`, but the text of the manual status wins over its own. Since protocol version 10.
     TextOverridden = 3,
 }
 
@@ -266,12 +254,6 @@ impl ScheduledStatuses {
         for entry in self.entries_mut().filter(|entry| entry.phase.is_running() || entry.applies_at(now)) {
             entry.phase = Phase::TextOverridden;
         }
-    }
-
-    /// Whether the text of the manual status wins over that of any entry.
-    #[must_use]
-    pub fn has_overridden_texts(&self) -> bool {
-        self.entries().iter().any(|entry| entry.phase == Phase::TextOverridden)
     }
 
     /// Lets the texts of all running entries win again.

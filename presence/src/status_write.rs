@@ -1,8 +1,6 @@
 //! The write of a manual status, by a user or through a gateway.
 
-use crate::{
-    dnd::PROTOCOL_WITH_DND, id::ScheduledStatusId, meta::Meta, scheduled::PROTOCOL_WITH_DISMISS, status::ManualStatus,
-};
+use crate::{id::ScheduledStatusId, meta::Meta, status::ManualStatus};
 use alloc::{boxed::Box, vec::Vec};
 
 /// A new manual status.
@@ -27,13 +25,5 @@ impl StatusWrite {
     #[must_use]
     pub fn new(status: ManualStatus, text: Option<Box<str>>, meta: Meta, expires_in_s: Option<u64>) -> Self {
         Self { status, text, meta, expires_in_s, show_offline: false, dismiss: None }
-    }
-
-    pub(crate) fn min_protocol_version(&self) -> u16 {
-        match self {
-            Self { dismiss: Some(_), .. } => PROTOCOL_WITH_DISMISS,
-            Self { show_offline: true, .. } => PROTOCOL_WITH_DND,
-            _ => 1,
-        }
     }
 }

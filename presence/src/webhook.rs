@@ -8,11 +8,6 @@ use crate::{UnixMs, id::UserId, limits::RESTORED_VERSION_GAP};
 use alloc::{boxed::Box, vec::Vec};
 use bincode::{Decode, Encode};
 
-/// The first protocol version that stores a [`WebhookState`].
-pub const PROTOCOL_WITH_WEBHOOK_STATE: u16 = 5;
-/// The first protocol version that stores which users a webhook names.
-pub const PROTOCOL_WITH_WEBHOOK_USERS: u16 = 9;
-
 /// Maximum rejected users per webhook and partition. With the longest ids, their list still fits into one command.
 pub const REJECTED_USERS_MAX: usize = 1_000;
 

@@ -3,7 +3,7 @@
 use super::types::{Proposal, RaftEntry};
 use openraft::EntryPayload;
 use rollcall_presence::{
-    Intent, PROTOCOL_WITH_FULL_SWEEP, occupancy::OccupancyUpdate, restrictions::RestrictionChange,
+    Intent, occupancy::OccupancyUpdate, protocol::PROTOCOL_WITH_FULL_SWEEP, restrictions::RestrictionChange,
     webhook::WebhookUpdate,
 };
 

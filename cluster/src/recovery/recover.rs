@@ -19,6 +19,7 @@ use crate::{
         tasks::OnFatal,
         time::{clock_jumps::ClockJumps, cluster_time::ClusterTime},
     },
+    migration::single_store::migrate,
     protocol::{
         types::{GroupMember, LogId, Proposal, RaftEntry},
         wire,
@@ -38,7 +39,6 @@ use crate::{
         layout::Engines,
         lineage::PeerRecords,
         metadata::{MetadataRow, StoredIdentity},
-        migration::migrate,
         rewrite::Rewrite,
         start_error::StartError,
         work::{LastVote, LogWork, SealedEntry, completion},

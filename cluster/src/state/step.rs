@@ -1,7 +1,7 @@
 //! Applies the commands of an entry to a partition's rows.
 //!
 //! `presence::apply` decides what a command does; this module stores the outcome as rows. Every replica stores the same
-//! rows. From [`PROTOCOL_WITH_PACKED_ROWS`] on, new users are packed, and so is each user that a command changes.
+//! rows. From protocol version 5 on, new users are packed, and so is each user that a command changes.
 
 use super::{
     conversion, occupancy,
@@ -22,9 +22,11 @@ use crate::{
 };
 use rollcall_presence::{
     ChangedRow, Command, CommandReply, Entry, GatewayId, HistoryEntry, Intent, KeyTable, ListKind, Outcome,
-    PROTOCOL_VERSION, PROTOCOL_WITH_DELETIONS, PROTOCOL_WITH_GROUPS, PROTOCOL_WITH_PACKED_ROWS, Profile, Relations,
-    RestorePart, RestoreProgress, UnixMs, UserGroups, UserId, UserRecord, apply, apply_to_lease, gateway::Lease,
-    restrictions::Restrictions, webhook::PROTOCOL_WITH_WEBHOOK_STATE,
+    PROTOCOL_VERSION, Profile, Relations, RestorePart, RestoreProgress, UnixMs, UserGroups, UserId, UserRecord, apply,
+    apply_to_lease,
+    gateway::Lease,
+    protocol::{PROTOCOL_WITH_DELETIONS, PROTOCOL_WITH_GROUPS, PROTOCOL_WITH_PACKED_ROWS, PROTOCOL_WITH_WEBHOOK_STATE},
+    restrictions::Restrictions,
 };
 use std::{cell::RefCell, io, sync::Arc};
 

@@ -3,7 +3,8 @@
 use super::{partition_state::State, read_error::ReadError};
 use crate::storage::key;
 use rollcall_presence::{
-    Command, CommandReply, Intent, Outcome, PROTOCOL_WITH_VERSION_FLOOR, RestoreOutcome,
+    Command, CommandReply, Intent, Outcome, RestoreOutcome,
+    protocol::PROTOCOL_WITH_VERSION_FLOOR,
     webhook::{WebhookState, WebhookUpdate},
 };
 

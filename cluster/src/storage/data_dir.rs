@@ -283,7 +283,7 @@ fn open_database<T>(path: &Path, store: &Path, open: impl FnOnce(&Path) -> io::R
 ///
 /// # Errors
 /// What is wrong with it.
-pub(super) fn check_copy(disks: &Disks, batch: u64, budget: u64) -> Result<RowTotals, String> {
+pub(crate) fn check_copy(disks: &Disks, batch: u64, budget: u64) -> Result<RowTotals, String> {
     match check(&disks.log, |_| Ok(Arc::clone(&disks.state)), batch, None, budget, &mut OpenTimes::default()) {
         Ok(checked) => Ok(checked.live.unwrap_or_default()),
         Err(checks::StoreRejection::Corrupt(reason) | checks::StoreRejection::Newer(reason)) => Err(reason),

@@ -19,7 +19,7 @@ use std::{
 
 /// The directory of the copy of sled's database.
 pub(super) const COPY_DIR: &str = "compacting";
-/// The directory of a [preview](super::preview) or an [undo](super::undo). With this prefix, 0.2.0 also removes what a crash leaves of it.
+/// The directory of an [undo](super::undo). With this prefix, 0.2.0 also removes what a crash leaves of it.
 pub(super) const TEMPORARY_DIR: &str = "state-copy-preview";
 const STATE_COPY_PREFIX: &str = "state-copy-";
 

@@ -24,7 +24,6 @@ pub(crate) mod log_rebuild;
 mod merge_size;
 pub(crate) mod merged_scan;
 pub(crate) mod metadata;
-pub(crate) mod migration;
 pub(crate) mod paced;
 pub(crate) mod packed_disk;
 mod page_cache;

@@ -54,7 +54,7 @@ pub(crate) enum RewriteError {
 }
 
 /// Whole megabytes, for messages.
-pub(super) fn mb(bytes: u64) -> u64 {
+pub(crate) fn mb(bytes: u64) -> u64 {
     bytes / 1_000_000
 }
 

@@ -7,7 +7,7 @@ use crate::{
 };
 use rollcall_cluster::{Cluster, spawn_supervised};
 use rollcall_config::settings::Retention;
-use rollcall_presence::{EventDetail, UnixMs, UserId, last_session::PROTOCOL_WITH_GUESTS, limits::PAGE_MAX};
+use rollcall_presence::{EventDetail, UnixMs, UserId, limits::PAGE_MAX, protocol::PROTOCOL_WITH_GUESTS};
 use std::sync::Arc;
 use tokio::task::JoinHandle;
 
@@ -37,7 +37,7 @@ pub(super) fn spawn(
     }))
 }
 
-/// When the cluster reached [`PROTOCOL_WITH_GUESTS`], if it still has that event.
+/// When the cluster reached protocol version 8, if it still has that event.
 fn finalization(cluster: &Cluster) -> Option<UnixMs> {
     let mut events = cluster.events(PAGE_MAX)?.into_iter();
     Some(events.rfind(|event| matches!(event.detail, EventDetail::ProtocolRaised(PROTOCOL_WITH_GUESTS..)))?.at)

@@ -2,13 +2,13 @@
 
 use super::{Relations, Transaction, rejected};
 use crate::{
-    PROTOCOL_WITH_DISPLACEMENT,
     command::{Command, EndCause, Intent},
     gateway::{Grant, Lease, LeaseCommand, OpenStream, StreamCommand, StreamRef},
     history::Cause,
     id::{Device, GatewayId},
     ledger::Ledger,
     outcome::{CommandReply, Outcome, Rejection},
+    protocol::PROTOCOL_WITH_DISPLACEMENT,
     record::{Activity, ConnectionRef, Session, SessionKind, SessionStatus, SessionStream},
 };
 

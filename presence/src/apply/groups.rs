@@ -3,11 +3,11 @@
 use super::{Relations, Transaction};
 use crate::{
     UnixMs,
-    groups::{ActiveGroups, PROTOCOL_WITH_GROUP_TIMES, UserGroups},
+    groups::{ActiveGroups, UserGroups},
     id::GroupId,
     outcome::{Capacity, ChangedRow, CommandReply, Rejection},
+    protocol::{PROTOCOL_WITH_GROUP_TIMES, PROTOCOL_WITH_RESTRICTIONS},
     restored::RestorePart,
-    restrictions::PROTOCOL_WITH_RESTRICTIONS,
 };
 use alloc::{collections::BTreeMap, vec::Vec};
 

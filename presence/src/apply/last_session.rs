@@ -4,9 +4,10 @@ use super::{Relations, Transaction};
 use crate::{
     UnixMs,
     history::{HistoryEntry, Reason},
-    last_session::{LastSession, PROTOCOL_WITH_GUESTS},
+    last_session::LastSession,
     limits::HISTORY_MAX_ENTRIES,
     outcome::CommandReply,
+    protocol::PROTOCOL_WITH_GUESTS,
     record::UserRecord,
     restored::{BackupRecord, RestorePart},
     status::TrueStatus,

@@ -2,13 +2,8 @@
 
 use super::{Relations, Transaction};
 use crate::{
-    UnixMs,
-    id::ScheduledStatusId,
-    outcome::CommandReply,
-    public::PublicPresence,
-    record::StatusSetting,
-    scheduled::{PROTOCOL_WITH_BANNED_TEXT_REMOVAL, ScheduledStatuses},
-    status::ManualStatus,
+    UnixMs, id::ScheduledStatusId, outcome::CommandReply, protocol::PROTOCOL_WITH_BANNED_TEXT_REMOVAL,
+    public::PublicPresence, record::StatusSetting, scheduled::ScheduledStatuses, status::ManualStatus,
     status_write::StatusWrite,
 };
 use alloc::boxed::Box;

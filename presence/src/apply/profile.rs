@@ -2,9 +2,9 @@
 
 use super::{Relations, Transaction};
 use crate::{
-    PROTOCOL_WITH_PROFILE_CLAIMS,
     outcome::{ChangedRow, CommandReply},
     profile_claim::{MissingClaims, ProfileClaim},
+    protocol::PROTOCOL_WITH_PROFILE_CLAIMS,
     record::Profile,
 };
 

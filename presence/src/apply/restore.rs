@@ -5,13 +5,14 @@
 
 use super::{Relations, RestoreFloor, Transaction};
 use crate::{
-    PROTOCOL_WITH_VERSION_FLOOR, UnixMs,
+    UnixMs,
     command::ListKind,
     history::{HistoryEntry, Reason},
     id::UserId,
     outcome::{ChangedRow, CommandReply, Rejection},
+    protocol::{PROTOCOL_WITH_RESTORE_SOURCE, PROTOCOL_WITH_VERSION_FLOOR},
     record::{StatusSetting, UserRecord},
-    restored::{BackupRecord, PROTOCOL_WITH_RESTORE_SOURCE, RestoreOutcome, RestorePart, RestoreProgress},
+    restored::{BackupRecord, RestoreOutcome, RestorePart, RestoreProgress},
     status::Status,
 };
 use alloc::{

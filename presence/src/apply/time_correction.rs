@@ -10,13 +10,11 @@ use crate::{
     history::HistoryEntry,
     last_session::LastSession,
     outcome::ChangedRow,
+    protocol::PROTOCOL_WITH_RECORDED_REWINDS,
     record::UserRecord,
     status::TrueStatus,
 };
 use alloc::vec::Vec;
-
-/// The first protocol version in which the history shows that a correction has stopped a scheduled status.
-const PROTOCOL_WITH_RECORDED_REWINDS: u16 = 10;
 
 impl<R: Relations> Transaction<'_, R> {
     /// Clamps future timestamps to now. Lists are long, so they are checked only if the command changes them or cleans up the whole user.

@@ -3,9 +3,7 @@
 use super::Intent;
 use crate::status_write::StatusWrite;
 use crate::{
-    PROTOCOL_WITH_DISPLACEMENT, PROTOCOL_WITH_SESSION_META, PROTOCOL_WITH_SESSION_STATUS,
-    displacement::{Displace, PROTOCOL_WITH_IDLE_DISPLACEMENT},
-    dnd::PROTOCOL_WITH_DND,
+    displacement::Displace,
     enum_codec,
     gateway::StreamCommand,
     opening::{Opening, SessionSpec},
@@ -108,33 +106,29 @@ enum Layout {
 }
 
 impl Opening {
-    /// The oldest tag and layout that can carry it, and the protocol version that introduced the tag.
-    fn format(&self) -> (u32, Layout, u16) {
+    /// The oldest tag and layout that can carry it.
+    fn format(&self) -> (u32, Layout) {
         let alone = match &self.session {
             SessionSpec::WebSocket(..)
             | SessionSpec::Http(.., SessionUpdate { activity: Some(_), session_status: None, meta: None }) => {
-                (PLAIN, Layout::Plain, 1)
+                (PLAIN, Layout::Plain)
             }
             SessionSpec::Http(.., SessionUpdate { activity: Some(_), meta: None, .. }) => {
-                (WITH_STATUS, Layout::WithStatus, PROTOCOL_WITH_SESSION_STATUS)
+                (WITH_STATUS, Layout::WithStatus)
             }
-            SessionSpec::Http(..) => (WITH_META, Layout::WithMeta, PROTOCOL_WITH_SESSION_META),
-            SessionSpec::Stream(..) => (DISPLACING, Layout::Stream, PROTOCOL_WITH_DISPLACEMENT),
+            SessionSpec::Http(..) => (WITH_META, Layout::WithMeta),
+            SessionSpec::Stream(..) => (DISPLACING, Layout::Stream),
         };
         match (&self.displace, &self.quiet_window) {
             (Displace::InGrace(sessions), None) if sessions.is_empty() => alone,
-            (Displace::InGrace(_), None) => (DISPLACING, alone.1, PROTOCOL_WITH_DISPLACEMENT),
-            (Displace::InGrace(_), Some(_)) => (WITH_WINDOW, alone.1, PROTOCOL_WITH_DND),
-            (Displace::Idle, _) => (DISPLACING_IDLE, alone.1, PROTOCOL_WITH_IDLE_DISPLACEMENT),
+            (Displace::InGrace(_), None) => (DISPLACING, alone.1),
+            (Displace::InGrace(_), Some(_)) => (WITH_WINDOW, alone.1),
+            (Displace::Idle, _) => (DISPLACING_IDLE, alone.1),
         }
     }
 
-    pub(super) fn min_protocol_version(&self) -> u16 {
-        self.format().2
-    }
-
     fn encode_with_tag<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
-        let (tag, layout, _) = self.format();
+        let (tag, layout) = self.format();
         if tag < DISPLACING { tag.encode(encoder) } else { (tag, &layout).encode(encoder) }?;
         match &self.session {
             SessionSpec::Http(id, device, update) => match (layout, update.activity, &update.session_status) {

@@ -11,9 +11,9 @@ use super::{
     state::{Placement, majority},
 };
 use crate::{
-    PROTOCOL_WITH_FIVE_REPLICAS, PROTOCOL_WITH_UNDRAIN, PROTOCOL_WITH_ZONES,
     id::{NodeName, ZoneName},
     limits::{ADDRESS_MAX_BYTES, CLUSTER_ID_MAX_BYTES, MEMBERS_MAX, PARTITIONS_MAX, VERSION_MAX_BYTES},
+    protocol::{PROTOCOL_WITH_FIVE_REPLICAS, PROTOCOL_WITH_UNDRAIN, PROTOCOL_WITH_ZONES},
     ring::PartitionId,
 };
 use alloc::{borrow::ToOwned, vec, vec::Vec};

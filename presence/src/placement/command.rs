@@ -131,19 +131,19 @@ pub enum PlacementCommand {
         /// The remaining node, a member.
         name: NodeName,
     },
-    /// Records the zone of a node. Since [`PROTOCOL_WITH_ZONES`](crate::PROTOCOL_WITH_ZONES).
+    /// Records the zone of a node. Since protocol version 4.
     SetZone {
         /// The node.
         name: NodeName,
         /// Its zone, if it has one.
         zone: Option<ZoneName>,
     },
-    /// Declares members permanently lost and starts their removal. Since [`PROTOCOL_WITH_REPAIR`](crate::PROTOCOL_WITH_REPAIR).
+    /// Declares members permanently lost and starts their removal. Since protocol version 5.
     Fence {
         /// Their Raft ids.
         raft_ids: Vec<u64>,
     },
-    /// Gives partitions that depended on fenced nodes a single surviving voter. Since [`PROTOCOL_WITH_REPAIR`](crate::PROTOCOL_WITH_REPAIR).
+    /// Gives partitions that depended on fenced nodes a single surviving voter. Since protocol version 5.
     Repair {
         /// The restart point of the latest repair that the proposer knew. The command has no effect after a later one.
         previous: RestartPoint,
@@ -152,7 +152,7 @@ pub enum PlacementCommand {
         /// The partitions.
         partitions: Vec<PartitionRepair>,
     },
-    /// Cancels a drain, whether it has finished or not. Since [`PROTOCOL_WITH_UNDRAIN`](crate::PROTOCOL_WITH_UNDRAIN).
+    /// Cancels a drain, whether it has finished or not. Since protocol version 5.
     Undrain {
         /// The node.
         name: NodeName,
@@ -162,7 +162,7 @@ pub enum PlacementCommand {
         /// The new version.
         version: u16,
     },
-    /// Changes the replication factor. Since [`PROTOCOL_WITH_FIVE_REPLICAS`](crate::PROTOCOL_WITH_FIVE_REPLICAS).
+    /// Changes the replication factor. Since protocol version 7.
     SetReplication {
         /// Replicas wanted.
         replication: u8,

@@ -15,7 +15,7 @@ use crate::{UnixMs, id::NodeName, limits::RESTORE_GAP_MS};
 use alloc::{collections::BTreeMap, vec, vec::Vec};
 use bincode::{Decode, Encode};
 
-/// A log entry of the placement group, with its proposer's time. Since [`PROTOCOL_WITH_EVENTS`](crate::PROTOCOL_WITH_EVENTS).
+/// A log entry of the placement group, with its proposer's time. Since protocol version 5.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct TimedEntry {
     /// When it was proposed.

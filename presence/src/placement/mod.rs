@@ -27,7 +27,7 @@ pub use event::{ClusterEvent, EventDetail};
 pub use event_log::{EventReport, EventSummary, TimedAction, TimedEntry, apply_timed};
 pub use member::{Member, MemberPhase, MemberState};
 pub use plan::{Move, plan_moves};
-pub use quorum_repair::{PROTOCOL_WITH_REPAIR, PartitionRepair, RepairMode, Repairs, RestartPoint};
+pub use quorum_repair::{PartitionRepair, RepairMode, Repairs, RestartPoint};
 pub use replica_plan::ObservedNodes;
 pub use state::{IncomingReplica, Placement};
 pub use voters::placement_voters;

@@ -9,19 +9,19 @@ use super::{
     member::{MemberPhase, MemberState},
     state::Placement,
 };
-use crate::{id::NodeName, ring::PartitionId};
+use crate::{
+    id::NodeName,
+    protocol::{PROTOCOL_WITH_FORMER_REPLICAS, PROTOCOL_WITH_REPAIR},
+    ring::PartitionId,
+};
 use alloc::{collections::BTreeMap, vec, vec::Vec};
 use bincode::{Decode, Encode};
 
-/// The first protocol version that supports repairs.
-pub const PROTOCOL_WITH_REPAIR: u16 = 5;
 /// How many fenced nodes are remembered; the oldest is forgotten first. Four clusters of the maximum size fit, in about 20 KiB.
 const FENCED_MAX: usize = 256;
 /// How far a repair advances the epoch. Survivors may have seen epochs that only lost nodes stored. On a gap, every node also makes
 /// clients whose sessions are missing reconnect.
 const EPOCH_GAP: u64 = 1_000;
-/// The first protocol version in which a repair may start from a replica that has been moved away.
-const PROTOCOL_WITH_FORMER_REPLICAS: u16 = 6;
 
 /// Where a repaired group resumes: above every term and revision that its lost replicas may have used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Encode, Decode)]

@@ -6,11 +6,11 @@
 use super::{
     assignment::{Assignment, WantedReplicas},
     member::Member,
-    quorum_repair::{PROTOCOL_WITH_REPAIR, Repairs},
+    quorum_repair::Repairs,
 };
 use crate::{
-    PROTOCOL_WITH_ZONES,
     id::{NodeName, ZoneName},
+    protocol::{PROTOCOL_WITH_REPAIR, PROTOCOL_WITH_ZONES},
     ring::PartitionId,
 };
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
@@ -38,9 +38,9 @@ pub struct Placement {
     pub members: BTreeMap<NodeName, Member>,
     /// The replicas, by partition number.
     pub partitions: Vec<Assignment>,
-    /// The zones of the members that have one. Since [`PROTOCOL_WITH_ZONES`].
+    /// The zones of the members that have one. Since protocol version 4.
     pub zones: BTreeMap<NodeName, ZoneName>,
-    /// Fenced nodes and unfinished repairs. Since [`PROTOCOL_WITH_REPAIR`].
+    /// Fenced nodes and unfinished repairs. Since protocol version 5.
     pub repairs: Repairs,
     /// Whether the cluster rejects clients until a restore is complete. Only a bootstrap sets it. Since protocol version 8.
     pub awaits_restore: bool,

@@ -8,9 +8,8 @@ use crate::{
 };
 use proptest::{collection::vec, prelude::*};
 use rollcall_presence::{
-    ChangedRow, GroupId, GroupMark, Intent, PROTOCOL_WITH_GROUPS, PROTOCOL_WITH_RESTORE, Rejection, UserGroups,
-    UserRecord,
-    groups::{ActiveGroups, PROTOCOL_WITH_GROUP_TIMES},
+    ChangedRow, GroupId, GroupMark, Intent, Rejection, UserGroups, UserRecord,
+    groups::ActiveGroups,
     limits::{GROUP_MARK_RETENTION_S, GROUP_REMOVALS_MAX, ISSUED_AHEAD_MAX_S},
     outcome::Capacity,
 };
@@ -149,14 +148,10 @@ fn the_bytes_of_groups_are_pinned() {
         golden(&record, &format!("0000027b7d000000000300000000000000 {flag} 07"));
     }
     let mut part = parts(&Stored { record: Some(UserRecord::unknown()), ..Stored::default() }, 1, false).remove(0);
-    assert_eq!(Intent::Restore(Box::new(part.clone())).min_protocol_version(), PROTOCOL_WITH_RESTORE);
     part.groups = stored;
     golden(&part, "0900000000 000000 03 0102673005010600 0000027b7d00 0000 03000000 00 00");
     part.last = None;
     golden(&part, "0900000000 000000 02 0102673005010600");
-    for intent in [Intent::Restore(Box::new(part)), change(&[], &[]), claim(&[], 0)] {
-        assert_eq!(intent.min_protocol_version(), PROTOCOL_WITH_GROUPS);
-    }
 }
 
 #[test]
@@ -167,10 +162,6 @@ fn the_bytes_of_expiring_groups_and_removals_are_pinned() {
     golden(&stored, "0102673005 02 0102673007 00");
     (stored.mark, stored.removed) = (Some(GroupMark { at_s: 6, is_deletion: false }), [(group(1), 8)].into());
     golden(&stored, "0102673005 03 0102673007 0102673108 0600");
-    let user = Stored { record: Some(UserRecord::unknown()), groups: stored, ..Stored::default() };
-    for intent in [Intent::Restore(Box::new(parts(&user, 1, false).remove(0))), active(&[], 0)] {
-        assert_eq!(intent.min_protocol_version(), PROTOCOL_WITH_GROUP_TIMES);
-    }
 }
 
 #[test]

@@ -10,6 +10,7 @@ use crate::{
     },
     health::capacity::Capacity,
     lifecycle::options::{Environment, Options},
+    migration::single_store::migrate,
     raft::{
         gate::{Gate, GateState, Standing},
         incoming_snapshot::delete_range,
@@ -29,7 +30,6 @@ use crate::{
         lock::DirectoryLock,
         log_rebuild::rebuild_if_marked,
         metadata::StoredIdentity,
-        migration::migrate,
         rewrite::Rewrite,
         space::{Extent, FileSystemSpace, Measurement},
         start_error::StartError,

@@ -14,7 +14,7 @@ use rand_chacha::ChaCha8Rng;
 use rollcall_presence::{
     BackupRecord, ChangedRow, Command, Correction, Entry, HistoryEntry, Intent, KeyTable, Ledger, ListKind, Outcome,
     Policy, Relations, RestorePart, RestoreProgress, UnixMs, UserGroups, UserId, UserRecord, apply,
-    restrictions::Restrictions,
+    protocol::PROTOCOL_WITH_PACKED_ROWS, restrictions::Restrictions,
 };
 use std::collections::BTreeMap;
 
@@ -32,7 +32,7 @@ struct User {
 
 impl Relations for User {
     fn protocol_version(&self) -> u16 {
-        rollcall_presence::PROTOCOL_WITH_PACKED_ROWS // the newest of the replicas
+        PROTOCOL_WITH_PACKED_ROWS // the newest of the replicas
     }
 
     fn added_at(&self, list: ListKind, other: &UserId) -> Option<UnixMs> {

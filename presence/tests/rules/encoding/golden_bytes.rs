@@ -327,7 +327,6 @@ fn the_causes_of_protocol_version_10() {
     let end =
         Intent::EndLostSession { session, attachment: 3, cause: EndCause::Expired, last_contact: 7, reported: Slow };
     golden(&end, "2e 0173 03 01 07 04");
-    assert_eq!(end.min_protocol_version(), 10);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! An intent is encoded with the oldest tag that can carry it, and needs the protocol version of that tag.
+//! An intent is encoded with the oldest tag that can carry it, so old entries keep their bytes.
 
 use super::golden_bytes::golden;
 use base16ct::lower::decode_vec as unhex;
@@ -26,7 +26,7 @@ fn decode(hex: &str) -> Option<Intent> {
 }
 
 #[test]
-fn each_form_has_its_tag_and_protocol_version() {
+fn each_form_has_its_tag() {
     let with_status = SessionUpdate { session_status: Some(SessionStatus::default()), ..Idle.into() };
     let with_meta = SessionUpdate { meta: Some(Meta::empty()), ..Idle.into() };
     let with_window = |mut intent: Intent| {
@@ -39,27 +39,26 @@ fn each_form_has_its_tag_and_protocol_version() {
     let lasting = StatusWrite { show_offline: true, ..plain.clone() };
     let dismissing = StatusWrite { dismiss: Some(Vec::new()), ..plain.clone() };
     let claim = ProfileClaim { name: None, meta: Meta::empty(), issued_at_s: 9 };
-    for (intent, bytes, version) in [
-        (open(Idle.into()), "00 0173 0164 01 000000", 1),
-        (open(with_status.clone()), "0f 0173 0164 01 0000", 4),
-        (open(with_meta.clone()), "18 0173 0164 0101 00 01027b7d", 6),
-        (with_window(open(Idle.into())), "27 00 0173 0164 01 000000 00 010203", 8),
-        (with_window(open_stream), "27 03 050200 0173 0000 00 010203", 8),
-        (Intent::UpdateSession(id(), Idle.into()), "02 0173 01", 1),
-        (Intent::UpdateSession(id(), with_status), "10 0173 0101 0000", 4),
-        (Intent::UpdateSession(id(), with_meta), "19 0173 0101 00 01027b7d", 6),
-        (Intent::PutStatus(plain.clone()), "04 01 00 027b7d 0107", 1),
-        (Intent::PutStatus(lasting.clone()), "24 01 00 027b7d 0107", 8),
-        (Intent::PutStatus(dismissing.clone()), "2f 01 00 027b7d 0107 00 00", 10),
-        (stream(StreamCommand::PutStatus(plain)), "1c 050200 04 01 00 027b7d 0107", 6),
-        (stream(StreamCommand::PutStatus(lasting)), "1c 050200 07 01 00 027b7d 0107", 8),
-        (stream(StreamCommand::PutStatus(dismissing)), "1c 050200 08 01 00 027b7d 0107 00 00", 10),
-        (Intent::ClaimProfile(claim.clone(), None), "1a 00 027b7d 09", 6),
-        (Intent::ClaimProfile(claim, Some(MissingClaims::default())), "20 00 027b7d 09 0000", 7),
-        (Intent::RaiseRevision, "28", 9),
+    for (intent, bytes) in [
+        (open(Idle.into()), "00 0173 0164 01 000000"),
+        (open(with_status.clone()), "0f 0173 0164 01 0000"),
+        (open(with_meta.clone()), "18 0173 0164 0101 00 01027b7d"),
+        (with_window(open(Idle.into())), "27 00 0173 0164 01 000000 00 010203"),
+        (with_window(open_stream), "27 03 050200 0173 0000 00 010203"),
+        (Intent::UpdateSession(id(), Idle.into()), "02 0173 01"),
+        (Intent::UpdateSession(id(), with_status), "10 0173 0101 0000"),
+        (Intent::UpdateSession(id(), with_meta), "19 0173 0101 00 01027b7d"),
+        (Intent::PutStatus(plain.clone()), "04 01 00 027b7d 0107"),
+        (Intent::PutStatus(lasting.clone()), "24 01 00 027b7d 0107"),
+        (Intent::PutStatus(dismissing.clone()), "2f 01 00 027b7d 0107 00 00"),
+        (stream(StreamCommand::PutStatus(plain)), "1c 050200 04 01 00 027b7d 0107"),
+        (stream(StreamCommand::PutStatus(lasting)), "1c 050200 07 01 00 027b7d 0107"),
+        (stream(StreamCommand::PutStatus(dismissing)), "1c 050200 08 01 00 027b7d 0107 00 00"),
+        (Intent::ClaimProfile(claim.clone(), None), "1a 00 027b7d 09"),
+        (Intent::ClaimProfile(claim, Some(MissingClaims::default())), "20 00 027b7d 09 0000"),
+        (Intent::RaiseRevision, "28"),
     ] {
         golden(&intent, bytes);
-        assert_eq!(intent.min_protocol_version(), version, "of {intent:?}");
     }
 }
 

@@ -2,8 +2,8 @@
 
 use super::world::{Cluster, has_majority, node};
 use rollcall_presence::{
-    Applied, NodeName, PROTOCOL_WITH_ZONES, Placement, PlacementCommand as Command, PlacementRejection as Rejection,
-    ZoneName, codec, placement_voters,
+    Applied, NodeName, Placement, PlacementCommand as Command, PlacementRejection as Rejection, ZoneName, codec,
+    placement_voters, protocol::PROTOCOL_WITH_ZONES,
 };
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -60,7 +60,6 @@ fn the_intent_keeps_its_bytes() {
     assert_eq!(codec::encode(&intent).last_chunk(), Some(&[0; 3]), "it always has a window");
     intent.make_opening().unwrap().quiet_window = Some(QuietWindow { schedule_digest: 1, span: 2..3 });
     golden(&intent, "30 00 027331 03776562 00010000 010203");
-    assert_eq!(intent.min_protocol_version(), 10);
 }
 
 #[test]

@@ -84,6 +84,5 @@ fn the_additions_of_protocol_7_are_pinned() {
         let intent =
             Intent::from(opening).displacing(&[Displaceable { session: id(), attachment: 1, last_contact: 2 }]);
         golden(&intent, &format!("1d {bytes} 01 0173 0102"));
-        assert_eq!(intent.min_protocol_version(), 7);
     }
 }

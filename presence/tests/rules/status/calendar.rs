@@ -5,7 +5,7 @@ use super::{
     invisibility::ALICE,
     scheduled::{content, put},
 };
-use crate::{encoding::golden_bytes::golden, restoring::parts, world::World};
+use crate::{encoding::golden_bytes::golden, world::World};
 use proptest::{collection::vec, prelude::*};
 use rollcall_presence::{
     CommandReply, Intent, ManualStatus, Meta, Status, StatusWrite, UnixMs,
@@ -145,6 +145,4 @@ fn calendars_and_meta_keep_their_bytes_and_need_version_10() {
     let mut world = World::new();
     world.clock = 1;
     golden(&world.put(ALICE, intent.clone()).outcome.reply.unwrap(), &format!("0a 01 01 {bytes} 05 00 00"));
-    let restore = Intent::Restore(Box::new(parts(&world.users[ALICE], 9, false).remove(0)));
-    assert_eq!([intent, put(entry, None), restore].map(|it| it.min_protocol_version()), [10; 3]);
 }

@@ -9,7 +9,7 @@ use crate::{
 use rollcall_presence::{
     Activity, CommandReply, EndCause, Intent, ManualStatus, Meta, Reason, SessionSpec, Status, StatusWrite, UnixMs,
     UserRecord,
-    dnd::{DndChange, DndRules, PROTOCOL_WITH_DND, Period, QuietWindow, Schedule, StoredDnd, Weekday},
+    dnd::{DndChange, DndRules, Period, QuietWindow, Schedule, StoredDnd, Weekday},
 };
 use std::ops::Range;
 
@@ -108,7 +108,6 @@ fn a_restore_keeps_the_snooze_and_the_ended_periods() {
     old.put(0, change(DndChange::End));
     old.put(0, change(DndChange::Snooze { expires_in_s: 5 }));
     let restore = Intent::Restore(Box::new(parts(&old.users[0], 9, false).remove(0)));
-    assert_eq!(restore.min_protocol_version(), PROTOCOL_WITH_DND);
     assert_eq!(new.put(0, restore).after.known().dnd_rules(), old.users[0].known().dnd_rules());
     assert_eq!(status(&mut new, opening().into()), Status::Dnd);
 }

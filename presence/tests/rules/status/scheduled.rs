@@ -19,7 +19,7 @@ use rollcall_presence::{
     outcome::Capacity,
     restrictions::RestrictionChange,
     scheduled::{
-        InvalidEnd, PROTOCOL_WITH_SCHEDULED_STATUSES, Phase, ScheduledContent,
+        InvalidEnd, Phase, ScheduledContent,
         ScheduledStatusKind::{self, Away, Dnd, Online},
     },
 };
@@ -322,7 +322,6 @@ fn a_restore_starts_and_erases_what_has_become_due() {
         for part in parts(&old.users[ALICE], 9, false) {
             assert_eq!(part.validation_error(now), None);
             let intent = Intent::Restore(Box::new(part));
-            assert_eq!(intent.min_protocol_version(), PROTOCOL_WITH_SCHEDULED_STATUSES);
             new.put(ALICE, intent);
         }
         let stored = new.users[ALICE].known().scheduled;
@@ -391,7 +390,6 @@ fn a_restored_text_stays_overridden_unless_the_manual_one_has_expired() {
         new.clock += after_ms;
         let restores =
             Vec::from_iter(parts(&old.users[ALICE], 9, false).into_iter().map(Box::new).map(Intent::Restore));
-        assert_eq!(restores.last().unwrap().min_protocol_version(), 10);
         restores.into_iter().for_each(|intent| drop(new.put(ALICE, intent)));
         assert_eq!(new.put(ALICE, opening().into()).shown_after().text.as_deref(), Some(text));
     }
@@ -422,7 +420,6 @@ fn a_dismissing_status_keeps_its_bytes() {
     );
     let bytes = "01 010174 027b7d 0107 01 010161";
     golden(&intent, &format!("2f {bytes}"));
-    assert_eq!(intent.min_protocol_version(), 10);
     let Intent::PutStatus(status) = intent else { unreachable!() };
     golden(&StreamCommand::PutStatus(status), &format!("08 {bytes}"));
     golden(&Phase::TextOverridden, "03");

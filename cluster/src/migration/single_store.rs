@@ -1,6 +1,6 @@
 //! Moves the states of a directory that a release before 0.2.0 has written from sled to fjall.
 
-use super::{
+use crate::storage::{
     data_dir::{self, OpenedDir},
     layout::Layout,
     rewrite::{Rewrite, RewriteError, mb},
