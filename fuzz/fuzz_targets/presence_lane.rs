@@ -1,3 +1,3 @@
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| rollcall_node::wire::peer::read_any(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| rollcall_node::process::lane_fuzzing::read_any(bytes));

@@ -6,6 +6,7 @@ pub mod base;
 pub mod edge;
 pub mod home;
 pub mod process;
+pub mod requests;
 pub mod routing;
 pub mod time;
 pub mod webhooks;

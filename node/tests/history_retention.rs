@@ -4,7 +4,7 @@
 use crate::single_home::{self, DEADLINE, SingleHome, open, write};
 use rollcall_node::{
     home::{partition::HomeConfig, storage::expiry::drop_expired},
-    wire::request::{HomeReply, HomeRequest},
+    requests::{request::serve, users::ReadHistory, writes::Write},
 };
 use rollcall_presence::{
     HistoryEntry, Intent, PartitionId, RequestKey, UserId, Visibility, limits::GROUP_MARK_RETENTION_S,
@@ -28,11 +28,8 @@ fn alice() -> UserId {
 }
 
 async fn page(single_home: &SingleHome, before: Option<u64>, limit: u32) -> Vec<u64> {
-    let request = HomeRequest::History { user: alice(), from: 0, to: u64::MAX, before, limit };
-    match single_home.home.serve(request).await.unwrap() {
-        HomeReply::History(entries) => entries.into_iter().map(|entry| entry.seq).collect(),
-        other => unreachable!("{other:?} for a history"),
-    }
+    let request = ReadHistory { user: alice(), from: 0, to: u64::MAX, before, limit };
+    serve(&single_home.home, None, request).await.unwrap().into_iter().map(|entry| entry.seq).collect()
 }
 
 /// All stored entries, including those that are not shown.
@@ -126,7 +123,7 @@ async fn the_sweep_corrects_future_timestamps_without_any_client_write() {
 async fn the_idempotency_key_and_the_mark_of_a_deletion_are_dropped_when_they_expire() {
     let single_home = with_history().await;
     let key = Some(RequestKey { key: "a-key".into(), digest: [1; 32], stamp: None });
-    single_home.home.serve(HomeRequest::Write { user: alice(), intent: Intent::DeleteUser, key }).await.unwrap();
+    serve(&single_home.home, None, Write { user: alice(), intent: Intent::DeleteUser, key }).await.unwrap();
     let now = || {
         single_home
             .cluster

@@ -3,10 +3,8 @@
 use crate::single_home::{DEADLINE, SingleHome, open, status, write};
 use rollcall_node::{
     home::partition::HomeConfig,
-    wire::{
-        request::{HomeReply, HomeRequest, Open},
-        requested_session::RequestedSession,
-    },
+    requests::{connections::Open, request::serve, sessions::ReadSessions, watches::Follow, writes::Heartbeat},
+    wire::requested_session::RequestedSession,
 };
 use rollcall_presence::{
     Activity, ConnectionRef, Device, NodeInstance, NodeName, SessionId, UserId, Visibility, command::HISTORY_AGE_NEVER,
@@ -36,16 +34,16 @@ async fn an_actor_stops_once_a_new_connection_has_its_contacts() {
         activity: rollcall_presence::Activity::Active,
     });
     let open = Open { user: user.clone(), at: at.clone(), wanted, follow: false, track: false, intent: None };
-    home.serve(HomeRequest::Open(Box::new(open))).await.unwrap();
-    home.serve(HomeRequest::Follow { user: user.clone(), at }).await.unwrap();
+    serve(home, None, open).await.unwrap();
+    serve(home, None, Follow { user: user.clone(), at }).await.unwrap();
     let stopped = async {
         while home.user_actors() > 0 {
             tokio::task::yield_now().await;
         }
     };
     tokio::time::timeout(DEADLINE, stopped).await.unwrap();
-    let sessions = home.serve(HomeRequest::Sessions(user)).await.unwrap();
-    assert!(matches!(sessions, HomeReply::Sessions(live) if live.len() == 1));
+    let sessions = serve(home, None, ReadSessions { user }).await.unwrap();
+    assert_eq!(sessions.len(), 1);
     single_home.stop().await;
 }
 
@@ -62,12 +60,16 @@ async fn an_http_session_lives_on_heartbeats_without_an_actor() {
     let (home, alice) = (&single_home.home, UserId::new("alice").unwrap());
     let heartbeat = async |user: &str, activity| {
         let (user, session) = (UserId::new(user).unwrap(), SessionId::new("a-session").unwrap());
-        home.serve(HomeRequest::Heartbeat {
-            user,
-            session,
-            update: rollcall_presence::SessionUpdate { activity, ..Default::default() },
-            key: None,
-        })
+        serve(
+            home,
+            None,
+            Heartbeat {
+                user,
+                session,
+                update: rollcall_presence::SessionUpdate { activity, ..Default::default() },
+                key: None,
+            },
+        )
         .await
     };
     let pass = |seconds| {
@@ -91,7 +93,7 @@ async fn an_http_session_lives_on_heartbeats_without_an_actor() {
     pass(5);
     until(&|| home.user_actors() == 0).await;
     for activity in [None, Some(Activity::Active), None, None] {
-        assert!(matches!(heartbeat("alice", activity).await, Ok(HomeReply::Done)));
+        assert!(matches!(heartbeat("alice", activity).await, Ok(())));
         assert_eq!(home.user_actors(), 0);
         pass(4);
     }

@@ -4,7 +4,7 @@
 use crate::single_home::{DEADLINE, SingleHome, open, write};
 use rollcall_node::{
     home::partition::HomeConfig,
-    wire::request::{HomeReply, HomeRequest},
+    requests::{request::serve, users::ReadStatus},
 };
 use rollcall_presence::{
     Intent, ManualStatus, Meta, Status, StatusWrite, UserId, Visibility, command::HISTORY_AGE_NEVER,
@@ -32,10 +32,7 @@ async fn a_process_pause_counts_toward_status_expiry_but_not_session_expiry() {
     let expired = async {
         loop {
             home.tick();
-            let HomeReply::Status { presence, .. } = home.serve(HomeRequest::Status(alice.clone())).await.unwrap()
-            else {
-                unreachable!("a status was requested")
-            };
+            let (_, presence, _) = serve(home, None, ReadStatus { user: alice.clone() }).await.unwrap();
             assert_ne!(presence.status, Status::Offline, "the pause was taken for silence");
             if presence.status == Status::Online {
                 return;

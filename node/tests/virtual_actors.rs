@@ -8,8 +8,9 @@ use rollcall_node::{
         partition::{HomeConfig, HomePartition},
         storage::expiry,
     },
+    requests::{request::serve, writes::Heartbeat},
     time::clock::Clock as _,
-    wire::request::{HomeError, HomeReply, HomeRequest},
+    wire::error::HomeError,
 };
 use rollcall_presence::{
     Activity, PartitionId, Rejection, SessionId, SessionStatus, SessionStatusKind, SessionUpdate, UserId, Visibility,
@@ -30,15 +31,15 @@ fn session(number: usize) -> SessionId {
     SessionId::new(&format!("session-{number}")).unwrap()
 }
 
-fn heartbeat(number: usize, activity: Option<Activity>) -> HomeRequest {
+fn heartbeat(number: usize, activity: Option<Activity>) -> Heartbeat {
     let update = SessionUpdate { activity, ..SessionUpdate::default() };
-    HomeRequest::Heartbeat { user: user(number), session: session(number), update, key: None }
+    Heartbeat { user: user(number), session: session(number), update, key: None }
 }
 
-fn heartbeat_with(number: usize, status: SessionStatusKind) -> HomeRequest {
+fn heartbeat_with(number: usize, status: SessionStatusKind) -> Heartbeat {
     let update =
         SessionUpdate { session_status: Some(SessionStatus { status, text: None }), ..SessionUpdate::default() };
-    HomeRequest::Heartbeat { user: user(number), session: session(number), update, key: None }
+    Heartbeat { user: user(number), session: session(number), update, key: None }
 }
 
 /// A home that has taken over users with one HTTP session each.
@@ -90,8 +91,10 @@ impl Online {
         self.node.cluster.partition(PartitionId(0)).read(|view| view.ledger().sessions).unwrap()
     }
 
-    async fn is_done(&self, request: HomeRequest) -> bool {
-        matches!(self.home.serve(request).await, Ok(HomeReply::Done))
+    /// Whether the heartbeat succeeds without a proposal.
+    async fn is_done(&self, request: Heartbeat) -> bool {
+        let proposed = self.group.proposed();
+        serve(&self.home, None, request).await.is_ok() && self.group.proposed() == proposed
     }
 }
 
@@ -106,7 +109,7 @@ async fn a_plain_heartbeat_starts_no_actor_reads_nothing_and_proposes_nothing() 
         assert!(online.is_done(request.clone()).await);
         assert_eq!(online.work(), (reads, 0, 0), "{request:?}");
     }
-    let unknown = online.home.serve(heartbeat(7, None)).await;
+    let unknown = serve(&online.home, None, heartbeat(7, None)).await;
     assert!(matches!(unknown, Err(HomeError::Rejected(Rejection::UnknownSession))), "{unknown:?}");
     online.pass(TTL_MS).await;
     until("the session ends without heartbeats", async || online.sessions() == 0).await;
@@ -123,7 +126,7 @@ async fn a_change_activates_the_actor_and_heartbeats_do_not_keep_it() {
         heartbeat_with(0, SessionStatusKind::Online),
     ];
     for (proposed, change) in (1..).zip(changes) {
-        online.home.serve(change.clone()).await.unwrap();
+        serve(&online.home, None, change.clone()).await.unwrap();
         assert_eq!((online.group.proposed(), online.home.user_actors()), (proposed, 1), "{change:?}");
         for _ in 0..3 * ACTOR_IDLE_MS / 1_000 {
             assert!(online.is_done(change.clone()).await);
@@ -155,14 +158,14 @@ async fn a_heartbeat_that_overtakes_the_recovery_counts_and_starts_no_actor() {
     let online = Online::prepared(MANY, |home, group| {
         let home = home.clone();
         group.during_recovery(move || {
-            let mut serving = async move { home.serve(heartbeat(MANY - 1, None)).await }.boxed();
+            let mut serving = async move { serve(&home, None, heartbeat(MANY - 1, None)).await }.boxed();
             assert!((&mut serving).now_or_never().is_none(), "it waits in the mailbox, ahead of the next step");
             assert!(sent.send(serving).is_ok());
         });
     })
     .await;
     let reply = tokio::time::timeout(DEADLINE, pending.await.unwrap()).await.unwrap();
-    assert!(matches!(reply, Ok(HomeReply::Done)), "{reply:?}");
+    assert!(matches!(reply, Ok(())), "{reply:?}");
     assert_eq!((online.group.proposed(), online.home.user_actors()), (0, 0));
     let seen = online.home.last_seen(true).await.concat();
     let heard: Vec<_> = seen.into_iter().filter(|seen| seen.at > 0).map(|seen| seen.user).collect();
@@ -179,7 +182,7 @@ async fn a_heartbeat_is_rejected_as_soon_as_the_end_of_its_session_is_applied() 
     until("the session has ended", async || online.home.last_seen(true).await.concat().is_empty()).await;
     assert_eq!((online.sessions(), online.home.user_actors()), (0, 1));
     for request in [heartbeat(0, None), heartbeat(0, Some(Activity::Active))] {
-        let reply = online.home.serve(request).await;
+        let reply = serve(&online.home, None, request).await;
         assert!(matches!(reply, Err(HomeError::Rejected(Rejection::UnknownSession))), "{reply:?}");
     }
     online.group.delays_outcomes.send_replace(false);

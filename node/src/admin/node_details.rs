@@ -1,15 +1,51 @@
-//! Disk usage, replica lag and webhook lag for the cluster status: what each node measures, and how the results are combined.
+//! Disk usage, lags and gateways for the cluster status: what each node measures, and how the results are combined.
 
-use super::{disk_space, replica_lag, report::Reports, stats_sources::StatsSources};
-use crate::{
-    routing::peers::PeerNodes,
-    wire::stats::{NodeDetails, NodeLag},
-};
+use super::{disk_space, replica_lag, stats_sources::StatsSources};
+use crate::{edge::node::Node, wire::gateway_report::GatewayReport};
 use rollcall_api::wire::WebhookStatus;
-use rollcall_presence::NodeName;
+use rollcall_cluster::ReplicaLag;
+use rollcall_presence::{NodeName, message_codec};
 use std::collections::BTreeMap;
 
-pub(crate) async fn of(peers: &PeerNodes, sources: Option<&StatsSources>) -> NodeDetails {
+/// The part of a node's report that only the cluster status needs.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct NodeDetails {
+    /// The size of its data directory.
+    pub store_bytes: Option<u64>,
+    /// The free space on the file system of its store.
+    pub disk_available_bytes: Option<u64>,
+    /// The size of that file system.
+    pub disk_size_bytes: Option<u64>,
+    /// The lag of each other node that is up, in the partitions that this node leads.
+    pub replica_lag: BTreeMap<NodeName, NodeLag>,
+    /// The lag of each webhook in those partitions, s; `None` if it is up to date.
+    pub webhooks_behind_s: BTreeMap<String, Option<u64>>,
+    /// The replicas that are too far behind it.
+    pub lagging: Vec<ReplicaLag>,
+    pub gateways: Vec<GatewayReport>,
+}
+message_codec!(NodeDetails {
+    store_bytes,
+    disk_available_bytes,
+    disk_size_bytes,
+    replica_lag,
+    webhooks_behind_s,
+    lagging,
+    gateways
+});
+
+/// How far the replicas on one node are behind.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct NodeLag {
+    /// The age of the oldest committed entry that one of them lacks, ms.
+    pub behind_ms: u64,
+    /// The committed entries that they lack.
+    pub entries: u64,
+}
+message_codec!(NodeLag { behind_ms, entries });
+
+pub(crate) async fn of(node: &Node, sources: Option<&StatsSources>) -> NodeDetails {
+    let peers = node.homes.peers();
     let usage = disk_space::usage(sources.map(|sources| sources.data_dir.clone())).await;
     let lags = replica_lag::stats(peers).into_iter().map(|(name, lag)| {
         (name, NodeLag { behind_ms: u64::try_from(lag.behind.as_millis()).unwrap_or(u64::MAX), entries: lag.entries })
@@ -21,6 +57,8 @@ pub(crate) async fn of(peers: &PeerNodes, sources: Option<&StatsSources>) -> Nod
         disk_size_bytes: usage.disk.map(|disk| disk.size_bytes),
         replica_lag: lags.collect(),
         webhooks_behind_s: webhooks.map(|(name, stats)| (name, stats.behind_s)).collect(),
+        lagging: replica_lag::lagging(peers),
+        gateways: node.gateways.reports(),
     }
 }
 
@@ -32,10 +70,14 @@ impl ClusterDetails {
         self.0.get(node)
     }
 
-    /// How far the replicas on `node` are behind the leaders in `reports`. `None` if there is no leader, or one has sent no details.
-    pub(crate) fn replica_lag(&self, node: &NodeName, reports: &Reports) -> Option<NodeLag> {
+    /// How far the replicas on `node` are behind the `leaders`. `None` if there is no leader, or one has sent no details.
+    pub(crate) fn replica_lag<'a>(
+        &self,
+        node: &NodeName,
+        leaders: impl Iterator<Item = &'a NodeName>,
+    ) -> Option<NodeLag> {
         let mut total: Option<NodeLag> = None;
-        for (leader, _) in reports.iter().filter(|(_, report)| report.partitions_led > 0) {
+        for leader in leaders {
             let lag = self.get(leader)?.replica_lag.get(node).copied().unwrap_or_default();
             let total = total.get_or_insert_default();
             total.behind_ms = total.behind_ms.max(lag.behind_ms);
@@ -58,7 +100,6 @@ impl ClusterDetails {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::peer::NodeReport;
 
     #[test]
     fn lags_are_combined_over_all_leaders() {
@@ -69,10 +110,7 @@ mod tests {
             ..NodeDetails::default()
         };
         let cluster = ClusterDetails([(n1.clone(), details(900, Some(4))), (n2.clone(), details(300, None))].into());
-        let lag = |node: &NodeName, leaders: &[&NodeName]| {
-            let report = NodeReport { partitions_led: 1, ..NodeReport::default() };
-            cluster.replica_lag(node, &leaders.iter().map(|name| ((*name).clone(), report.clone())).collect())
-        };
+        let lag = |node: &NodeName, leaders: &[&NodeName]| cluster.replica_lag(node, leaders.iter().copied());
         assert_eq!(lag(&n3, &[&n1, &n2]), Some(NodeLag { behind_ms: 900, entries: 20 }));
         assert_eq!(lag(&n1, &[&n1, &n2]), Some(NodeLag::default()));
         assert_eq!((lag(&n1, &[&n1, &n3]), lag(&n1, &[])), (None, None), "an unknown lag is not zero");

@@ -1,18 +1,14 @@
 //! Evens out the clients' sockets. The node that gets the request gives every node its share, and each closes its own sockets.
 //! The load balancer decides where they reconnect. Nothing is stored, so a restart ends a node's part.
 
-use super::reporter::Reporter;
+use super::{report::Report, reporter::Reporter};
 use crate::{
     base::limits::{REPORT_DEADLINE_MS, RETRY_AFTER_MS, TICK_MS},
     edge::{
         node::{Node, moved::MovedSession},
         sync::fence,
     },
-    wire::{
-        announcement::HeldSession,
-        peer::{PeerReply, PeerRequest},
-        rebalance::RebalanceShare,
-    },
+    wire::{announcement::HeldSession, peer::PeerRequest, rebalance::RebalanceShare},
 };
 use futures::future::join_all;
 use rollcall_api::{
@@ -21,7 +17,7 @@ use rollcall_api::{
     wire::{ClusterStatus, NodeState},
 };
 use rollcall_cluster::spawn_boxed;
-use rollcall_presence::{MemberState, NodeName, Placement};
+use rollcall_presence::{MemberState, NodeInstance, NodeName, Placement};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -121,14 +117,10 @@ fn check_settings(node: &Node, status: &ClusterStatus) -> Result<(), ServiceErro
 /// How many sockets the nodes below the mean can take until the first is full. A balancer that prefers the emptiest node would send every
 /// further client to that one.
 async fn room(reporter: &Reporter, counts: &SocketCounts) -> Result<u64, ServiceError> {
-    let free = reporter.collect(PeerRequest::FreeSockets, |reply| match reply {
-        PeerReply::FreeSockets(free) => Some(free),
-        _ => None,
-    });
-    let (free, mut level) = (free.await, mean(counts));
+    let (reports, mut level) = (reporter.collect(Report::default()).await, mean(counts));
     for (name, count) in counts {
-        let free = free.get(name).ok_or_else(|| conflict(&format!("{name} is unreachable")))?;
-        level = level.min(count + free);
+        let report = reports.get(name).ok_or_else(|| conflict(&format!("{name} is unreachable")))?;
+        level = level.min(count + report.free_sockets);
     }
     Ok(counts.values().map(|count| level.saturating_sub(*count)).sum())
 }
@@ -166,14 +158,24 @@ async fn send_share(node: &Node, to: &NodeName, share: RebalanceShare) -> Option
     if *to == peers.this().node {
         return Some(accept_share(node, share));
     }
-    match peers.request(to, &PeerRequest::Rebalance(share), Duration::from_millis(REPORT_DEADLINE_MS)).await {
-        Ok(PeerReply::Rebalancing(moving)) => Some(moving),
-        _ => (share.per_tick == 0).then_some(0),
+    match peers.request(to, &share, Duration::from_millis(REPORT_DEADLINE_MS)).await {
+        Ok(moving) => Some(moving),
+        Err(_) => (share.per_tick == 0).then_some(0),
+    }
+}
+
+impl PeerRequest for RebalanceShare {
+    /// How many sockets the node has yet to close.
+    type Reply = u64;
+    type Server = Node;
+
+    async fn serve(self, node: &Node, _: &NodeInstance) -> Option<u64> {
+        Some(accept_share(node, self))
     }
 }
 
 /// Starts this node's part, unless it is running. Returns how many sockets it has yet to close.
-pub(crate) fn accept_share(node: &Node, share: RebalanceShare) -> u64 {
+fn accept_share(node: &Node, share: RebalanceShare) -> u64 {
     let mut surplus = node.surplus.lock();
     let sockets = if share.per_tick > 0 { node.registry.client_sockets() } else { Vec::new() };
     surplus.begin(share, sockets, nodes_up(node), node.clock.monotonic_ms());

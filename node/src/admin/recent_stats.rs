@@ -5,23 +5,16 @@
 use super::{
     report,
     reporter::Reporter,
-    stats_history::{SAMPLE_INTERVAL_MS, WINDOW_MS},
+    stats_history::{HistoryPoint, HistoryRequest, PointsByNode, SAMPLE_INTERVAL_MS, WINDOW_MS},
 };
-use crate::{
-    base::limits::REPORT_DEADLINE_MS,
-    home::raft_group::COMMIT_LATENCY,
-    wire::{
-        peer::{PeerReply, PeerRequest},
-        stats::{HistoryPoint, RecentPoint},
-    },
-};
+use crate::{base::limits::REPORT_DEADLINE_MS, home::raft_group::COMMIT_LATENCY, wire::peer::PeerRequest};
 use futures::StreamExt;
 use rollcall_api::{
     LatencyCounts,
     wire::{ClusterFigures, FigurePoint, NodeFigures, StatusCounts},
 };
 use rollcall_cluster::aligned_sleep;
-use rollcall_presence::{NodeName, UnixMs};
+use rollcall_presence::{NodeInstance, NodeName, UnixMs};
 use std::{
     panic::AssertUnwindSafe,
     sync::Arc,
@@ -78,27 +71,35 @@ fn take_point(reporter: &Reporter, at: UnixMs, before: &mut CounterValues) -> Op
     let took_ms = u64::try_from(before.taken_at.elapsed().as_millis()).unwrap_or(u64::MAX).max(1);
     let commits = now.commits.since(&before.commits);
     let busy_ms = now.cpu_ms.zip(before.cpu_ms).map(|(now, before)| now.saturating_sub(before));
-    let base = RecentPoint {
+    let (changes, deliveries) =
+        (now.changes.saturating_sub(before.changes), now.deliveries.saturating_sub(before.deliveries));
+    *before = now;
+    let requests = reporter.sources.get().map(|sources| sources.requests.take());
+    Some(HistoryPoint {
         at,
-        changes: now.changes.saturating_sub(before.changes),
-        deliveries: now.deliveries.saturating_sub(before.deliveries),
+        changes,
+        deliveries,
         connections: node.registry.count() as u64,
         sessions: stats.sessions,
         commit_p50_us: commits.percentile_us(50),
         commit_p99_us: commits.percentile_us(99),
         cpu_permille: busy_ms.map(|busy_ms| busy_ms * 1_000 / took_ms),
         rss_bytes: stats.rss_bytes,
-    };
-    *before = now;
-    let requests = reporter.sources.get().map(|sources| sources.requests.take());
-    Some(HistoryPoint {
-        base,
-        online: Some(stats.online),
+        online: stats.online,
         requests: requests.map(|stats| stats.requests),
         errors: requests.map(|stats| stats.errors),
         request_p99_us: requests.and_then(|stats| stats.p99_us),
-        by_status: Some([stats.users.online, stats.users.away, stats.users.dnd]),
+        by_status: [stats.users.online, stats.users.away, stats.users.dnd],
     })
+}
+
+impl PeerRequest for HistoryRequest {
+    type Reply = PointsByNode;
+    type Server = Reporter;
+
+    async fn serve(self, reporter: &Reporter, _: &NodeInstance) -> Option<PointsByNode> {
+        Some(reporter.history.respond(&reporter.node.homes.peers().this().node, self))
+    }
 }
 
 /// Adds the points of the reachable members that are `wanted` and respond in time.
@@ -108,13 +109,11 @@ async fn collect(reporter: &Reporter, wanted: impl Fn(&NodeName) -> bool) {
     let placement = peers.placement();
     let others = placement.members.keys().filter(|name| **name != peers.this().node && peers.links().reaches(name));
     let (history, now) = (&reporter.history, node.clock.unix_ms());
-    let request = |name: &NodeName| (name.clone(), PeerRequest::History(history.request_for(name, now)));
+    let request = |name: &NodeName| (name.clone(), history.request_for(name, now));
     let mut replies = peers.request_reports(others.filter(|name| wanted(name)).map(request));
-    while let Some((peer, reply)) = replies.next().await {
-        if let PeerReply::History(points) = reply {
-            history.merge(points, node.clock.unix_ms());
-            history.set_collected(&peer, now);
-        }
+    while let Some((peer, points)) = replies.next().await {
+        history.merge(points, node.clock.unix_ms());
+        history.set_collected(&peer, now);
     }
 }
 
@@ -134,22 +133,23 @@ pub(crate) async fn of_cluster(reporter: &Reporter) -> ClusterFigures {
 }
 
 fn to_wire(point: &HistoryPoint) -> FigurePoint {
-    let (base, ms) = (&point.base, |us: Option<u64>| us.map(|us| us as f64 / 1_000.0));
+    let ms = |us: Option<u64>| us.map(|us| us as f64 / 1_000.0);
+    let [online, away, dnd] = point.by_status;
     FigurePoint {
-        at: base.at,
-        changes: base.changes,
-        deliveries: base.deliveries,
-        connections: base.connections,
-        sessions: base.sessions,
-        commit_p50_ms: ms(base.commit_p50_us),
-        commit_p99_ms: ms(base.commit_p99_us),
-        cpu_percent: base.cpu_permille.map(|permille| permille as f64 / 10.0),
-        rss_bytes: base.rss_bytes,
-        online: point.online,
+        at: point.at,
+        changes: point.changes,
+        deliveries: point.deliveries,
+        connections: point.connections,
+        sessions: point.sessions,
+        commit_p50_ms: ms(point.commit_p50_us),
+        commit_p99_ms: ms(point.commit_p99_us),
+        cpu_percent: point.cpu_permille.map(|permille| permille as f64 / 10.0),
+        rss_bytes: point.rss_bytes,
+        online: Some(point.online),
         requests: point.requests,
         errors: point.errors,
         request_p99_ms: ms(point.request_p99_us),
-        by_status: point.by_status.map(|[online, away, dnd]| StatusCounts { online, away, dnd }),
+        by_status: Some(StatusCounts { online, away, dnd }),
     }
 }
 

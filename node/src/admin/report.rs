@@ -1,32 +1,140 @@
 //! What a node reports about itself, for the status of the whole cluster and for metrics.
 
-use super::{open_files, replica_lag};
+use super::{
+    node_details::{self, NodeDetails},
+    open_files, replica_lag,
+    reporter::Reporter,
+};
 use crate::{
     edge::node::Node,
     home::{
         RoomCounts,
         raft_group::{self, Proposals},
     },
-    wire::peer::{LeaderReport, NodeReport, ReportedWarning},
+    wire::peer::PeerRequest,
 };
-use futures::future::join_all;
+use futures::future::{OptionFuture, join, join_all};
 use rollcall_api::{
     stats::{NodeStats, SnapshotStats},
-    warnings::Warning,
+    warnings::{Warning, WarningCode},
     wire::GracePause,
 };
 use rollcall_cluster::{Role, SnapshotCounts};
-use rollcall_presence::{NodeName, PartitionId, Placement};
+use rollcall_presence::{NodeInstance, NodeName, PartitionId, Placement, message_codec};
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Instant,
 };
 
+/// Requests the parts of a node's report that are set, and `free_sockets`.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Report {
+    /// Its load and its partitions. For that, it confirms each of its leases.
+    pub partitions: bool,
+    pub warnings: bool,
+    /// For these, it measures its data directory.
+    pub details: bool,
+}
+message_codec!(Report { partitions, warnings, details });
+
+/// What a node reports about itself. The parts that were not requested are empty.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct NodeReport {
+    /// How long it has run.
+    pub uptime_s: u64,
+    /// Sessions of the users that it is the home of.
+    pub sessions: u64,
+    pub connections: u64,
+    pub user_actors: u64,
+    /// How many partitions it is the home of.
+    pub partitions_led: u32,
+    /// How many partitions it has a replica of.
+    pub partitions_held: u32,
+    /// Its resident memory.
+    pub rss_bytes: Option<u64>,
+    /// The partitions that it is the home of.
+    pub led: Vec<LeaderReport>,
+    /// The last entry applied by each of its replicas.
+    pub applied: Vec<(PartitionId, u64)>,
+    /// How many more sockets it accepts.
+    pub free_sockets: u64,
+    pub warnings: Vec<ReportedWarning>,
+    pub details: Option<NodeDetails>,
+}
+message_codec!(NodeReport {
+    uptime_s,
+    sessions,
+    connections,
+    user_actors,
+    partitions_led,
+    partitions_held,
+    rss_bytes,
+    led,
+    applied,
+    free_sockets,
+    warnings,
+    details
+});
+
+/// A partition, as its home reports it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LeaderReport {
+    /// The partition.
+    pub id: PartitionId,
+    pub term: u64,
+    /// The last committed entry.
+    pub committed: Option<u64>,
+    /// How many users it has.
+    pub users: u64,
+    /// How many of them have a live session.
+    pub online: u64,
+    /// The members of the group, each with the last entry that is known to be on its disk.
+    pub matched: Vec<(NodeName, Option<u64>)>,
+}
+message_codec!(LeaderReport { id, term, committed, users, online, matched });
+
+/// A warning of a node, with the fields that it has in the cluster status.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReportedWarning {
+    /// The kind of warning.
+    pub code: String,
+    /// What is wrong and what to do.
+    pub detail: String,
+    /// The affected nodes.
+    pub nodes: Vec<NodeName>,
+}
+message_codec!(ReportedWarning { code, detail, nodes });
+
+impl PeerRequest for Report {
+    type Reply = NodeReport;
+    type Server = Reporter;
+
+    async fn serve(self, reporter: &Reporter, _: &NodeInstance) -> Option<NodeReport> {
+        let node = &*reporter.node;
+        // Together, because each may wait for half of the deadline: for a quorum, and for a disk that hangs.
+        let partitions = OptionFuture::from(self.partitions.then(|| of(node, reporter.started)));
+        let details = OptionFuture::from(self.details.then(|| node_details::of(node, reporter.sources.get())));
+        let (partitions, details) = join(partitions, details).await;
+        Some(NodeReport {
+            free_sockets: node.registry.free_sockets() as u64,
+            warnings: if self.warnings { warnings(node) } else { Vec::new() },
+            details,
+            ..partitions.unwrap_or_default()
+        })
+    }
+}
+
+/// Whether any live node that responds in time has this warning.
+pub(super) async fn any_node_warns(reporter: &Reporter, code: WarningCode) -> bool {
+    let reports = reporter.collect(Report { warnings: true, ..Report::default() }).await;
+    reports.values().flat_map(|report| &report.warnings).any(|warning| warning.code == code.name())
+}
+
 /// The reports of several nodes.
 pub(crate) type Reports = BTreeMap<NodeName, NodeReport>;
 
 /// The report of `node`, which has run since `started`. It counts a partition as led only if its lease was confirmed just now.
-pub(crate) async fn of(node: &Node, started: Instant) -> NodeReport {
+async fn of(node: &Node, started: Instant) -> NodeReport {
     let mut report = NodeReport {
         uptime_s: started.elapsed().as_secs(),
         connections: node.registry.count() as u64,
@@ -60,7 +168,7 @@ pub(crate) async fn of(node: &Node, started: Instant) -> NodeReport {
 }
 
 /// The current warnings of `node`, for another node.
-pub(crate) fn warnings(node: &Node) -> Vec<ReportedWarning> {
+fn warnings(node: &Node) -> Vec<ReportedWarning> {
     let warnings = node.warnings.list(&node.registry.instance().node).into_iter();
     warnings.map(|Warning { code, detail, nodes }| ReportedWarning { code, detail, nodes }).collect()
 }

@@ -7,18 +7,11 @@ use super::{
     disk_space::{self, DiskUsage},
     node_details::ClusterDetails,
     open_files, replica_lag,
-    report::{self, Reports},
+    report::{self, LeaderReport, Report, ReportedWarning, Reports},
     reporter::Reporter,
 };
-use crate::{
-    edge::node::Node,
-    routing::homes::Homes,
-    wire::{
-        peer::{LeaderReport, PeerReply, PeerRequest, ReportedWarning},
-        stats::GatewayReport,
-    },
-};
-use futures::future::{join, join3, join4};
+use crate::{edge::node::Node, routing::homes::Homes, wire::gateway_report::GatewayReport};
+use futures::future::join3;
 use rollcall_api::{
     release,
     stats::NodeStats,
@@ -160,10 +153,11 @@ impl ClusterView {
         let homes = &node.homes;
         let placement = homes.peers().placement();
         let has_placement_leader = homes.peers().links().has_placement_leader();
-        let (reports, mut warnings, details, mut gateways) =
-            join4(self.reports_after_transfers(homes), self.warnings(), self.details(), self.gateways()).await;
-        let mut nodes = self.nodes(node, &placement, has_placement_leader, &reports, &details);
-        nodes.iter_mut().for_each(|node| node.gateways = gateways.remove(&node.name));
+        let mut reports = self.reports_after_transfers(homes).await;
+        let details = reports.iter_mut().filter_map(|(name, report)| Some((name.clone(), report.details.take()?)));
+        let details = ClusterDetails(details.collect());
+        let mut warnings = merged_warnings(&reports, &details);
+        let nodes = self.nodes(node, &placement, has_placement_leader, &reports, &details);
         // Without a quorum, a dead node cannot be declared so. Its replicas are missing, not catching up.
         for unknown in nodes.iter().filter(|node| node.state == NodeState::Unknown) {
             replica_lag::drop_warning(&mut warnings, &unknown.name);
@@ -216,7 +210,8 @@ impl ClusterView {
             };
             // Leaders do not measure a node that was declared dead.
             let is_measured = report.is_some() && member.is_none_or(|member| !member.is_down());
-            let lag = details.replica_lag(name, reports).filter(|_| is_measured);
+            let leaders = reports.iter().filter(|(_, report)| report.partitions_led > 0).map(|(name, _)| name);
+            let lag = details.replica_lag(name, leaders).filter(|_| is_measured);
             let is_missing = matches!(state, NodeState::Unreachable | NodeState::Unknown);
             let own = name == this;
             let health = health.nodes.get(name).filter(|_| report.is_some());
@@ -237,7 +232,7 @@ impl ClusterView {
                 uptime_s: report.map(|r| r.uptime_s),
                 sessions: report.map(|r| r.sessions),
                 connections: report.map(|r| r.connections),
-                gateways: None,
+                gateways: details.get(name).map(|d| gateway_statuses(&d.gateways)),
                 user_actors: report.map(|r| r.user_actors),
                 partitions_led: report.map(|r| r.partitions_led),
                 partitions_held: report.map(|r| r.partitions_held),
@@ -258,19 +253,16 @@ impl ClusterView {
         placement.members.iter().map(|(name, member)| status(name, Some(member))).chain(removed).collect()
     }
 
+    /// The reports without warnings and details.
     async fn reports(&self) -> Reports {
-        let reports = self.reporter.collect(PeerRequest::Report, |reply| match reply {
-            PeerReply::Report(found) => Some(found),
-            _ => None,
-        });
-        reports.await
+        self.reporter.collect(Report { partitions: true, ..Report::default() }).await
     }
 
-    /// During a leadership transfer, neither node reports that it leads. So if all members respond but a partition has no leader, this
-    /// asks again before the cluster is called unhealthy.
+    /// The full reports. During a leadership transfer, neither node reports that it leads. So if all members respond but a partition has
+    /// no leader, this asks again before the cluster is called unhealthy.
     async fn reports_after_transfers(&self, homes: &Homes) -> Reports {
         let (began, members) = (tokio::time::Instant::now(), homes.peers().placement().members.len());
-        let mut reports = self.reports().await;
+        let mut reports = self.reporter.collect(Report { partitions: true, warnings: true, details: true }).await;
         while reports.len() == members
             && began.elapsed() < TRANSFER_WAIT
             && homes.partitions().iter().any(|home| led(&reports, home.id()).is_none())
@@ -283,49 +275,24 @@ impl ClusterView {
         }
         reports
     }
+}
 
-    async fn details(&self) -> ClusterDetails {
-        let details = self.reporter.collect(PeerRequest::Details, |reply| match reply {
-            PeerReply::Details(found) => Some(*found),
-            _ => None,
-        });
-        ClusterDetails(details.await)
-    }
-
-    async fn gateways(&self) -> BTreeMap<NodeName, Vec<GatewayStatus>> {
-        let gateways = self.reporter.collect(PeerRequest::Gateways, |reply| match reply {
-            PeerReply::Gateways(found) => Some(gateway_statuses(found)),
-            _ => None,
-        });
-        gateways.await
-    }
-
-    async fn warnings(&self) -> Vec<Warning> {
-        let warnings = self.reporter.collect(PeerRequest::Warnings, |reply| match reply {
-            PeerReply::Warnings(found) => Some(found),
-            _ => None,
-        });
-        let lagging = self.reporter.collect(PeerRequest::LaggingReplicas, |reply| match reply {
-            PeerReply::LaggingReplicas(found) => Some(found),
-            _ => None,
-        });
-        let (warnings, lagging) = join(warnings, lagging).await;
-        let warnings = warnings
-            .into_values()
-            .flatten()
-            .filter(|warning| warning.code != WarningCode::ReplicaLagging.name())
-            .map(|ReportedWarning { code, detail, nodes }| Warning { code, detail, nodes });
-        Warning::merge(warnings.chain(replica_lag::warnings(lagging.into_values().flatten())))
-    }
+fn merged_warnings(reports: &Reports, details: &ClusterDetails) -> Vec<Warning> {
+    let reported = reports.values().flat_map(|report| &report.warnings).cloned();
+    let warnings = reported
+        .filter(|warning| warning.code != WarningCode::ReplicaLagging.name())
+        .map(|ReportedWarning { code, detail, nodes }| Warning { code, detail, nodes });
+    let lagging = details.0.values().flat_map(|details| &details.lagging).cloned();
+    Warning::merge(warnings.chain(replica_lag::warnings(lagging)))
 }
 
 fn ceil_ms(time: Duration) -> u64 {
     u64::try_from(time.as_micros().div_ceil(1_000)).unwrap_or(u64::MAX)
 }
 
-fn gateway_statuses(reports: Vec<GatewayReport>) -> Vec<GatewayStatus> {
+fn gateway_statuses(reports: &[GatewayReport]) -> Vec<GatewayStatus> {
     let status = |GatewayReport { name, streams, since }| GatewayStatus { name, streams, since };
-    let mut gateways: Vec<_> = reports.into_iter().map(status).collect();
+    let mut gateways: Vec<_> = reports.iter().cloned().map(status).collect();
     gateways.sort();
     gateways
 }

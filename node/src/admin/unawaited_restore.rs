@@ -2,11 +2,8 @@
 //!
 //! Only the setting at the node's first start counts, and a marker file remembers it. The cluster's events show the rest.
 
-use super::{backups::restore::raise_revisions, reporter::Reporter};
-use crate::{
-    base::limits::{CATCH_UP_MS, RETRY_AFTER_MS},
-    wire::peer::{PeerReply, PeerRequest},
-};
+use super::{backups::restore::raise_revisions, report::any_node_warns, reporter::Reporter};
+use crate::base::limits::{CATCH_UP_MS, RETRY_AFTER_MS};
 use rollcall_api::{
     service::ServiceError,
     warnings::{WarningCode, Warnings},
@@ -76,13 +73,13 @@ fn is_unawaited(cluster: &Cluster) -> Option<bool> {
 /// # Errors
 /// `Unavailable` if the warning remains.
 pub(crate) async fn dismiss(reporter: &Reporter) -> Result<(), ServiceError> {
-    if !is_raised(reporter).await {
+    if !any_node_warns(reporter, WarningCode::RestoreNotAwaited).await {
         return Ok(());
     }
     raise_revisions(&reporter.node.homes).await?;
     reporter.node.homes.peers().links().report(EventReport::RestoreCompleted).await;
     let cleared = async {
-        while is_raised(reporter).await {
+        while any_node_warns(reporter, WarningCode::RestoreNotAwaited).await {
             sleep(POLL_INTERVAL).await;
         }
     };
@@ -90,14 +87,4 @@ pub(crate) async fn dismiss(reporter: &Reporter) -> Result<(), ServiceError> {
     timeout(Duration::from_millis(CATCH_UP_MS), cleared)
         .await
         .map_err(|_| ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS })
-}
-
-async fn is_raised(reporter: &Reporter) -> bool {
-    let find = |reply| match reply {
-        PeerReply::Warnings(all) => {
-            all.into_iter().find(|warning| warning.code == WarningCode::RestoreNotAwaited.name())
-        }
-        _ => None,
-    };
-    !reporter.collect(PeerRequest::Warnings, find).await.is_empty()
 }

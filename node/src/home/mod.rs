@@ -6,24 +6,21 @@
 
 pub mod actors;
 mod background;
-mod bans;
+mod calls;
 mod change_feed;
 pub mod effective_settings;
 pub(crate) mod migration;
 mod nodes;
 pub mod partition;
-mod private_data;
 pub mod raft_group;
 pub mod reads;
 pub mod replica;
-mod requests;
 pub(crate) mod rooms;
 mod rosters;
 pub(crate) mod sessions;
 mod shrink;
 pub mod storage;
-mod term;
-mod users_by_status;
+pub(crate) mod term;
 pub mod watches;
 mod webhooks;
 

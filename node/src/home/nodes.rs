@@ -2,10 +2,7 @@
 
 use crate::{
     time::grace_clock::Holder,
-    wire::{
-        leader_term::LeaderTerm,
-        peer::{SessionSeen, UpdateBatch},
-    },
+    wire::{leader_term::LeaderTerm, message::SessionSeen, update::UpdateBatch},
 };
 use rollcall_presence::{NodeInstance, PartitionId, Visibility};
 

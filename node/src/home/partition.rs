@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     time::clock::{Clock, ClockJumpDetector},
-    wire::{leader_term::LeaderTerm, peer::SessionSeen, request::HomeError, room::Orphan, user_state::UserSnapshot},
+    wire::{error::HomeError, leader_term::LeaderTerm, message::SessionSeen, room::Orphan, user_state::UserSnapshot},
 };
 use futures::FutureExt as _;
 use parking_lot::Mutex;
@@ -41,7 +41,7 @@ use std::{
 pub struct HomePartition {
     replica: Arc<Replica>,
     pub(super) config: HomeConfig,
-    pub(super) mailbox: Arc<Mailbox>,
+    pub(crate) mailbox: Arc<Mailbox>,
     pub(crate) reads: Reads,
     /// The users that have changed.
     pub change_feed: ChangeFeed,
@@ -78,7 +78,7 @@ impl HomePartition {
         let (replica, mailbox) = (Replica::new(group, clock), Arc::new(Mailbox::new()));
         let webhooks = Arc::new(WebhookStore::new(replica.clone(), mailbox.clone()));
         Arc::new(Self {
-            reads: Reads::new(replica.clone(), mailbox.clone(), effective),
+            reads: Reads::new(replica.clone(), effective),
             change_feed: ChangeFeed::new(replica.clone(), mailbox.clone(), webhooks.clone()),
             member_feed: MemberFeed::new(replica.clone(), mailbox.clone()),
             replica,

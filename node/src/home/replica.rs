@@ -1,7 +1,7 @@
 //! This node's replica of a partition, as every feature of a home uses it: the Raft group, the role, the lease and the clock.
 
 use super::{raft_group::RaftGroup, rooms::Moment};
-use crate::{base::limits::CONFIRM_MS, time::clock::Clock, wire::request::HomeError};
+use crate::{base::limits::CONFIRM_MS, time::clock::Clock, wire::error::HomeError};
 use rollcall_cluster::Role;
 use rollcall_presence::{PartitionId, UserId, UserRecord};
 use std::{
@@ -16,7 +16,7 @@ use tokio::sync::watch;
 /// The local replica of a partition. It exists on every node, and its reads fail where the partition is not hosted.
 pub struct Replica {
     pub(super) group: Arc<dyn RaftGroup>,
-    pub(super) clock: Arc<dyn Clock>,
+    pub(crate) clock: Arc<dyn Clock>,
     role: watch::Receiver<Role>,
     is_suspended: AtomicBool,
 }
@@ -81,7 +81,7 @@ impl Replica {
     }
 
     /// The user's record, or that of an unknown user.
-    pub(super) fn record(&self, user: &UserId) -> Result<Arc<UserRecord>, HomeError> {
+    pub(crate) fn record(&self, user: &UserId) -> Result<Arc<UserRecord>, HomeError> {
         Ok(self.group.read(|view| view.resident_record(user))??.unwrap_or_else(|| Arc::new(UserRecord::unknown())))
     }
 }

@@ -8,7 +8,7 @@ use crate::{
     base::limits::{COALESCE_ABOVE_BATCHES, COALESCE_MAX_MS, COALESCE_MAX_UPDATES, COALESCE_WINDOW_MS},
     routing::peers::PeerNodes,
     time::clock::Clock,
-    wire::{peer::PeerMessage, request::Update},
+    wire::{message::PeerMessage, update::Update},
 };
 use parking_lot::Mutex;
 use rollcall_api::BacklogDetector;

@@ -9,7 +9,8 @@ use crate::{
     time::grace_clock::{GraceClock, Holder},
     wire::{
         leader_term::LeaderTerm,
-        peer::{PeerMessage, SessionSeen, UpdateBatch},
+        message::{PeerMessage, SessionSeen},
+        update::UpdateBatch,
     },
 };
 use rollcall_presence::{NodeInstance, NodeName, PartitionId};

@@ -5,17 +5,40 @@ use crate::{
     base::limits::{GRACE_PAUSE_PERIODS, OUTAGE_MIN_MS, TICK_MS},
     edge::node::Node,
     wire::{
-        grace::PastPause,
-        peer::{PeerReply, PeerRequest},
+        grace::{PastPause, PauseReport},
+        peer::PeerRequest,
     },
 };
 use futures::StreamExt;
 use rollcall_api::warnings::WarningCode;
 use rollcall_cluster::aligned_sleep;
+use rollcall_presence::{NodeInstance, message_codec};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 const OVERLOADED: &str =
     "resumed connections were rejected or delayed, so grace periods are paused; add nodes if this recurs";
+
+/// Exchanges what two nodes know of the pauses.
+#[derive(Debug, Clone, Copy)]
+pub struct ExchangePauses {
+    /// Whether the sender is overloaded, which pauses grace periods.
+    pub is_overloaded: bool,
+    /// Whether to return the recent pauses too, for a node that has started.
+    pub with_past: bool,
+}
+message_codec!(ExchangePauses { is_overloaded, with_past });
+
+impl PeerRequest for ExchangePauses {
+    /// The present pauses, and the past ones, oldest first.
+    type Reply = (PauseReport, Vec<PastPause>);
+    type Server = Node;
+
+    async fn serve(self, node: &Node, from: &NodeInstance) -> Option<Self::Reply> {
+        let now = node.clock.monotonic_ms();
+        let past = if self.with_past { node.grace.past_pauses(now) } else { Vec::new() };
+        Some((node.grace.exchange(from, self.is_overloaded, now), past))
+    }
+}
 
 /// Never returns.
 pub(super) async fn run(node: Arc<Node>) {
@@ -41,10 +64,8 @@ async fn share(node: &Node) {
         let is_back = !is_settled && *peers.links().reaches_majority().borrow();
         ready_at = (is_back && node.admission.admit_request().is_ok()).then(|| ready_at.unwrap_or(now));
         if must_pause || is_back {
-            let replies = request_all(node, &PeerRequest::Pauses { is_overloaded: must_pause }).await;
-            let reports = Vec::from_iter(
-                replies.filter_map(|it| if let PeerReply::Pauses(report) = it { Some(report) } else { None }),
-            );
+            let replies = request_all(node, ExchangePauses { is_overloaded: must_pause, with_past: false }).await;
+            let reports = Vec::from_iter(replies.map(|(report, _)| report));
             // A majority that was absent leaves none that could have served clients.
             let is_majority = 2 * (reports.len() + 1) > peers.placement().members.len();
             let is_outage = ready_at.is_some_and(|at| is_majority || now >= at + OUTAGE_MIN_MS);
@@ -61,17 +82,20 @@ async fn inherit(node: &Node) {
     while !node.grace.exchange(peers.this(), false, node.clock.monotonic_ms()).is_settled {
         aligned_sleep(Duration::from_millis(TICK_MS)).await;
     }
-    let replies = request_all(node, &PeerRequest::PastPauses).await;
-    let lists = replies.filter_map(|it| if let PeerReply::PastPauses(pauses) = it { Some(pauses) } else { None });
+    let replies = request_all(node, ExchangePauses { is_overloaded: false, with_past: true }).await;
+    let lists = replies.map(|(_, past)| past);
     let oldest = |pauses: &Vec<PastPause>| pauses.first().map(|pause| pause.began_ago_ms);
     node.grace.inherit(&lists.max_by_key(oldest).unwrap_or_default(), node.clock.monotonic_ms());
 }
 
 /// The responses of the other members, by their names.
-async fn request_all(node: &Node, request: &PeerRequest) -> impl Iterator<Item = PeerReply> + use<> {
+async fn request_all(
+    node: &Node,
+    request: ExchangePauses,
+) -> impl Iterator<Item = (PauseReport, Vec<PastPause>)> + use<> {
     let peers = node.homes.peers();
     let placement = peers.placement();
     let others = placement.members.keys().filter(|name| **name != peers.this().node);
-    let replies = peers.request_reports(others.map(|name| (name.clone(), request.clone())));
+    let replies = peers.request_reports(others.map(|name| (name.clone(), request)));
     replies.collect::<BTreeMap<_, _>>().await.into_values()
 }

@@ -1,18 +1,30 @@
 //! Handles what other nodes send on the presence lane. It exists before the node does, and responds once the node has started.
 
+use super::grace_pauses::ExchangePauses;
 use crate::{
-    admin::{cluster_settings::ClusterSettings, rebalance, reporter::Reporter},
-    edge::{node::Node, sync::HomeSync},
-    routing::{homes::Homes, peers::PeerNodes},
-    wire::peer::{self, PeerMessage, PeerReply, PeerRequest},
+    admin::{
+        backups::create::ReadSection, cluster_settings::ClusterSettings, cluster_top::ReadTop, report::Report,
+        reporter::Reporter, stats_history::HistoryRequest,
+    },
+    edge::{node::Node, rooms::removal::RemoveFromRoom, sync::HomeSync},
+    routing::{
+        homes::Homes,
+        last_seen::TransferLastSeen,
+        to_home::{Opens, ToHome},
+        watch_requests::{Announce, CheckCursors, SubscribeMany},
+    },
+    wire::{
+        message::{PeerMessage, decode_message},
+        peer::{PeerRequest, Tagged, decode_request, encode_reply},
+        polling::MailboxRequest,
+        rebalance::RebalanceShare,
+        settings::SettingsExchange,
+    },
 };
 use futures::future::BoxFuture;
 use rollcall_cluster::{BeforeTransfer, Peer, PresenceLane};
 use rollcall_presence::{NodeInstance, NodeName, PartitionId};
-use std::{
-    sync::{Arc, OnceLock, Weak},
-    time::Duration,
-};
+use std::sync::{Arc, OnceLock, Weak};
 
 /// The parts of the node that handle peer requests.
 pub struct LaneParts {
@@ -60,71 +72,72 @@ impl LaneServer {
 
     /// Before a planned transfer of `partition`, sends `next` what only this home knows: when sessions were last seen.
     pub async fn transfer_state(&self, partition: PartitionId, next: &NodeName) {
-        let Some(LaneParts { homes, .. }) = self.parts.get() else { return };
-        let Some(home) = homes.partition(partition) else { return };
-        let peers: &Arc<PeerNodes> = homes.peers();
-        for last_seen in home.last_seen(true).await {
-            let transfer = PeerRequest::Transfer { partition, last_seen };
-            let deadline = Duration::from_millis(crate::base::limits::TRANSFER_TIMEOUT_MS);
-            if peers.request(next, &transfer, deadline).await.is_err() {
-                tracing::warn!(%partition, %next, "failed to transfer session timers to the next leader; their TTLs restart there");
-                return;
-            }
+        if let Some(parts) = self.parts.get() {
+            parts.homes.transfer_last_seen(partition, next).await;
         }
     }
 }
 
+/// Each row has a tag, a type of request, and the part of the node that serves it. Never change a tag, or use one again.
+macro_rules! peer_requests {
+    (|$lane:ident, $parts:ident| $($tag:literal => $request:ty: $server:expr,)+) => {
+        $(impl Tagged for $request {
+            const TAG: u8 = $tag;
+        })+
+
+        /// Serves an encoded request, and encodes its reply.
+        async fn serve($lane: &LaneServer, from: &NodeInstance, bytes: &[u8]) -> Option<Vec<u8>> {
+            let $parts = $lane.parts.get()?;
+            #[deny(unreachable_patterns)]
+            match bytes.first()? {
+                $($tag => Some(encode_reply(&decode_request::<$request>(bytes)?.serve($server, from).await?)),)+
+                tag => {
+                    tracing::warn!(tag, "received a peer message of an unknown kind");
+                    None
+                }
+            }
+        }
+
+        /// Visits the types of all that nodes send each other.
+        #[cfg(any(test, fuzzing))]
+        pub(super) fn visit_types(visitor: &mut impl crate::wire::peer::TypeVisitor) {
+            $(visitor.visit::<$request>(concat!("request ", $tag));
+            visitor.visit::<<$request as PeerRequest>::Reply>(concat!("reply ", $tag));)+
+            visitor.visit::<PeerMessage>("message");
+            crate::requests::table::AnyHomeRequest::visit_types(visitor);
+        }
+    };
+}
+
+peer_requests! {
+    |lane, parts|
+    0 => ToHome: parts.homes.server(),
+    1 => Opens: parts.homes.server(),
+    2 => Announce: parts.homes.server(),
+    3 => SubscribeMany: parts.homes.server(),
+    4 => CheckCursors: parts.homes.server(),
+    5 => TransferLastSeen: parts.homes.server(),
+    6 => ReadSection: &parts.homes,
+    7 => RemoveFromRoom: &parts.node.rooms,
+    8 => MailboxRequest: &parts.node.polls,
+    9 => ExchangePauses: &parts.node,
+    10 => RebalanceShare: &parts.node,
+    11 => Report: &parts.reporter,
+    12 => HistoryRequest: &parts.reporter,
+    13 => ReadTop: &parts.reporter,
+    14 => SettingsExchange: &*lane.settings.get()?.upgrade()?,
+}
+
 impl PresenceLane for LaneServer {
     fn on_request<'a>(&'a self, from: &'a Peer, request: Vec<u8>) -> BoxFuture<'a, Option<Vec<u8>>> {
-        Box::pin(async move {
-            let parts = self.parts.get()?;
-            let request = peer::decode_request(&request)?;
-            let of = match &request {
-                PeerRequest::Announce { instance, .. } | PeerRequest::FeedCursors { instance, .. } => Some(instance),
-                _ => None,
-            };
-            let is_other = |of: &NodeInstance| of.node != from.name || of.generation != from.generation;
-            if of.is_some_and(is_other) || request.subscribes().iter().any(|batch| is_other(&batch.instance)) {
-                return None; // a node can only announce and subscribe for itself
-            }
-            let reply = match request {
-                PeerRequest::Pauses { is_overloaded } => {
-                    let sender = NodeInstance { node: from.name.clone(), generation: from.generation };
-                    PeerReply::Pauses(parts.node.grace.exchange(
-                        &sender,
-                        is_overloaded,
-                        parts.node.clock.monotonic_ms(),
-                    ))
-                }
-                PeerRequest::PastPauses => {
-                    PeerReply::PastPauses(parts.node.grace.past_pauses(parts.node.clock.monotonic_ms()))
-                }
-                PeerRequest::Mailbox(request) => PeerReply::Mailbox(parts.node.polls.serve(&from.name, request)),
-                PeerRequest::Settings(exchange) => {
-                    PeerReply::Settings(self.settings.get()?.upgrade()?.respond(exchange).await)
-                }
-                PeerRequest::Rebalance(share) => PeerReply::Rebalancing(rebalance::accept_share(&parts.node, share)),
-                PeerRequest::RemoveFromRoom { room, user } => {
-                    parts.node.rooms.remove_from_room(&room, &user).await;
-                    // Until a restart is committed, homes keep the members of the earlier incarnation, which this one does not know.
-                    parts.homes.peers().is_admitted().then_some(PeerReply::Done)?
-                }
-                request => match parts.reporter.respond(&request).await {
-                    Some(report) => report,
-                    None => parts.homes.reply(request).await,
-                },
-            };
-            Some(peer::encode_reply(&reply))
-        })
+        let from = NodeInstance { node: from.name.clone(), generation: from.generation };
+        Box::pin(async move { serve(self, &from, &request).await })
     }
 
     fn on_notification(&self, from: &Peer, message: Vec<u8>) {
         let Some(parts) = self.parts.get() else { return };
-        match peer::decode_message(&message) {
-            Some(PeerMessage::Request { partition, request }) => parts.homes.handle_message(partition, request),
-            Some(PeerMessage::Requests(requests)) => {
-                requests.into_iter().for_each(|item| parts.homes.handle_message(item.partition, item.request));
-            }
+        match decode_message(&message) {
+            Some(PeerMessage::ToHomes(messages)) => messages.into_iter().for_each(|it| parts.homes.handle_message(it)),
             Some(PeerMessage::UpdateBatch(batch)) if batch.leader_term.instance.node == from.name => {
                 parts.home_sync.receive(batch)
             }

@@ -3,18 +3,18 @@
 //! Before a node stops, it sends this to the next homes. The file is for partitions that it could not transfer, such as those of a
 //! cluster's only node. If the file is missing or damaged, only `last_seen` is less exact, as after a crash.
 
-use crate::{
-    routing::homes::Homes,
-    wire::peer::{PeerMessage, SessionSeen, decode_message, encode_message},
-};
+use crate::{routing::homes::Homes, wire::message::SessionSeen};
 use rollcall_cluster::atomic_file;
-use rollcall_presence::PartitionId;
+use rollcall_presence::{PartitionId, codec};
 use std::{fs, io, path::Path};
 
 /// The name of the file in the data directory.
 pub const FILE: &str = "last-heard";
-/// The size of the length before each message, in little-endian order.
+/// The size of the length before each record, in little-endian order.
 const LENGTH_BYTES: usize = 4;
+/// The fixed bytes before and after the content of a record.
+const RECORD_START: [u8; 1] = [3];
+const RECORD_END: [u8; 2] = [3, 1];
 
 /// When sessions were last seen, for each partition.
 pub type SavedLastSeen = Vec<(PartitionId, Vec<SessionSeen>)>;
@@ -24,19 +24,18 @@ pub type SavedLastSeen = Vec<(PartitionId, Vec<SessionSeen>)>;
 /// # Errors
 /// The file cannot be written. An earlier file may be left unchanged.
 pub async fn write(path: &Path, homes: &Homes) -> io::Result<()> {
-    let mut messages = SavedLastSeen::new();
+    let mut records = SavedLastSeen::new();
     for home in homes.partitions() {
-        messages.extend(home.last_seen(true).await.into_iter().map(|last_seen| (home.id(), last_seen)));
+        records.extend(home.last_seen(true).await.into_iter().map(|last_seen| (home.id(), last_seen)));
     }
-    if messages.is_empty() {
+    if records.is_empty() {
         return Ok(());
     }
     let mut content = Vec::new();
-    for (partition, last_seen) in messages {
-        let message = encode_message(&PeerMessage::LastSeen { partition, last_seen });
-        let length = u32::try_from(message.len()).map_err(io::Error::other)?;
-        content.extend(length.to_le_bytes());
-        content.extend(message);
+    for (partition, last_seen) in records {
+        let record = codec::encode(&(RECORD_START, partition, last_seen, RECORD_END));
+        content.extend(u32::try_from(record.len()).map_err(io::Error::other)?.to_le_bytes());
+        content.extend(record);
     }
     atomic_file::replace(path, &content)
 }
@@ -63,8 +62,8 @@ fn parse(mut bytes: &[u8]) -> SavedLastSeen {
     let mut saved = Vec::new();
     while let Some((length, rest)) = bytes.split_first_chunk::<LENGTH_BYTES>() {
         let length = u32::from_le_bytes(*length) as usize;
-        let Some((message, rest)) = rest.split_at_checked(length) else { break };
-        let Some(PeerMessage::LastSeen { partition, last_seen }) = decode_message(message) else { break };
+        let Some((record, rest)) = rest.split_at_checked(length) else { break };
+        let Ok((RECORD_START, partition, last_seen, RECORD_END)) = codec::decode(record) else { break };
         saved.push((partition, last_seen));
         bytes = rest;
     }
@@ -85,13 +84,8 @@ mod tests {
             let (user, session) = (UserId::new("alice").unwrap(), SessionId::new("s").unwrap());
             vec![SessionSeen { user, session, at, ago_ms: 1 }]
         };
-        let mut bytes = Vec::new();
-        for at in [1, 2] {
-            let message =
-                encode_message(&PeerMessage::LastSeen { partition: PartitionId(3), last_seen: last_seen(at) });
-            bytes.extend(u32::try_from(message.len()).unwrap().to_le_bytes());
-            bytes.extend(message);
-        }
+        let record = |at: u8| [&b"\x0f\0\0\0\x03\x03\x01\x05alice\x01s"[..], &[at], b"\x01\x03\x01"].concat();
+        let bytes = [record(1), record(2)].concat();
         let both = vec![(PartitionId(3), last_seen(1)), (PartitionId(3), last_seen(2))];
         assert_eq!(parse(&bytes), both);
         assert_eq!(parse(&bytes[..bytes.len() - 1]), both[..1]);

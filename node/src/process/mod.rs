@@ -10,11 +10,15 @@ pub mod data_dir;
 pub(crate) mod delivery;
 pub mod draining;
 pub mod empty_config;
-mod grace_pauses;
+pub mod grace_pauses;
 mod guest_expiry;
 mod key_sets;
 pub mod keys;
 pub mod lane;
+#[cfg(any(test, fuzzing))]
+pub mod lane_fuzzing;
+#[cfg(test)]
+mod lane_tests;
 pub mod last_seen_file;
 mod log_escaping;
 pub mod logging;

@@ -2,7 +2,7 @@
 //!
 //! Open apps may hold versions from after the copy was taken, and would discard every presence below them.
 
-use crate::{base::limits::RETRY_AFTER_MS, routing::homes::Homes, wire::change_feed::ChangesRequest};
+use crate::{base::limits::RETRY_AFTER_MS, requests::change_feed::RaiseRevision, routing::homes::Homes};
 use rollcall_cluster::{off_worker, readmit};
 use std::{path::PathBuf, sync::Arc, time::Duration};
 use tokio::time::sleep;
@@ -11,8 +11,7 @@ use tokio::time::sleep;
 pub(super) async fn raise_versions(homes: Arc<Homes>, data_dir: PathBuf) {
     tracing::warn!("this node was readmitted with an old copy of its data directory, and waits for all members");
     for partition in homes.partitions() {
-        let request = || ChangesRequest::RaiseRevision { only_once: false };
-        while homes.request_changes(partition.id(), request()).await.is_err() {
+        while homes.request_partition(partition.id(), RaiseRevision { only_once: false }).await.is_err() {
             sleep(Duration::from_millis(RETRY_AFTER_MS)).await;
         }
     }

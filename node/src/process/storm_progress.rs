@@ -2,7 +2,7 @@
 //!
 //! Progress is a new low in the number of sessions that wait for a resume. So a few clients that reconnect in a loop sustain none.
 
-use crate::{base::limits::STORM_CHECK_MS, edge::node::Node, wire::peer::PeerMessage};
+use crate::{base::limits::STORM_CHECK_MS, edge::node::Node, wire::message::PeerMessage};
 use futures::future::join_all;
 use rollcall_cluster::aligned_sleep;
 use std::{sync::Arc, time::Duration};

@@ -1,10 +1,7 @@
 //! Merges the bans of all partitions into pages, in byte order of the users.
 
 use super::homes::Homes;
-use crate::wire::{
-    bans::{BanSearch, FoundBans},
-    call,
-};
+use crate::requests::bans::{FoundBans, SearchBans};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rollcall_api::service::{Page, ServiceError};
 use rollcall_presence::{PartitionId, UnixMs, UserId};
@@ -23,9 +20,8 @@ impl Homes {
     pub(crate) async fn bans(&self, after: Option<UserId>, limit: usize) -> Result<BanPage, ServiceError> {
         let partitions = self.partitions().len() as u16;
         let share = |total: u32| total.div_ceil(partitions.into());
-        let search = BanSearch { after, bans: 2 * share(limit as u32) + EXTRA_BANS, users: share(PAGE_USERS) };
-        let requests =
-            stream::iter(0..partitions).map(|id| self.request_partition(PartitionId(id), call::bans(search.clone())));
+        let search = SearchBans { after, bans: 2 * share(limit as u32) + EXTRA_BANS, users: share(PAGE_USERS) };
+        let requests = stream::iter(0..partitions).map(|id| self.request_partition(PartitionId(id), search.clone()));
         Ok(merge(requests.buffer_unordered(CONCURRENCY).try_collect().await?, limit))
     }
 }

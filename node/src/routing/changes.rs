@@ -1,10 +1,7 @@
 //! Follows the changes of one partition's users, wherever its home is.
 
 use super::homes::Homes;
-use crate::{
-    base::limits::SYNC_RETRY_MS,
-    wire::change_feed::{ChangesReply, ChangesRequest},
-};
+use crate::{base::limits::SYNC_RETRY_MS, requests::change_feed::ReadChanges, wire::change_feed::ChangesReply};
 use rollcall_presence::{PartitionId, PublicPresence, UserId};
 use std::time::Duration;
 
@@ -72,13 +69,15 @@ impl ChangesFollower {
     /// Makes one request to the home, which waits briefly for a change. `None` means that the call has to be repeated. Cancel safe.
     pub(crate) async fn poll(&mut self, homes: &Homes) -> Option<PartitionEvent> {
         let request = match &self.progress {
-            Progress::Complete(revision) => ChangesRequest::After(*revision),
-            Progress::Deletions { since, after } => ChangesRequest::Deletions { revision: *since, after: *after },
+            Progress::Complete(revision) => ReadChanges::After(*revision),
+            Progress::Deletions { since, after } => {
+                ReadChanges::Since { revision: *since, after: None, is_shown: false, deleted_after: Some(*after) }
+            }
             Progress::Listing { since, is_shown, after, .. } => {
-                ChangesRequest::Since { revision: *since, after: after.clone(), is_shown: *is_shown }
+                ReadChanges::Since { revision: *since, after: after.clone(), is_shown: *is_shown, deleted_after: None }
             }
         };
-        match homes.request_changes(self.partition, request).await {
+        match homes.request_partition(self.partition, request).await {
             Ok(ChangesReply::Changed { presences, up_to, next }) => {
                 return Some(PartitionEvent::Changed { presences, up_to: self.advance(up_to, next) });
             }
@@ -95,9 +94,7 @@ impl ChangesFollower {
             }
             Ok(ChangesReply::Unknown) => return Some(PartitionEvent::Unknown),
             // Without a home there is nothing new.
-            Ok(ChangesReply::At(_) | ChangesReply::WebhookState(_)) | Err(_) => {
-                tokio::time::sleep(Duration::from_millis(SYNC_RETRY_MS)).await
-            }
+            Err(_) => tokio::time::sleep(Duration::from_millis(SYNC_RETRY_MS)).await,
         }
         None
     }

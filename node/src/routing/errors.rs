@@ -2,7 +2,7 @@
 
 use crate::{
     base::limits::{FULL_RETRY_AFTER_MS, RETRY_AFTER_MS},
-    wire::request::HomeError,
+    wire::error::HomeError,
 };
 use rollcall_api::service::ServiceError;
 use rollcall_presence::Rejection;

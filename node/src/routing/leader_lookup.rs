@@ -6,17 +6,18 @@
 //! A deposed leader that reaches no other replica never learns of its successor, and so cannot name it. A node that it fails to serve
 //! queries the other replicas too.
 
-use super::peers::PeerNodes;
+use super::{
+    peers::PeerNodes,
+    to_home::{HomeCall, Target, ToHome},
+};
 use crate::{
     base::{
         injected_bugs::{self, InjectedBug},
         limits::{HOME_ATTEMPT_MS, HOME_POLL_MS, SUCCESSOR_SEARCH_MS},
     },
     home::partition::HomePartition,
-    wire::{
-        peer::{PeerReply, PeerRequest},
-        request::HomeRequest,
-    },
+    requests::change_feed::ReadRevision,
+    wire::error::NotLeader,
 };
 use parking_lot::Mutex;
 use rollcall_cluster::{Role, spawn_boxed};
@@ -75,17 +76,19 @@ impl LeaderLookup {
 
 /// Makes `node` the hint if it confirms its lease. Or else the leader that it follows, which may be reachable only through it.
 async fn probe(mut node: NodeName, known: NodeName, home: Arc<HomePartition>, peers: Arc<PeerNodes>) {
-    // An empty read that needs the lease.
-    let (partition, request) = (home.id(), HomeRequest::Activity(Vec::new()));
+    // The shortest read that needs the lease.
+    let call = HomeCall { token: None, request: ReadRevision.into() };
+    let mut request = ToHome { partition: home.id(), target: Target::Home, call };
     let deadline = Duration::from_millis(HOME_ATTEMPT_MS);
-    let mut reply = peers.request(&node, &PeerRequest::Home { partition, request: request.clone() }, deadline).await;
-    if let Ok(PeerReply::NotLeader { leader: Some(leader) }) = &reply
+    let mut reply = peers.request(&node, &request, deadline).await;
+    if let Ok(Err(NotLeader { leader: Some(leader) })) = &reply
         && *leader != known
     {
         let relay = std::mem::replace(&mut node, leader.clone());
-        reply = peers.request(&relay, &PeerRequest::Relay { to: node.clone(), partition, request }, deadline).await;
+        request.target = Target::Relay(node.clone());
+        reply = peers.request(&relay, &request, deadline).await;
     }
-    if matches!(reply, Ok(PeerReply::Home(Ok(_)))) && node != peers.this().node {
+    if matches!(reply, Ok(Ok(Ok(_)))) && node != peers.this().node {
         home.group().set_leader_hint(Some(node));
     }
 }

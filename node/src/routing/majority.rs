@@ -1,10 +1,7 @@
 //! Reads the leases of a gateway from a majority of the partitions, which includes one that has granted its latest epoch.
 
 use super::homes::Homes;
-use crate::{
-    base::limits::LEASE_SEARCH_MS,
-    wire::{call, request::HomeError},
-};
+use crate::{base::limits::LEASE_SEARCH_MS, requests::gateways::ReadLease, wire::error::HomeError};
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use rollcall_presence::{GatewayId, PartitionId, gateway::Lease};
 use std::time::Duration;
@@ -43,6 +40,6 @@ where
 
 /// The newest lease of a gateway.
 pub(crate) async fn lease(homes: &Homes, gateway: GatewayId) -> Result<Option<Lease>, HomeError> {
-    let read = |partition| homes.request_partition(partition, call::lease(gateway));
+    let read = |partition| homes.request_partition(partition, ReadLease { gateway });
     Ok(Lease::newest(&search(homes, read).await?).cloned())
 }

@@ -3,13 +3,14 @@
 //! Admission starts queued connections partition by partition, so a round needs no timer. A request for a whole node would wait for its
 //! slowest partition.
 
-use super::peers::{PeerError, PeerNodes};
+use super::{
+    peers::{PeerError, PeerNodes},
+    to_home::{EncodedReply, HomeCall, Opens, Target, ToHome},
+};
 use crate::{
     base::limits::OPENS_PER_REQUEST,
-    wire::{
-        peer::{PeerReply, PeerRequest},
-        request::{HomeRequest, Open},
-    },
+    requests::{connections::Open, table::AnyHomeRequest},
+    wire::error::NotLeader,
 };
 use parking_lot::Mutex;
 use rollcall_presence::{GatewayId, Intent, NodeName, PartitionId};
@@ -19,8 +20,8 @@ use std::{
 };
 use tokio::{sync::oneshot, task::yield_now};
 
-type Response = Result<PeerReply, PeerError>;
-type Member = (HomeRequest, oneshot::Sender<Response>);
+type Response = Result<Result<EncodedReply, NotLeader>, PeerError>;
+type Member = (HomeCall, oneshot::Sender<Response>);
 
 /// What the members of a round have in common.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,9 +34,9 @@ pub(super) struct RoundKey {
 
 impl RoundKey {
     /// `None` unless `request` opens a socket or a stream.
-    pub(super) fn of(node: &NodeName, partition: PartitionId, request: &HomeRequest) -> Option<Self> {
-        let HomeRequest::Open(open) = request.inner() else { return None };
-        let gateway = match &**open {
+    pub(super) fn of(node: &NodeName, partition: PartitionId, request: &AnyHomeRequest) -> Option<Self> {
+        let AnyHomeRequest::Open(open) = request else { return None };
+        let gateway = match open {
             Open { intent: None, .. } => None,
             Open { intent: Some(Intent::Stream(stream, _)), .. } => Some((stream.gateway, stream.epoch)),
             Open { intent: Some(_), .. } => return None,
@@ -64,60 +65,59 @@ impl Drop for Gathering<'_> {
 }
 
 enum Place {
-    First,
+    First(HomeCall),
     Joined(oneshot::Receiver<Response>),
-    Alone,
+    Alone(HomeCall),
 }
 
 impl OpenRounds {
-    /// Like [`PeerNodes::request`] with a [`PeerRequest::Home`]. The first member of a round sends its request, and if that member is
+    /// Like [`PeerNodes::request`] with a [`ToHome`]. The first member of a round sends its request, and if that member is
     /// canceled, the others get `NoResponse`.
     pub(super) async fn request(
         &self,
         peers: &PeerNodes,
         key: RoundKey,
-        request: &HomeRequest,
+        call: HomeCall,
         deadline: Duration,
     ) -> Response {
-        let mut others = match self.join(&key, request) {
+        let (call, mut others) = match self.join(&key, call) {
             Place::Joined(response) => return response.await.unwrap_or(Err(PeerError::NoResponse)),
-            Place::Alone => Vec::new(),
-            Place::First => {
+            Place::Alone(call) => (call, Vec::new()),
+            Place::First(call) => {
                 let mut gathering = Gathering(self, Some(&key));
                 yield_now().await;
-                gathering.take()
+                (call, gathering.take())
             }
         };
         others.retain(|(_, reply)| !reply.is_closed());
         let RoundKey { partition, node, .. } = key;
         if others.is_empty() {
-            return peers.request(&node, &PeerRequest::Home { partition, request: request.clone() }, deadline).await;
+            return peers.request(&node, &ToHome { partition, target: Target::Home, call }, deadline).await;
         }
-        let (mut requests, replies): (Vec<_>, Vec<_>) = others.into_iter().unzip();
-        requests.insert(0, request.clone());
-        let mut response = peers.request(&node, &PeerRequest::Opens { partition, requests }, deadline).await;
-        if let Ok(PeerReply::Opened(all)) = &mut response {
-            all.reverse();
-        }
+        let (mut calls, replies): (Vec<_>, Vec<_>) = others.into_iter().unzip();
+        calls.insert(0, call);
+        let response = peers.request(&node, &Opens { partition, calls }, deadline).await;
+        let mut response = response.map(|reply| reply.map(Vec::into_iter));
         let mut next = || match &mut response {
-            Ok(PeerReply::Opened(rest)) => rest.pop().map(PeerReply::Home).ok_or(PeerError::NoResponse),
-            shared => shared.clone(),
+            Ok(Ok(rest)) => rest.next().map(Ok).ok_or(PeerError::NoResponse),
+            Ok(Err(not_leader)) => Ok(Err(not_leader.clone())),
+            Err(error) => Err(*error),
         };
         let own = next();
         replies.into_iter().for_each(|reply| drop(reply.send(next())));
         own
     }
 
-    fn join(&self, key: &RoundKey, request: &HomeRequest) -> Place {
+    fn join(&self, key: &RoundKey, call: HomeCall) -> Place {
         match self.0.lock().entry(key.clone()) {
             Entry::Vacant(free) => {
                 free.insert(Vec::new());
-                Place::First
+                Place::First(call)
             }
-            Entry::Occupied(round) if 1 + round.get().len() == OPENS_PER_REQUEST => Place::Alone,
+            Entry::Occupied(round) if 1 + round.get().len() == OPENS_PER_REQUEST => Place::Alone(call),
             Entry::Occupied(round) => {
                 let (reply, response) = oneshot::channel();
-                round.into_mut().push((request.clone(), reply));
+                round.into_mut().push((call, reply));
                 Place::Joined(response)
             }
         }

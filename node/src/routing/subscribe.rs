@@ -8,15 +8,15 @@ use super::{
     homes::Homes,
     peers::PeerError,
     subscribe_rounds::{NodeGrants, Share},
+    watch_requests::SubscribeMany,
 };
 use crate::{
     base::limits::HOME_ATTEMPT_MS,
     home::watches::subscribe::serve_subscribes,
+    requests::watches::{AtRevision, Grant, Subscribe},
     wire::{
         batch::{BatchItem, PartitionGrants, PartitionSubjects, SubjectGrant, SubscribeBatch},
-        call::{self, AtRevision},
-        peer::{PeerReply, PeerRequest},
-        request::{Grant, HomeError},
+        error::HomeError,
     },
 };
 use futures::future::{join_all, try_join, try_join_all};
@@ -117,23 +117,19 @@ impl Homes {
             return;
         }
         let (requests, replies): (Vec<_>, Vec<_>) = items.into_iter().map(|share| (share.request, share.reply)).unzip();
-        let shared = PeerRequest::Subscribe(requests);
+        let shared = SubscribeMany { batches: requests };
         let mut grants = self.request_grants(&node, &shared).await.map(Vec::into_iter);
-        let PeerRequest::Subscribe(requests) = shared else { unreachable!("built above") };
-        for (request, reply) in requests.into_iter().zip(replies) {
+        for (request, reply) in shared.batches.into_iter().zip(replies) {
             let own = grants.as_mut().map(|all| all.take(request.partitions.len()).collect()).map_err(|error| *error);
             let _ = reply.send((request, own));
         }
     }
 
-    async fn request_grants(&self, node: &NodeName, request: &PeerRequest) -> NodeGrants {
+    async fn request_grants(&self, node: &NodeName, request: &SubscribeMany) -> NodeGrants {
         if *node == self.peers().this().node {
-            return Ok(serve_subscribes(self.partitions(), request.subscribes()).await);
+            return Ok(serve_subscribes(self.partitions(), &request.batches).await);
         }
-        match self.peers().request(node, request, ATTEMPT).await? {
-            PeerReply::Subscribed(grants) => Ok(grants),
-            _ => Err(PeerError::NoResponse),
-        }
+        self.peers().request(node, request, ATTEMPT).await
     }
 }
 
@@ -143,10 +139,9 @@ impl Subscriber<'_> {
         let (request, grants) = match route {
             Route::InRound(response) => response.await.map_err(|_| HomeError::NoHome)?,
             Route::Direct(node, request) => {
-                let request = PeerRequest::Subscribe(vec![request]);
+                let mut request = SubscribeMany { batches: vec![request] };
                 let grants = self.homes.request_grants(&node, &request).await;
-                let PeerRequest::Subscribe(mut batches) = request else { unreachable!("built above") };
-                (batches.remove(0), grants)
+                (request.batches.remove(0), grants)
             }
         };
         let (grants, waited) = match grants {
@@ -176,8 +171,8 @@ impl Subscriber<'_> {
 
     async fn one(&self, Part(index, wanted): Part, waited: Duration) -> Result<(), HomeError> {
         let subjects = wanted.subjects.into_iter().map(|subject| subject.user).collect();
-        let call = call::subscribe(self.homes.peers().this().clone(), self.viewer.clone(), subjects);
-        let AtRevision { value, revision, stale } = self.homes.request_after(waited, wanted.partition, call).await?;
+        let request = Subscribe { instance: self.homes.peers().this().clone(), viewer: self.viewer.clone(), subjects };
+        let AtRevision { value, revision, stale } = self.homes.request_after(waited, wanted.partition, request).await?;
         let grant = |Grant { allowed, presence }| SubjectGrant { allowed, presence: Some(Box::new(presence)) };
         let grants = value.into_iter().map(grant).collect();
         (self.store)(vec![(index, PartitionGrants { revision, registration: None, grants })], stale);

@@ -6,7 +6,10 @@
 use super::{batches, homes::Homes};
 use crate::{
     base::limits::SUBJECTS_PER_REQUEST,
-    wire::{batch::PartitionRequest, peer::PeerMessage, request::HomeRequest},
+    wire::{
+        batch::{HomeMessage, PartitionMessage},
+        message::PeerMessage,
+    },
 };
 use rollcall_cluster::Role;
 use rollcall_presence::{PartitionId, UserId};
@@ -18,9 +21,14 @@ impl Homes {
         self.unsubscribes.lock().push((self.partition_of(user), user.clone()));
     }
 
+    /// Sends the home of `user` a message. It is lost if the home cannot be reached.
+    pub fn send(&self, user: &UserId, message: HomeMessage) {
+        self.send_all(std::iter::once(PartitionMessage { partition: self.partition_of(user), message }));
+    }
+
     /// Queues messages until the next tick.
-    pub(crate) fn queue(&self, requests: impl IntoIterator<Item = PartitionRequest>) {
-        self.queued.lock().extend(requests);
+    pub(crate) fn queue(&self, messages: impl IntoIterator<Item = PartitionMessage>) {
+        self.queued.lock().extend(messages);
     }
 
     /// Sends everything that is queued.
@@ -34,7 +42,7 @@ impl Homes {
     }
 
     /// Sends the queued unsubscribes, and `others` in the same messages. They are lost if a home cannot be reached.
-    pub(crate) fn send_with_unsubscribes(&self, others: impl IntoIterator<Item = PartitionRequest>) {
+    pub(crate) fn send_with_unsubscribes(&self, others: impl IntoIterator<Item = PartitionMessage>) {
         // Held until they are sent, so that a subscribe that finds the queue empty cannot overtake them.
         let mut queued = self.unsubscribes.lock();
         let mut users = std::mem::take(&mut *queued);
@@ -43,18 +51,18 @@ impl Homes {
         self.send_all(by_partition.map(|of| self.unsubscribe(of)).chain(others));
     }
 
-    /// The request for users of one partition.
-    fn unsubscribe(&self, users: &[(PartitionId, UserId)]) -> PartitionRequest {
+    /// The message for users of one partition.
+    fn unsubscribe(&self, users: &[(PartitionId, UserId)]) -> PartitionMessage {
         let (instance, subjects) = (self.peers().this().clone(), users.iter().map(|(_, user)| user.clone()).collect());
-        PartitionRequest { partition: users[0].0, request: HomeRequest::Unsubscribe { instance, subjects } }
+        PartitionMessage { partition: users[0].0, message: HomeMessage::Unsubscribe { instance, subjects } }
     }
 
-    fn send_all(&self, requests: impl Iterator<Item = PartitionRequest>) {
+    fn send_all(&self, messages: impl Iterator<Item = PartitionMessage>) {
         let mut remote = Vec::new();
-        for item in requests {
+        for item in messages {
             let Some(home) = self.partition(item.partition) else { continue };
             match home.role() {
-                Role::Leader { .. } => home.handle_message(item.request),
+                Role::Leader { .. } => home.handle_message(item.message),
                 Role::Follower { leader: Some(node) } if node != self.peers().this().node => {
                     batches::add(&mut remote, node, item);
                 }
@@ -62,7 +70,7 @@ impl Homes {
             }
         }
         for batch in remote {
-            self.peers().send(&batch.node, &PeerMessage::Requests(batch.items));
+            self.peers().send(&batch.node, &PeerMessage::ToHomes(batch.items));
         }
     }
 }

@@ -5,18 +5,11 @@
 use super::homes::Homes;
 use crate::{
     base::limits::{BY_STATUS_CONCURRENCY, BY_STATUS_ITERATIONS_MAX},
-    wire::call,
+    requests::presences::{FoundUsers, ListByStatus},
 };
 use futures::future::try_join_all;
 use rollcall_api::service::{Page, ServiceError, StatusQuery, UserPosition};
-use rollcall_presence::{PartitionId, PublicPresence, Status, UserId};
-
-/// The response of a home.
-struct FoundUsers {
-    presences: Vec<PublicPresence>,
-    /// The last user that the home looked at; `None` if there are no others.
-    last: Option<UserId>,
-}
+use rollcall_presence::{PartitionId, PublicPresence, Status};
 
 impl Homes {
     /// One page of the users that are shown with one of the wanted statuses. It may be short, or empty, before the end.
@@ -76,9 +69,7 @@ impl Homes {
         let requests = self.partitions().get(from..end).unwrap_or_default().iter().map(|home| async move {
             let after = place.after.clone().filter(|_| home.id() == place.partition);
             let limit = u32::try_from(remaining).unwrap_or(u32::MAX);
-            let call = call::users_by_status(statuses.to_vec(), after, limit);
-            let (presences, last) = self.request_partition(home.id(), call).await?;
-            Ok(FoundUsers { presences, last })
+            Ok(self.request_partition(home.id(), ListByStatus { statuses: statuses.to_vec(), after, limit }).await?)
         });
         try_join_all(requests).await
     }

@@ -1,7 +1,7 @@
 //! How the tasks of a webhook reach the state that partitions store for it.
 
 use super::context::Context;
-use crate::wire::change_feed::{ChangesReply, ChangesRequest};
+use crate::requests::webhooks::UpdateWebhook;
 use rollcall_presence::{PartitionId, webhook::WebhookUpdate};
 use std::time::Duration;
 
@@ -19,12 +19,5 @@ pub(super) async fn update(
     webhook: &str,
     update: WebhookUpdate,
 ) -> Option<u64> {
-    match context
-        .homes
-        .request_changes(partition, ChangesRequest::UpdateWebhook { webhook: webhook.into(), update })
-        .await
-    {
-        Ok(ChangesReply::At(reset)) => Some(reset),
-        _ => None,
-    }
+    context.homes.request_partition(partition, UpdateWebhook { webhook: webhook.into(), update }).await.ok()
 }

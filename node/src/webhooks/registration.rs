@@ -6,10 +6,7 @@ use super::{
     partitions::{FIRST, UPDATE_CONCURRENCY, update},
     stream::Stream,
 };
-use crate::{
-    base::limits::HOME_WAIT_MS,
-    wire::change_feed::{ChangesReply, ChangesRequest},
-};
+use crate::{base::limits::HOME_WAIT_MS, requests::change_feed::ReadRevision};
 use futures::{StreamExt as _, future::join_all, stream};
 use rollcall_config::WebhookEvents;
 use rollcall_presence::{PartitionId, webhook::WebhookUpdate};
@@ -77,6 +74,6 @@ async fn is_unused(context: &Context) -> bool {
         return false;
     }
     let revisions =
-        join_all(partitions.iter().map(|home| context.homes.request_changes(home.id(), ChangesRequest::Now))).await;
-    revisions.iter().all(|revision| matches!(revision, Ok(ChangesReply::At(0))))
+        join_all(partitions.iter().map(|home| context.homes.request_partition(home.id(), ReadRevision))).await;
+    revisions.iter().all(|revision| *revision == Ok(0))
 }

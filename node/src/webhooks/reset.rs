@@ -14,7 +14,7 @@ use super::{
 use crate::{
     base::limits::SYNC_RETRY_MS,
     home::partition::HomePartition,
-    wire::change_feed::{ChangesReply, ChangesRequest},
+    requests::webhooks::{ClaimReset, ReadWebhook},
 };
 use futures::{StreamExt as _, stream};
 use rollcall_api::warnings::WarningCode;
@@ -106,18 +106,14 @@ impl ResetSender {
     }
 
     async fn state_of(&self, partition: PartitionId) -> Option<(WebhookState, NamedRooms)> {
-        let request = ChangesRequest::WebhookState { webhook: self.stream.name.clone() };
-        match self.context.homes.request_changes(partition, request).await {
-            Ok(ChangesReply::WebhookState(stored)) => Some(*stored),
-            _ => None,
-        }
+        self.context.homes.request_partition(partition, ReadWebhook { webhook: self.stream.name.clone() }).await.ok()
     }
 
     /// The number of the pending reset, if this node is the one to send it.
     async fn claim(&mut self) -> Option<u64> {
         let (webhook, node) = (self.stream.name.clone(), self.context.homes.peers().this().node.clone());
-        match self.context.homes.request_changes(FIRST, ChangesRequest::ClaimReset { webhook, node }).await {
-            Ok(ChangesReply::At(reset)) if reset > 0 => Some(reset),
+        match self.context.homes.request_partition(FIRST, ClaimReset { webhook, node }).await {
+            Ok(reset) if reset > 0 => Some(reset),
             Ok(_) => {
                 // Another node may have taken the reset over.
                 self.clear_warning();

@@ -1,10 +1,9 @@
 //! What a home reports about whether a user is at a device.
 
-use bincode::{Decode, Encode};
-use rollcall_presence::Device;
+use rollcall_presence::{Device, message_codec};
 
 /// The connected sessions of a user, regardless of invisibility and privacy.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ActivityReport {
     /// Whether any session is connected.
     pub is_connected: bool,
@@ -15,3 +14,4 @@ pub struct ActivityReport {
     /// Whether the home could not confirm this.
     pub stale: bool,
 }
+message_codec!(ActivityReport { is_connected, devices, dnd, stale });

@@ -1,8 +1,8 @@
 //! The parts of an announcement, the home's corrections to them, and the digests that both sides compare.
 
-use super::{permission::Permission, retired::Retired};
+use super::permission::Permission;
 use bincode::{Decode, Encode};
-use rollcall_presence::{PublicPresence, SessionId, UnixMs, UserId};
+use rollcall_presence::{PublicPresence, SessionId, UnixMs, UserId, message_codec};
 
 /// The session that a connection holds.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -20,7 +20,7 @@ impl HeldSession {
 }
 
 /// A connection of one of the partition's users.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConnectionEntry {
     /// Its number on the node.
     pub number: u64,
@@ -33,6 +33,7 @@ pub struct ConnectionEntry {
     /// When it was last seen.
     pub last_contact: UnixMs,
 }
+message_codec!(ConnectionEntry { number, user, session, follows, blocks, last_contact });
 
 /// A digest of a set of users.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Encode, Decode)]
@@ -43,7 +44,7 @@ pub struct ContactsDigest {
 }
 
 /// One of the partition's users that the node watches.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SubjectEntry {
     pub user: UserId,
     /// The version that the node has; `None` before the first.
@@ -51,26 +52,27 @@ pub struct SubjectEntry {
     /// The viewers, and whether the subject's home allows each as far as the node knows.
     pub viewers: Vec<Permission>,
 }
+message_codec!(SubjectEntry { user, version, viewers });
 
-#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AnnouncementPage {
     pub connections: Vec<ConnectionEntry>,
     /// Watched users.
     pub subjects: Vec<SubjectEntry>,
 }
+message_codec!(AnnouncementPage { connections, subjects });
 
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConnectionCorrection {
     pub number: u64,
     /// What the node must do.
     pub fix: ConnectionFix,
 }
+message_codec!(ConnectionCorrection { number, fix });
 
 /// What the node must do about a connection.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConnectionFix {
-    /// Reserves its tag.
-    Ended(Retired),
     /// Close it: a newer connection has taken over its session.
     Replaced,
     /// Fetch its user's contacts again: those that it knows are outdated.
@@ -82,9 +84,16 @@ pub enum ConnectionFix {
     /// Close it: its session has expired, so its client must reconnect.
     Expired,
 }
+message_codec!(enum ConnectionFix {
+    0 => Replaced,
+    1 => Follow,
+    2 => CheckBlocks,
+    3 => Revoked,
+    4 => Expired,
+});
 
 /// The correction of a watched user.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SubjectCorrection {
     pub user: UserId,
     /// The user's presence, if the node has another version.
@@ -92,9 +101,10 @@ pub struct SubjectCorrection {
     /// The viewers whose decision at the node is wrong, with the right one.
     pub decisions: Vec<Permission>,
 }
+message_codec!(SubjectCorrection { user, presence, decisions });
 
 /// The home's corrections to one page.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Corrections {
     pub connections: Vec<ConnectionCorrection>,
     /// Watched users.
@@ -104,6 +114,7 @@ pub struct Corrections {
     /// Whether the home could not confirm its lease.
     pub stale: bool,
 }
+message_codec!(Corrections { connections, subjects, revision, stale });
 
 /// A hash that is the same on every node.
 pub(super) fn hash(parts: &[&[u8]]) -> u64 {

@@ -4,11 +4,10 @@
 //! revision. A lost response therefore loses nothing, and no presence ever arrives without the lists that say who may see it.
 
 use super::leader_term::LeaderTerm;
-use bincode::{Decode, Encode};
-use rollcall_presence::{GroupId, NodeInstance, PublicPresence, UserId};
+use rollcall_presence::{GroupId, NodeInstance, PublicPresence, UserId, message_codec};
 
 /// A user's presence, groups and blocks at one revision.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberState {
     /// The presence, which names its user.
     pub presence: PublicPresence,
@@ -17,9 +16,10 @@ pub struct MemberState {
     /// The [fingerprints](rollcall_presence::ring::fingerprint) of the blocked users, sorted. Empty for a user without groups.
     pub blocks: Vec<u64>,
 }
+message_codec!(MemberState { presence, groups, blocks });
 
 /// How far a node has read its subscription.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FeedCursor {
     /// The leader term that holds the subscription.
     pub leader_term: LeaderTerm,
@@ -28,9 +28,10 @@ pub struct FeedCursor {
     /// How many changes the node has received.
     pub position: u64,
 }
+message_codec!(FeedCursor { leader_term, subscription, position });
 
 /// A change of a subscription, and the read that goes with it. Repeating one has no further effect.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FeedJob {
     /// Subscribe to a user, and read the user's state.
     Track(UserId),
@@ -45,8 +46,14 @@ pub enum FeedJob {
     /// Unsubscribe from a group.
     Unsubscribe(GroupId),
 }
+message_codec!(enum FeedJob {
+    0 => Track(user),
+    1 => Untrack(user),
+    2 => List { group, after },
+    3 => Unsubscribe(group),
+});
 
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FeedRequest {
     /// The node that polls.
     pub instance: NodeInstance,
@@ -59,16 +66,18 @@ pub struct FeedRequest {
     /// How long the home may wait for a change if there are no jobs, ms.
     pub wait_ms: u64,
 }
+message_codec!(FeedRequest { instance, sequence, cursor, jobs, wait_ms });
 
 /// A user who has changed.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberChange {
     pub state: MemberState,
     /// Groups that the user has left. The user may have joined them again since.
     pub left: Vec<GroupId>,
 }
+message_codec!(MemberChange { state, left });
 
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum JobResult {
     /// Of `Untrack` and `Unsubscribe`.
     Done,
@@ -82,9 +91,14 @@ pub enum JobResult {
         last: Option<UserId>,
     },
 }
+message_codec!(enum JobResult {
+    0 => Done,
+    1 => User(state),
+    2 => Page { online, last },
+});
 
 /// The response to a poll. Its parts were read in the order of its fields.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FeedReply {
     /// The cursor for the next poll.
     pub cursor: FeedCursor,
@@ -95,3 +109,4 @@ pub struct FeedReply {
     /// The results of the first jobs. The node sends the other jobs again.
     pub results: Vec<JobResult>,
 }
+message_codec!(FeedReply { cursor, changes, is_current, results });

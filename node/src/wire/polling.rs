@@ -1,28 +1,33 @@
 //! The requests of polling clients, as a node forwards them to the node of their mailbox.
 
-use bincode::{Decode, Encode};
+use rollcall_presence::message_codec;
 
 /// One visit to a mailbox. It never waits: the lane allows only so many requests in flight.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct MailboxRequest {
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct MailboxRequest {
     /// The secret of the mailbox.
-    pub key: String,
-    /// What the sender is [woken](super::peer::PeerMessage::WakePoll) with, if it has to wait.
-    pub ticket: u64,
+    pub(crate) key: String,
+    /// What the sender is [woken](super::message::PeerMessage::WakePoll) with, if it has to wait.
+    pub(crate) ticket: u64,
     /// Whether the client has just made the request. Only then is it a sign of life.
-    pub is_new: bool,
-    pub operation: MailboxOperation,
+    pub(crate) is_new: bool,
+    pub(crate) operation: MailboxOperation,
 }
+message_codec!(MailboxRequest { key, ticket, is_new, operation });
 
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MailboxOperation {
     /// Acknowledges the frames up to this number, and takes the later ones.
     Receive { after: u64 },
     /// The frames that follow the number `after`, and then a close.
     Send { after: u64, frames: Vec<String>, close: Option<u16> },
 }
+message_codec!(enum MailboxOperation {
+    0 => Receive { after },
+    1 => Send { after, frames, close },
+});
 
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MailboxReply {
     /// The mailbox does not exist.
     Unknown,
@@ -35,3 +40,10 @@ pub enum MailboxReply {
     /// The sender is woken when it should try again. It has the number of the last accepted frame.
     Wait(u64),
 }
+message_codec!(enum MailboxReply {
+    0 => Unknown,
+    1 => OutOfStep,
+    2 => Frames(frames, close),
+    3 => Accepted(number),
+    4 => Wait(number),
+});

@@ -5,7 +5,7 @@ use super::{
     leader_term::LeaderTerm,
 };
 use bincode::{Decode, Encode};
-use rollcall_presence::{PublicPresence, UserId, Visibility};
+use rollcall_presence::{PublicPresence, UserId, Visibility, message_codec};
 
 /// The buckets of a digest: enough that the requests in flight at one moment leave most of them equal. Part of the protocol.
 pub const DIGEST_BUCKETS: usize = 64;
@@ -53,7 +53,7 @@ impl BucketDigest {
 }
 
 /// What a home knows of a node.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HomeDigest {
     /// The home.
     pub leader_term: LeaderTerm,
@@ -66,16 +66,18 @@ pub struct HomeDigest {
     /// Whether the home could not confirm its lease.
     pub stale: bool,
 }
+message_codec!(HomeDigest { leader_term, number, point, digest, stale });
 
 /// A watched user, without its viewers.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResumedSubject {
     pub user: UserId,
     /// The version that the node has; `None` before the first.
     pub version: Option<u64>,
 }
+message_codec!(ResumedSubject { user, version });
 
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResumePage {
     /// Only changes after this point are checked.
     pub from: ResumePoint,
@@ -84,9 +86,10 @@ pub struct ResumePage {
     /// Watched users.
     pub subjects: Vec<ResumedSubject>,
 }
+message_codec!(ResumePage { from, connections, subjects });
 
 /// What has changed about the entries of a [`ResumePage`].
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PageChanges {
     pub connections: Vec<ConnectionCorrection>,
     /// The newer presences of users whose lists have not changed.
@@ -98,3 +101,4 @@ pub struct PageChanges {
     /// Whether the home could not confirm its lease.
     pub stale: bool,
 }
+message_codec!(PageChanges { connections, presences, recheck, revision, stale });

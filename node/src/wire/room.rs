@@ -2,7 +2,7 @@
 
 use super::{announcement::HeldSession, leader_term::LeaderTerm};
 use bincode::{Decode, Encode};
-use rollcall_presence::{Device, MemberId, Meta, NodeInstance, RoomId, SessionId, UnixMs, UserId, enum_codec};
+use rollcall_presence::{Device, MemberId, Meta, NodeInstance, RoomId, SessionId, UnixMs, UserId, message_codec};
 use sha2::{Digest, Sha256};
 
 /// What a message about a room takes beside its members, bytes: ids of up to 128 bytes.
@@ -24,7 +24,7 @@ pub(crate) fn member_id(session: &SessionId, room: &RoomId, since: UnixMs) -> Me
 }
 
 /// A listed member, as every node of the room knows it.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoomMember {
     /// Its id, for as long as it stays.
     pub member: MemberId,
@@ -37,6 +37,7 @@ pub struct RoomMember {
     /// The node that holds its socket.
     pub node: NodeInstance,
 }
+message_codec!(RoomMember { member, user, device, state, since, node });
 
 impl RoomMember {
     /// Whether this is the member of `session`.
@@ -53,12 +54,13 @@ impl RoomMember {
 }
 
 /// A new state of a listed member.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChangedState {
     pub member: MemberId,
     /// Its state from now on.
     pub state: Meta,
 }
+message_codec!(ChangedState { member, state });
 
 /// A place in the order of a room's changes. Later leader terms and changes compare as greater.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -71,7 +73,7 @@ pub struct RoomVersion {
 }
 
 /// A change of a room, as its home sends it to every node of the room.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoomUpdate {
     pub room: RoomId,
     /// The version that the change was made to.
@@ -85,9 +87,10 @@ pub struct RoomUpdate {
     /// How many there are now, including members that are only counted.
     pub total: u64,
 }
+message_codec!(RoomUpdate { room, after, version, joined, changed, left, total });
 
 /// All listed members of a room.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoomSnapshot {
     pub room: RoomId,
     pub version: RoomVersion,
@@ -95,15 +98,20 @@ pub struct RoomSnapshot {
     /// How many there are, including members that are only counted.
     pub total: u64,
 }
+message_codec!(RoomSnapshot { room, version, members, total });
 
 /// What a node has missed of a room.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RoomDelta {
     /// The changes since the version that the node knows.
     Updates(Vec<RoomUpdate>),
     /// Everything.
     Snapshot(RoomSnapshot),
 }
+message_codec!(enum RoomDelta {
+    0 => Updates(updates),
+    1 => Snapshot(snapshot),
+});
 
 impl RoomDelta {
     /// About how many bytes this takes in a message.
@@ -122,7 +130,7 @@ impl RoomDelta {
 }
 
 /// A session that is, or wants to be, a listed member.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JoiningSession {
     /// The session, and the connection's place among those that have held it.
     pub session: HeldSession,
@@ -132,15 +140,17 @@ pub struct JoiningSession {
     /// A new membership must not begin before this. Otherwise a membership that ended in the same millisecond would have the same id.
     pub not_before: UnixMs,
 }
+message_codec!(JoiningSession { session, user, device, state, not_before });
 
 /// A member whose user is invisible. Only room webhooks and services see it.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InvisibleSession {
     /// The session, and the connection's place among those that have held it.
     pub session: HeldSession,
     /// How a service sees it; `None` if it is only counted.
     pub listed: Option<RoomMember>,
 }
+message_codec!(InvisibleSession { session, listed });
 
 /// What a node reports about one of its sessions.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -154,12 +164,11 @@ pub enum MemberChange {
     /// The session is an invisible member.
     JoinsInvisibly(InvisibleSession),
 }
-
-enum_codec!(MemberChange {
+message_codec!(enum MemberChange {
     0 => Nothing,
     1 => Joins(session),
     2 => Leaves(session),
-    4 => JoinsInvisibly(session),
+    3 => JoinsInvisibly(session),
 });
 
 impl MemberChange {
@@ -184,7 +193,7 @@ pub(crate) struct Orphan {
 }
 
 /// A change of a room on one node.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoomReport {
     pub instance: NodeInstance,
     pub room: RoomId,
@@ -196,23 +205,26 @@ pub struct RoomReport {
     /// The version that the node knows.
     pub known: Option<RoomVersion>,
 }
+message_codec!(RoomReport { instance, room, order, change, counted, known });
 
 /// The membership of a listed member.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Membership {
     pub member: MemberId,
     pub since: UnixMs,
 }
+message_codec!(Membership { member, since });
 
 /// A listed member whose socket the announcing node holds, or held a moment ago.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AnnouncedMember {
     pub session: HeldSession,
     /// How others see it.
     pub shown: RoomMember,
 }
+message_codec!(AnnouncedMember { session, shown });
 
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AnnouncedRoom {
     pub room: RoomId,
     /// As in [`RoomReport`].
@@ -224,6 +236,7 @@ pub struct AnnouncedRoom {
     /// The members on other nodes that this node's clients are shown. A new home shows those of a dead node for a while longer.
     pub others: Vec<RoomMember>,
 }
+message_codec!(AnnouncedRoom { room, order, counted, own, others });
 
 impl AnnouncedRoom {
     /// About how many bytes the room takes in an announcement.
@@ -234,7 +247,7 @@ impl AnnouncedRoom {
 }
 
 /// A page of what a node announces to a new home about the rooms of a partition.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoomAnnouncement {
     pub instance: NodeInstance,
     /// The home that it is for.
@@ -244,6 +257,7 @@ pub struct RoomAnnouncement {
     pub is_last: bool,
     pub rooms: Vec<AnnouncedRoom>,
 }
+message_codec!(RoomAnnouncement { instance, leader_term, is_first, is_last, rooms });
 
 impl RoomAnnouncement {
     /// The node's own sessions on this page, and the `invisible` ones that come with it.
@@ -257,20 +271,22 @@ impl RoomAnnouncement {
 }
 
 /// A room, and the version that a node knows.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KnownRoom {
     pub room: RoomId,
     /// The version; `None` if the node knows nothing yet.
     pub known: Option<RoomVersion>,
 }
+message_codec!(KnownRoom { room, known });
 
 /// How many are in a room.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RoomSize {
     /// How many, including members that are only counted.
     pub total: u64,
     pub room: RoomId,
 }
+message_codec!(RoomSize { total, room });
 
 /// What has caused a report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -282,8 +298,13 @@ pub enum ReportKind {
     /// A change of a member that has joined before. If the home lacks it, it may have been removed.
     Update,
 }
+message_codec!(enum ReportKind {
+    0 => Join,
+    1 => Rejoin,
+    2 => Update,
+});
 
-/// A request about rooms to their home.
+/// What a node tells or asks the home of rooms about its own members.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RoomRequest {
     /// Something changed on a node. The node is notified of the room's changes from now on.
@@ -297,23 +318,6 @@ pub enum RoomRequest {
     CatchUp { instance: NodeInstance, rooms: Vec<KnownRoom> },
     /// No one on the node is in these rooms anymore.
     Forget { instance: NodeInstance, rooms: Vec<RoomId> },
-    /// Listed members in the order of their ids.
-    Members {
-        room: RoomId,
-        /// Only members after this one.
-        after: Option<MemberId>,
-        /// The most members to return.
-        limit: u32,
-    },
-    /// The largest rooms first.
-    Largest {
-        /// Only rooms after this one in that order.
-        after: Option<RoomSize>,
-        /// The most rooms to return.
-        limit: u32,
-    },
-    /// How many are in each of these rooms.
-    Totals(Vec<RoomId>),
     /// The node is stopping. Its counted members are about to be counted on other nodes.
     Stopping(NodeInstance),
     /// A node announces everything, because the home is new to it.
@@ -327,16 +331,10 @@ pub enum RoomRequest {
         /// The sessions on this page whose removal the node may have missed.
         unconfirmed: Vec<SessionId>,
     },
-    /// Like `Members`, including the invisible ones.
-    AllMembers(RoomId, Option<MemberId>, u32),
     /// Whether each of these sessions is missing from its room.
     Missing(Vec<(RoomId, SessionId)>),
-    /// Removes the members of a user that no live node holds. The others cannot rejoin anymore.
-    Evict(RoomId, UserId),
     /// The next announcement lacks members whose sessions have moved, and may have yet to join again.
     Incomplete,
-    /// Like `Totals`, with the first users of each room.
-    Users(Vec<RoomId>),
     /// A connection leaves a room that it is not in, but an earlier connection of its session may be. Unlike a `Report`, this neither
     /// returns the room nor subscribes the node.
     Leave {
@@ -348,40 +346,19 @@ pub enum RoomRequest {
         session: HeldSession,
     },
 }
-
-enum_codec!(RoomRequest {
-    0 => Report { report, kind: ReportKind::Join, stream: None },
-    2 => CatchUp { instance, rooms },
-    3 => Forget { instance, rooms },
-    4 => Members { room, after, limit },
-    5 => Largest { after, limit },
-    6 => Totals(rooms),
-    8 => Stopping(instance),
-    11 => AllMembers(room, after, limit),
-    12 => Report { report, kind: ReportKind::Join, stream: Some(stream) },
-    13 => Missing(members),
-    14 => Report { report, kind: ReportKind::Rejoin, stream },
-    15 => Evict(room, user),
-    16 => Announce { page, invisible, order, unconfirmed },
-    17 => Incomplete,
-    18 => Report { report, kind: ReportKind::Update, stream },
-    19 => Users(rooms),
-    20 => Leave { instance, room, order, session },
-}
-encode(encoder) {
-    Self::Announce { page, invisible, order, unconfirmed } if unconfirmed.is_empty() => {
-        (10u32, page, invisible, order).encode(encoder)
-    }
-}
-decode(decoder) {
-    10 => {
-        let (page, invisible, order) = Decode::decode(decoder)?;
-        Self::Announce { page, invisible, order, unconfirmed: Vec::new() }
-    }
+message_codec!(enum RoomRequest {
+    0 => Report { report, kind, stream },
+    1 => CatchUp { instance, rooms },
+    2 => Forget { instance, rooms },
+    3 => Stopping(instance),
+    4 => Announce { page, invisible, order, unconfirmed },
+    5 => Missing(members),
+    6 => Incomplete,
+    7 => Leave { instance, room, order, session },
 });
 
-/// The response of a home.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+/// The reply to a [`RoomRequest`].
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RoomReply {
     /// To `Report`.
     Reported {
@@ -403,25 +380,20 @@ pub enum RoomReply {
     NotReady,
     /// To `CatchUp`: the missed updates of as many of the rooms as fit into one message, in request order.
     Missed(Vec<RoomDelta>),
-    Members {
-        /// How many there are, including members that are only counted.
-        total: u64,
-        members: Vec<RoomMember>,
-    },
-    /// To `Largest`.
-    Sizes(Vec<RoomSize>),
-    /// To `Totals`, in request order.
-    Totals(Vec<u64>),
     /// To everything that needs no other response.
     Done,
-    /// To `AllMembers`: the total, and each member with whether it is invisible.
-    AllMembers(u64, Vec<(RoomMember, bool)>),
     /// To `Missing`, in request order.
     Missing(Vec<bool>),
     /// To the `Report` of a rejoin: the session is not a listed member, or may have been removed. Nothing has changed.
     Unconfirmed,
-    /// To `Evict`: the home that has served it.
-    Evicted(LeaderTerm),
-    /// To `Users`, in request order.
-    Users(Vec<(u64, Vec<UserId>)>),
 }
+message_codec!(enum RoomReply {
+    0 => Reported { membership, delta, total },
+    1 => Full { max },
+    2 => Outdated,
+    3 => NotReady,
+    4 => Missed(deltas),
+    5 => Done,
+    6 => Missing(members),
+    7 => Unconfirmed,
+});

@@ -1,7 +1,7 @@
-//! The reports in which nodes send each other their settings. Nodes also store them, so their bytes must never change.
+//! The reports in which nodes send each other their settings. Nodes also store the reports, so their bytes must never change.
 
 use bincode::{Decode, Encode};
-use rollcall_presence::{NodeName, Visibility};
+use rollcall_presence::{NodeName, Visibility, message_codec};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -53,18 +53,19 @@ pub struct SettingsReport {
 pub type ReportVersions = BTreeMap<u64, ReportVersion>;
 
 /// The request and the response of an exchange of reports.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct SettingsExchange {
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct SettingsExchange {
     /// What the sender holds.
-    pub versions: ReportVersions,
+    pub(crate) versions: ReportVersions,
     /// The reports that the receiver may lack.
-    pub reports: Vec<SettingsReport>,
+    pub(crate) reports: Vec<SettingsReport>,
 }
+message_codec!(SettingsExchange { versions, reports });
 
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::wire::peer::{PeerReply, PeerRequest, encode_reply, encode_request};
+    use rollcall_presence::codec;
 
     /// A report of the node `n{number}` in its first generation.
     pub(crate) fn report(number: u64, visibility: Visibility) -> SettingsReport {
@@ -88,10 +89,7 @@ pub(crate) mod tests {
         report.entries.insert("e".into());
         report.values.insert("k".into(), "v".into());
         report.fingerprints.insert(Fingerprint([7; 16]), [("s".into(), Fingerprint([8; 16]))].into());
-        let exchange = SettingsExchange { versions: [(2, report.version)].into(), reports: vec![report] };
-        let head = b"\x01\x02\x01\x00\x01\x02n2\x02\x01\x00\x01\x05\x06\x00\x01\x01e\x01\x01k\x01v\x01";
-        let body = [&head[..], &[7; 16], b"\x01\x01s", &[8; 16]].concat();
-        assert_eq!(encode_request(&PeerRequest::Settings(exchange.clone())), [&[12][..], &body, &[1, 1]].concat());
-        assert_eq!(encode_reply(&PeerReply::Settings(exchange)), [&[10][..], &body, &[2, 1]].concat());
+        let head = b"\x02n2\x02\x01\x00\x01\x05\x06\x00\x01\x01e\x01\x01k\x01v\x01";
+        assert_eq!(codec::encode(&report), [&head[..], &[7; 16], b"\x01\x01s", &[8; 16]].concat());
     }
 }

@@ -1,29 +1,24 @@
 //! What a home sends the nodes that track one of its users.
 
-use bincode::{
-    Decode, Encode,
-    de::Decoder,
-    enc::Encoder,
-    error::{DecodeError, EncodeError},
-};
 use rollcall_presence::{
     Audience, Device, ManualStatus, RoomId, SessionId, SessionKind, StatusSetting, UserId, UserRecord, dnd::DndRules,
-    room_removals::RoomRemovals,
+    message_codec, room_removals::RoomRemovals,
 };
 
 /// The device that rooms show for users who hide theirs.
 pub const HIDDEN_DEVICE: &str = "unknown";
 
 /// A live session, as rooms show it.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShownSession {
     pub id: SessionId,
     /// Its device, or [`HIDDEN_DEVICE`].
     pub device: Device,
 }
+message_codec!(ShownSession { id, device });
 
 /// Everything about a user that decides how the user's members appear in rooms.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct UserSnapshot {
     pub is_invisible: bool,
     /// The live sessions. A deleted user has none.
@@ -31,6 +26,7 @@ pub struct UserSnapshot {
     /// The removals from rooms, of the sessions that have had any.
     pub removals: Vec<(SessionId, RoomRemovals)>,
 }
+message_codec!(UserSnapshot { is_invisible, sessions, removals });
 
 impl UserSnapshot {
     /// The snapshot of a user with this record.
@@ -65,7 +61,7 @@ impl UserSnapshot {
     }
 }
 
-/// The state of a tracked user. Without `dnd` and removals, its encoding is that of older protocol versions.
+/// The state of a tracked user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UserState {
     pub user: UserId,
@@ -79,39 +75,4 @@ pub struct UserState {
     /// The snooze and the schedule.
     pub dnd: Option<Box<DndRules>>,
 }
-
-/// The flags of an encoded state. The optional fields follow them.
-const INVISIBLE: u8 = 1;
-const WITH_DND: u8 = 2;
-const WITH_REMOVALS: u8 = 4;
-
-impl Encode for UserState {
-    fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
-        let Self { user, revision, setting, connections, snapshot, dnd } = self;
-        let removals = Some(&snapshot.removals).filter(|removals| !removals.is_empty());
-        let flags = u8::from(snapshot.is_invisible) * INVISIBLE
-            + u8::from(dnd.is_some()) * WITH_DND
-            + u8::from(removals.is_some()) * WITH_REMOVALS;
-        (user, revision, setting, connections, flags).encode(encoder)?;
-        dnd.iter().try_for_each(|dnd| dnd.encode(encoder))?;
-        removals.iter().try_for_each(|removals| removals.encode(encoder))?;
-        snapshot.sessions.encode(encoder)
-    }
-}
-
-impl<C> Decode<C> for UserState {
-    fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
-        let (user, revision, setting, connections) = Decode::decode(decoder)?;
-        let flags = u8::decode(decoder)?;
-        if flags > INVISIBLE + WITH_DND + WITH_REMOVALS {
-            return Err(DecodeError::Other("flags"));
-        }
-        let dnd = if flags & WITH_DND == 0 { None } else { Some(Decode::decode(decoder)?) };
-        let removals = if flags & WITH_REMOVALS == 0 { Vec::new() } else { Decode::decode(decoder)? };
-        let snapshot =
-            UserSnapshot { is_invisible: flags & INVISIBLE != 0, sessions: Decode::decode(decoder)?, removals };
-        Ok(Self { user, revision, setting, connections, snapshot, dnd })
-    }
-}
-
-bincode::impl_borrow_decode!(UserState);
+message_codec!(UserState { user, revision, setting, connections, snapshot, dnd });

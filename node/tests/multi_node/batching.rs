@@ -11,10 +11,12 @@ use rollcall_cluster::{Peer, PresenceLane};
 use rollcall_config::Settings;
 use rollcall_node::{
     base::limits::{PEER_SUBJECTS_MAX, SUBJECTS_PER_REQUEST},
+    requests::table::AnyHomeRequest,
+    routing::watch_requests::SubscribeMany,
     wire::{
         batch::{KnownSubject, PartitionGrants, PartitionSubjects, SubscribeBatch},
-        peer::{PeerMessage, PeerReply, PeerRequest, decode_reply, encode_request},
-        request::HomeRequest,
+        message::PeerMessage,
+        peer::{decode_reply, encode_request},
     },
 };
 use rollcall_presence::{ListKind, NodeName, PartitionId, UserId, Viewer, partition_of};
@@ -55,11 +57,11 @@ async fn viewer_with_contacts(stage: &Stage) -> (UserId, Vec<UserId>) {
 /// The subscribes, unsubscribes and disconnects that [`HERE`] has sent since the last call.
 fn take_sent(stage: &Stage) -> Vec<(NodeName, Sent)> {
     let is_of_watches = |(_, sent): &(NodeName, Sent)| match sent {
-        Sent::Request(request) => matches!(
-            **request,
-            PeerRequest::Subscribe(_) | PeerRequest::Home { request: HomeRequest::Subscribe { .. }, .. }
-        ),
-        Sent::Message(message) => matches!(**message, PeerMessage::Request { .. } | PeerMessage::Requests(_)),
+        Sent::Request(_) => {
+            sent.request::<SubscribeMany>().is_some()
+                || matches!(sent.home_request(), Some(AnyHomeRequest::Subscribe(_)))
+        }
+        Sent::Message(message) => matches!(**message, PeerMessage::ToHomes(_)),
     };
     stage.nodes[HERE].links.sent.lock().unwrap().drain(..).filter(is_of_watches).collect()
 }
@@ -69,13 +71,8 @@ fn per_node(sent: &[(NodeName, Sent)]) -> [usize; 2] {
     [0, 1].map(|index| sent.iter().filter(|(to, _)| *to == node_name(index)).count())
 }
 
-fn subscribe_batches(sent: &[(NodeName, Sent)]) -> Vec<&SubscribeBatch> {
-    let requests =
-        sent.iter().filter_map(|(_, sent)| if let Sent::Request(request) = sent { Some(request) } else { None });
-    requests
-        .filter_map(|request| if let PeerRequest::Subscribe(batches) = &**request { Some(batches) } else { None })
-        .flatten()
-        .collect()
+fn subscribe_batches(sent: &[(NodeName, Sent)]) -> Vec<SubscribeBatch> {
+    sent.iter().filter_map(|(_, sent)| sent.request::<SubscribeMany>()).flat_map(|request| request.batches).collect()
 }
 
 /// Whether the home of `user` notifies [`HERE`] when the user connects. A change is published before the response to its write.
@@ -203,14 +200,14 @@ async fn a_presence_that_the_node_has_is_shown_only_to_viewers_that_the_home_all
 /// Sends node 0 a batch from [`HERE`] for one user of partition 0.
 async fn subscribe(stage: &Stage, user: &UserId, version: Option<u64>, registration: Option<u64>) -> PartitionGrants {
     let subjects = vec![KnownSubject { user: user.clone(), version }];
-    let request = PeerRequest::Subscribe(vec![SubscribeBatch {
+    let batches = vec![SubscribeBatch {
         instance: stage.nodes[HERE].instance.clone(),
         viewer: Viewer { user: user.clone(), service: false },
         partitions: vec![PartitionSubjects { partition: PartitionId(0), registration, subjects }],
-    }]);
+    }];
     let from = Peer { name: node_name(HERE), raft_id: 0, generation: 1 };
-    let reply = stage.lane(0).on_request(&from, encode_request(&request)).await.unwrap();
-    let Some(PeerReply::Subscribed(mut replies)) = decode_reply(&reply) else { panic!("{reply:?}") };
+    let reply = stage.lane(0).on_request(&from, encode_request(&SubscribeMany { batches })).await.unwrap();
+    let mut replies: Vec<Option<PartitionGrants>> = decode_reply(&reply).unwrap();
     replies.remove(0).unwrap()
 }
 
@@ -359,7 +356,7 @@ async fn the_viewers_of_a_request_share_one_lease_check_and_one_view_per_partiti
     }));
     let from = Peer { name: node_name(HERE), raft_id: 0, generation: 1 };
     let serve = |batches| {
-        let request = encode_request(&PeerRequest::Subscribe(batches));
+        let request = encode_request(&SubscribeMany { batches });
         unconstrained(stage.lane(0).on_request(&from, request)).now_or_never().unwrap()
     };
     let groups = [0, 3].map(|partition| &stage.nodes[0].groups[partition]);
@@ -369,7 +366,7 @@ async fn the_viewers_of_a_request_share_one_lease_check_and_one_view_per_partiti
     let reply = serve(batches.clone()).unwrap();
     tokio::time::resume();
     assert_eq!(take_counts(), [[1, 1]; 2]);
-    let Some(PeerReply::Subscribed(replies)) = decode_reply(&reply) else { panic!("{reply:?}") };
+    let replies: Vec<Option<PartitionGrants>> = decode_reply(&reply).unwrap();
     let served = replies.into_iter().map(|of| of.unwrap().grants.remove(0).presence.unwrap().user);
     assert!(served.eq((0..CROWD).flat_map(|nth| [user_in(0, nth), user_in(3, nth)])));
 

@@ -9,10 +9,13 @@ use rollcall_api::service::{Delivery, prelude::*};
 use rollcall_node::{
     base::limits::{COALESCE_ABOVE_BATCHES, COALESCE_MAX_UPDATES, COALESCE_WINDOW_MS},
     home::partition::Nodes,
+    requests::table::AnyHomeRequest,
+    routing::watch_requests::CheckCursors,
     wire::{
         member_feed::FeedCursor,
-        peer::{PeerMessage, PeerReply, PeerRequest, UpdateBatch},
-        request::{HomeRequest, Update},
+        message::PeerMessage,
+        peer::PeerRequest as _,
+        update::{Update, UpdateBatch},
     },
 };
 use rollcall_presence::{GroupId, NodeInstance, PartitionId, PublicPresence, UserId, partition_of};
@@ -52,11 +55,9 @@ async fn until_roster_has(client: &mut Client, text: &str) {
 fn checks_since_poll(stage: &Stage) -> Vec<Vec<(PartitionId, FeedCursor)>> {
     let mut checks = Vec::new();
     for (_, sent) in stage.nodes[HERE].links.sent.lock().unwrap().iter().filter(|(to, _)| *to == node_name(0)) {
-        let Sent::Request(request) = sent else { continue };
-        match &**request {
-            PeerRequest::FeedCursors { cursors, .. } => checks.push(cursors.clone()),
-            PeerRequest::Home { request: HomeRequest::MemberFeed(_), .. } => checks.clear(),
-            _ => {}
+        checks.extend(sent.request::<CheckCursors>().map(|check| check.cursors));
+        if let Some(AnyHomeRequest::FeedRequest(_)) = sent.home_request() {
+            checks.clear();
         }
     }
     checks
@@ -71,8 +72,8 @@ async fn a_quiet_roster_polls_no_partition_and_only_a_current_cursor_renews_its_
     assert_eq!(cursors.len(), usize::from(PARTITIONS) / 3);
     let is_current = async || {
         let cursors = cursors.iter().filter(|(id, _)| *id == partition).cloned().collect();
-        let request = PeerRequest::FeedCursors { instance: stage.nodes[HERE].instance.clone(), cursors };
-        stage.nodes[0].assembled.node.homes.reply(request).await != PeerReply::FeedCursors(vec![false])
+        let (from, server) = (&stage.nodes[HERE].instance, stage.nodes[0].assembled.node.homes.server());
+        CheckCursors { instance: from.clone(), cursors }.serve(server, from).await.unwrap() != [false]
     };
     stage.group(0, &alice).confirms.store(false, Ordering::Relaxed);
     assert!(!is_current().await, "the home has no lease");

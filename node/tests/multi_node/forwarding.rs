@@ -10,7 +10,8 @@ use rollcall_api::service::{Caller, GroupScope, ServiceError, prelude::*};
 use rollcall_cluster::Role;
 use rollcall_node::{
     home::raft_group::RaftGroup,
-    wire::{peer::PeerRequest, request::HomeRequest},
+    requests::table::AnyHomeRequest,
+    routing::to_home::{HomeCall, Target, ToHome},
 };
 use rollcall_presence::{
     Activity, Device, RequestKey, RoomId, SessionId, SessionSpec, SessionUpdate, UserId, Viewer, limits::KEYS_MAX,
@@ -196,9 +197,11 @@ async fn write_with_key(stage: &Stage, user: &UserId, meanwhile: impl FnOnce()) 
     let (written, ()) =
         tokio::join!(stage.nodes[2].service.write(&Caller::EXEMPT, user, status("once"), Some(key)), interrupting);
     assert!(matches!(written, Ok(_) | Err(ServiceError::Unavailable { .. })), "{written:?}");
-    let is_relayed_write = |(_, sent): &&(_, Sent)| match sent {
-        Sent::Request(request) => matches!(**request, PeerRequest::Relay { request: HomeRequest::Write { .. }, .. }),
-        Sent::Message(_) => false,
+    let is_relayed_write = |(_, sent): &&(_, Sent)| {
+        matches!(
+            sent.request(),
+            Some(ToHome { target: Target::Relay(_), call: HomeCall { request: AnyHomeRequest::Write(_), .. }, .. })
+        )
     };
     (written.is_ok(), stage.nodes[2].links.sent.lock().unwrap().iter().filter(is_relayed_write).count())
 }
@@ -209,10 +212,7 @@ async fn a_write_with_a_key_is_repeated_on_the_direct_path() {
     let user = Stage::user_at(0, 0);
     stage.net.lose_responses(&node_name(0), &node_name(2));
     assert_eq!(write_with_key(&stage, &user, || ()).await, (false, 0));
-    let is_write = |(_, sent): &&(_, Sent)| match sent {
-        Sent::Request(request) => matches!(**request, PeerRequest::Home { request: HomeRequest::Write { .. }, .. }),
-        Sent::Message(_) => false,
-    };
+    let is_write = |(_, sent): &&(_, Sent)| matches!(sent.home_request(), Some(AnyHomeRequest::Write(_)));
     assert!(stage.nodes[2].links.sent.lock().unwrap().iter().filter(is_write).count() > 1);
     assert_eq!(stage.reasons(0, &user).await.len(), 1);
     stage.end().await;

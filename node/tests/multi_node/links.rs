@@ -3,8 +3,15 @@
 use futures::future::BoxFuture;
 use rollcall_cluster::{LinkError, PeerLink};
 use rollcall_node::{
-    routing::peers::PeerLinks,
-    wire::peer::{PeerMessage, PeerRequest, decode_message, decode_request},
+    requests::table::AnyHomeRequest,
+    routing::{
+        peers::PeerLinks,
+        to_home::{Target, ToHome},
+    },
+    wire::{
+        message::{PeerMessage, decode_message},
+        peer::{PeerRequest, decode_request},
+    },
 };
 use rollcall_presence::{NodeName, Placement};
 use std::{
@@ -19,8 +26,20 @@ use tokio::sync::watch;
 /// What a node has sent another one.
 #[derive(Debug, Clone)]
 pub enum Sent {
-    Request(Box<PeerRequest>),
+    Request(Vec<u8>),
     Message(Box<PeerMessage>),
+}
+
+impl Sent {
+    /// The request, if it is an `R`.
+    pub fn request<R: PeerRequest>(&self) -> Option<R> {
+        if let Self::Request(bytes) = self { decode_request(bytes) } else { None }
+    }
+
+    /// The request, if it was sent straight to a home.
+    pub fn home_request(&self) -> Option<AnyHomeRequest> {
+        self.request::<ToHome>().filter(|sent| sent.target == Target::Home).map(|sent| sent.call.request)
+    }
 }
 
 /// The links of one node.
@@ -43,7 +62,7 @@ impl PeerLinks for StagedLinks {
         request: Vec<u8>,
         wait: Duration,
     ) -> BoxFuture<'a, Result<Vec<u8>, LinkError>> {
-        let sent = Sent::Request(Box::new(decode_request(&request).unwrap()));
+        let sent = Sent::Request(request.clone());
         self.sent.lock().unwrap().push((to.clone(), sent));
         self.link.request_presence(to, request, wait)
     }

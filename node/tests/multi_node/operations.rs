@@ -2,14 +2,13 @@
 
 use super::{
     client::{Client, Services},
-    links::Sent,
     stage::{DEADLINE, PARTITIONS, Stage, node_name},
 };
 use rollcall_api::{
     service::{GoodbyeReason, ServiceError, prelude::*},
     wire::NodeState,
 };
-use rollcall_node::wire::peer::PeerRequest;
+use rollcall_node::admin::{report::Report, stats_history::HistoryRequest};
 use rollcall_presence::{ListKind, MemberPhase, MemberState, partition_of};
 use std::sync::atomic::Ordering;
 
@@ -178,13 +177,20 @@ async fn details_and_history_cover_the_other_nodes() {
     let node = &stage.nodes[0];
     assert_eq!(node.service.cluster_status().await.nodes[1].replica_lag_ms, Some(0));
     assert_eq!(node.service.cluster_stats().await.nodes.len(), 3);
-    assert!(
-        node.links
-            .sent
-            .lock()
-            .unwrap()
-            .iter()
-            .any(|(_, sent)| matches!(sent, Sent::Request(r) if matches!(**r, PeerRequest::History(_))))
-    );
+    assert!(node.links.sent.lock().unwrap().iter().any(|(_, sent)| sent.request::<HistoryRequest>().is_some()));
+    stage.end().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_status_takes_one_request_for_each_other_node() {
+    let stage = Stage::new().await;
+    let node = &stage.nodes[0];
+    node.links.sent.lock().unwrap().clear();
+    assert!(node.service.cluster_status().await.nodes.iter().all(|node| node.gateways.is_some()));
+    let sent = std::mem::take(&mut *node.links.sent.lock().unwrap());
+    let reports = sent.iter().filter(|(_, sent)| sent.request::<Report>().is_some());
+    let mut asked = Vec::from_iter(reports.map(|(to, _)| to.clone()));
+    asked.sort();
+    assert_eq!(asked, [node_name(1), node_name(2)]);
     stage.end().await;
 }

@@ -6,7 +6,10 @@ use super::{
     stage::{PARTITIONS, Stage},
 };
 use rollcall_api::service::{Caller, ServiceError, prelude::*};
-use rollcall_node::{home::partition::HomePartition, wire::request::HomeRequest};
+use rollcall_node::{
+    home::partition::HomePartition,
+    requests::{request::serve, writes::Heartbeat},
+};
 use rollcall_presence::{Activity, Device, ListKind, PartitionId, SessionId, SessionSpec, UserId, partition_of};
 use std::sync::{Arc, atomic::Ordering};
 
@@ -36,8 +39,8 @@ async fn fail(stage: &Stage, user: &UserId, breaking: impl FnOnce()) {
 fn break_its_actor(stage: &Stage, user: &UserId, times: u32) {
     stage.group(0, user).breaks.store(times, Ordering::Relaxed);
     let (home, session) = (home_of(stage, user).clone(), SessionId::new("unknown").unwrap());
-    let heartbeat = HomeRequest::Heartbeat { user: user.clone(), session, update: Default::default(), key: None };
-    tokio::spawn(async move { home.serve(heartbeat).await });
+    let heartbeat = Heartbeat { user: user.clone(), session, update: Default::default(), key: None };
+    tokio::spawn(async move { serve(&home, None, heartbeat).await });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

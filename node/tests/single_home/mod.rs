@@ -12,12 +12,9 @@ use rollcall_node::{
         raft_group::RaftGroup,
         watches::fanout::Fanout,
     },
+    requests::{request::serve, writes::Write},
     time::clock::Clock,
-    wire::{
-        leader_term::LeaderTerm,
-        peer::{SessionSeen, UpdateBatch},
-        request::HomeRequest,
-    },
+    wire::{leader_term::LeaderTerm, message::SessionSeen, update::UpdateBatch},
 };
 use rollcall_presence::{
     Activity, Device, Intent, ManualStatus, Meta, NodeInstance, NodeName, PartitionId, SessionId, SessionSpec,
@@ -116,7 +113,7 @@ pub async fn until(what: &str, condition: impl AsyncFn() -> bool) {
 
 pub async fn write(home: &Arc<HomePartition>, user: &UserId, intent: Intent) {
     let write = async {
-        while home.serve(HomeRequest::Write { user: user.clone(), intent: intent.clone(), key: None }).await.is_err() {
+        while serve(home, None, Write { user: user.clone(), intent: intent.clone(), key: None }).await.is_err() {
             tokio::task::yield_now().await; // the partition has no home yet
         }
     };

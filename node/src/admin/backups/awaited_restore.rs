@@ -2,10 +2,9 @@
 
 use super::restore::raise_revisions;
 use crate::{
-    admin::{operations::Admin, reporter::Reporter},
+    admin::{operations::Admin, report::any_node_warns, reporter::Reporter},
     base::limits::{CATCH_UP_MS, RETRY_AFTER_MS},
     edge::node::Node,
-    wire::peer::{PeerReply, PeerRequest},
 };
 use rollcall_api::{service::ServiceError, warnings::WarningCode};
 use std::{sync::Arc, time::Duration};
@@ -56,12 +55,9 @@ pub(crate) async fn complete(node: &Node, admin: &dyn Admin, reporter: &Reporter
         raise_revisions(&node.homes).await?;
     }
     admin.complete_restore().await?;
-    let is_waiting = |reply| match reply {
-        PeerReply::Warnings(all) => all.into_iter().find(|warning| warning.code == WarningCode::AwaitingRestore.name()),
-        _ => None,
-    };
+
     let applied = async {
-        while !reporter.collect(PeerRequest::Warnings, is_waiting).await.is_empty() {
+        while any_node_warns(reporter, WarningCode::AwaitingRestore).await {
             sleep(POLL_INTERVAL).await;
         }
     };

@@ -4,8 +4,9 @@ use super::slot::BackupSlot;
 use crate::{
     base::limits::{BACKUP_IDLE_MS, BACKUP_PAGE_MS, BACKUP_RETRY_MS, BACKUP_TRIES, RETRY_AFTER_MS},
     edge::node::Node,
+    home::storage::backup_sections::{SectionError, SectionPage, SectionReply},
     routing::homes::Homes,
-    wire::peer::{PeerReply, PeerRequest, SectionError, SectionPage},
+    wire::{error::NotLeader, peer::PeerRequest},
 };
 use futures::stream::BoxStream;
 use rollcall_api::{BackupChunk, service::ServiceError};
@@ -13,7 +14,7 @@ use rollcall_cluster::{
     Role,
     backup::{BackupTotals, Item},
 };
-use rollcall_presence::{NodeName, PartitionId};
+use rollcall_presence::{NodeInstance, NodeName, PartitionId, message_codec};
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::mpsc, time::Instant};
 
@@ -23,6 +24,27 @@ const HOPS_MAX: u32 = 2;
 /// After each page a backup pauses for as long as reading it took, so that it occupies the home at most half of the time. This is the
 /// longest pause: any more of that time was spent on the network, or waiting for a busy home.
 const PAGE_PAUSE_MAX: Duration = Duration::from_millis(2);
+
+/// For the home of a partition: a page of its users.
+#[derive(Debug)]
+pub(crate) struct ReadSection {
+    partition: PartitionId,
+    /// The number of the backup.
+    backup: u64,
+    /// The ticket that came with the previous page; `None` for the first one.
+    ticket: Option<u64>,
+}
+message_codec!(ReadSection { partition, backup, ticket });
+
+impl PeerRequest for ReadSection {
+    type Reply = SectionReply;
+    type Server = Homes;
+
+    async fn serve(self, homes: &Homes, _: &NodeInstance) -> Option<SectionReply> {
+        let Some(home) = homes.partition(self.partition) else { return Some(Err(NotLeader { leader: None })) };
+        Some(homes.backup_sections().read(home, self.backup, self.ticket).await)
+    }
+}
 
 /// Creates the backups of one node.
 #[derive(Default)]
@@ -46,10 +68,10 @@ enum Cause {
 
 impl Cause {
     /// The cause of a reply without a page. The client had taken `waited` to accept the previous page.
-    fn of(reply: Option<PeerReply>, waited: Duration) -> Self {
+    fn of(reply: Option<SectionReply>, waited: Duration) -> Self {
         match reply {
-            Some(PeerReply::Section(Err(SectionError::Busy))) => Self::Busy,
-            Some(PeerReply::Section(Err(SectionError::Broken))) => {
+            Some(Ok(Err(SectionError::Busy))) => Self::Busy,
+            Some(Ok(Err(SectionError::Broken))) => {
                 if waited < Duration::from_millis(BACKUP_IDLE_MS) {
                     Self::Broken
                 } else {
@@ -166,10 +188,10 @@ async fn try_section(
         if page.is_end {
             return Ok(totals);
         }
-        let request = PeerRequest::Section { partition, backup, ticket: Some(ticket) };
+        let request = ReadSection { partition, backup, ticket: Some(ticket) };
         let started = Instant::now();
         next = match send_request(homes, at.as_ref(), request).await {
-            Some(PeerReply::Section(Ok(page))) => page,
+            Some(Ok(Ok(page))) => page,
             reply => return Err(BackupStop::Unreadable { begun: true, cause: Cause::of(reply, started - received) }),
         };
         tokio::time::sleep(started.elapsed().min(PAGE_PAUSE_MAX)).await;
@@ -193,18 +215,18 @@ async fn begin(homes: &Homes, partition: PartitionId, backup: u64) -> Result<Fir
     };
     for _ in 0..HOPS_MAX {
         let here = at.as_ref().filter(|node| *node != this).cloned();
-        match send_request(homes, here.as_ref(), PeerRequest::Section { partition, backup, ticket: None }).await {
-            Some(PeerReply::Section(Ok(page))) => return Ok(FirstPage { at: here, page }),
-            Some(PeerReply::NotLeader { leader: Some(leader) }) => at = Some(leader),
+        match send_request(homes, here.as_ref(), ReadSection { partition, backup, ticket: None }).await {
+            Some(Ok(Ok(page))) => return Ok(FirstPage { at: here, page }),
+            Some(Err(NotLeader { leader: Some(leader) })) => at = Some(leader),
             reply => return Err(Cause::of(reply, Duration::ZERO)),
         }
     }
     Err(Cause::NoLeader)
 }
 
-async fn send_request(homes: &Homes, at: Option<&NodeName>, request: PeerRequest) -> Option<PeerReply> {
+async fn send_request(homes: &Homes, at: Option<&NodeName>, request: ReadSection) -> Option<SectionReply> {
     match at {
-        None => Some(homes.reply(request).await),
+        None => request.serve(homes, homes.peers().this()).await,
         Some(node) => homes.peers().request(node, &request, Duration::from_millis(BACKUP_PAGE_MS)).await.ok(),
     }
 }

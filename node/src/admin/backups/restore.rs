@@ -6,14 +6,15 @@
 use crate::{
     base::limits::{RESTORE_CONCURRENCY, RETRY_AFTER_MS},
     edge::node::Node,
+    requests::{change_feed::RaiseRevision, writes::Write},
     routing::homes::Homes,
-    wire::{call, change_feed::ChangesRequest, request::HomeError},
+    wire::error::HomeError,
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use rollcall_api::service::{RestoreCounts, ServiceError};
 use rollcall_cluster::backup::{Item, Wrapper};
 use rollcall_presence::{
-    EventReport, Intent, RequestKey, RestoreOutcome, RestorePart, UnixMs, UserId,
+    CommandReply, EventReport, Intent, RequestKey, RestoreOutcome, RestorePart, UnixMs, UserId,
     restored::SKIPPED_USERS_NAMED_MAX,
     restrictions::{RestrictionChange, Restrictions},
 };
@@ -51,9 +52,7 @@ pub(crate) async fn restore(
 /// Raises the partitions in which no user was restored, so that their new users get versions above those of a previous cluster too.
 pub(crate) async fn raise_revisions(homes: &Homes) -> Result<(), ServiceError> {
     let low = Vec::from_iter(homes.partitions().iter().filter(|it| !it.change_feed.is_raised()).map(|it| Ok(it.id())));
-    let raise = |id| async move {
-        homes.request_changes(id, ChangesRequest::RaiseRevision { only_once: true }).await.map(drop)
-    };
+    let raise = |id| async move { homes.request_partition(id, RaiseRevision { only_once: true }).await };
     stream::iter(low).try_for_each_concurrent(RESTORE_CONCURRENCY, raise).await.map_err(|_| ServiceError::Unavailable {
         why: "a partition leader did not respond, so its versions may be too low for open apps; it is safe to retry",
         after_ms: RETRY_AFTER_MS,
@@ -137,17 +136,17 @@ async fn restore_user(
     let RestoredUser { user, parts, restrictions } = restored;
     if let Some(restrictions) = restrictions {
         let intent = Intent::Restrict(RestrictionChange::Restore(restrictions));
-        homes.request(&user, call::write(user.clone(), intent, None)).await?;
+        homes.request(&user, Write { user: user.clone(), intent, key: None }).await?;
     }
     let mut done = None;
     for part in parts {
         let is_last = part.last.is_some();
         let key = key.and_then(|key| key_of_part(key, &part));
         let intent = Intent::Restore(Box::new(part));
-        let written = homes.request(&user, call::restore(user.clone(), intent, key)).await;
+        let written = homes.request(&user, Write { user: user.clone(), intent, key }).await;
         match written {
-            Ok(outcome) => done = is_last.then_some(outcome),
-            Err(HomeError::OutcomeUnknown) => {
+            Ok(CommandReply::Restored(outcome)) => done = is_last.then_some(outcome),
+            Ok(_) | Err(HomeError::OutcomeUnknown) => {
                 let reason =
                     "a partition leader did not respond; some users may have been restored, and it is safe to retry";
                 return Err(ServiceError::Unavailable { why: reason, after_ms: RETRY_AFTER_MS });

@@ -14,7 +14,7 @@ use crate::{
     edge::{node::Node, sync::HomeSync},
     home::effective_settings::EffectiveSettings,
     wire::{
-        peer::{PeerReply, PeerRequest},
+        peer::PeerRequest,
         settings::{ReportVersions, SettingsExchange},
     },
 };
@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use rollcall_api::warnings::WarningCode;
 use rollcall_cluster::{aligned_sleep, spawn_supervised};
 use rollcall_config::{Limits, Settings};
-use rollcall_presence::{NodeName, Policy, command::HISTORY_AGE_NEVER, limits::RESTORED_HISTORY_MAX};
+use rollcall_presence::{NodeInstance, NodeName, Policy, command::HISTORY_AGE_NEVER, limits::RESTORED_HISTORY_MAX};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use table::ReportTable;
 use tokio::{
@@ -73,6 +73,15 @@ pub(crate) struct ClusterSettings {
     /// Wakes the exchange: there may be a report to pass on.
     changed: Notify,
     exchanged: watch::Sender<bool>,
+}
+
+impl PeerRequest for SettingsExchange {
+    type Reply = Self;
+    type Server = ClusterSettings;
+
+    async fn serve(self, settings: &ClusterSettings, _: &NodeInstance) -> Option<Self> {
+        Some(settings.respond(self).await)
+    }
 }
 
 impl ClusterSettings {
@@ -127,7 +136,7 @@ impl ClusterSettings {
     }
 
     /// Responds to a peer's request, once its reports are applied and stored.
-    pub(crate) async fn respond(&self, request: SettingsExchange) -> SettingsExchange {
+    async fn respond(&self, request: SettingsExchange) -> SettingsExchange {
         let SettingsExchange { versions, reports } = request;
         if self.update(|table| table.merge(reports)) {
             self.changed.notify_one();
@@ -174,8 +183,8 @@ impl ClusterSettings {
 
     /// One exchange with a peer, and the pause before the next one. Returns the peer's Raft id.
     async fn exchange_with(&self, name: NodeName, raft_id: u64, request: SettingsExchange) -> u64 {
-        let (peers, request) = (self.parts.node.homes.peers(), PeerRequest::Settings(request));
-        if let Ok(PeerReply::Settings(response)) = peers.request(&name, &request, RESPONSE_TIMEOUT).await {
+        let peers = self.parts.node.homes.peers();
+        if let Ok(response) = peers.request(&name, &request, RESPONSE_TIMEOUT).await {
             self.update(|table| table.apply_response(raft_id, response));
             self.store().await;
         }

@@ -20,12 +20,12 @@ use crate::{
         },
         rosters::following::{ConnectionGroups, change_group_scope, load_group_watches},
     },
+    requests::writes::Write,
     wire::{
         announcement::HeldSession,
-        batch::PartitionRequest,
-        call,
+        batch::{HomeMessage, PartitionMessage},
         grace::LostConnection,
-        request::{CheckedUser, HomeRequest},
+        update::CheckedUser,
     },
 };
 use futures::{FutureExt as _, future::BoxFuture};
@@ -187,20 +187,20 @@ impl LiveConnection {
             // Report to the home when the session was last seen: what it knows may be older, and this node may be gone before the grace
             // period is over.
             (Some(held), Disconnect::Lost { last_contact, cause }) => (
-                Some(HomeRequest::Touch { user: user.clone(), session: held.id.clone(), at: last_contact }),
+                Some(HomeMessage::Touch { user: user.clone(), session: held.id.clone(), at: last_contact }),
                 self.node.lost.record(LostConnection { user: user.clone(), at: self.at.clone(), last_contact }, cause),
             ),
-            _ => (None, HomeRequest::Disconnect { user: user.clone(), at: self.at.clone(), loss: None }),
+            _ => (None, HomeMessage::Disconnect { user: user.clone(), at: self.at.clone(), cause: None }),
         };
-        let requests = touch.into_iter().chain([disconnect]);
+        let messages = touch.into_iter().chain([disconnect]);
         let partition = self.node.homes.partition_of(&user);
-        let (requests, watches) =
-            (requests.map(|request| PartitionRequest { partition, request }), self.outbox.watches());
+        let (messages, watches) =
+            (messages.map(|message| PartitionMessage { partition, message }), self.outbox.watches());
         if self.node.watches.teardown.lock().defer(&self.outbox, watches) {
-            self.node.homes.queue(requests);
+            self.node.homes.queue(messages);
         } else {
             self.node.watches.remove_watches(&self.outbox);
-            self.node.homes.send_with_unsubscribes(requests);
+            self.node.homes.send_with_unsubscribes(messages);
         }
         let HeldSession { id, attachment } = self.session.take().filter(|_| ending == Disconnect::Closed)?;
         let attachment = (!injected_bugs::is_active(InjectedBug::ReplacedGatewayEndsSessions)
@@ -213,7 +213,7 @@ impl LiveConnection {
         Some(
             runtime.spawn(
                 async move {
-                    homes.request_until_served(partition, HomeRequest::Write { user, intent, key: None }).await;
+                    homes.request_until_served(partition, Write { user, intent, key: None }).await;
                     drop(closing);
                 }
                 .boxed(),
@@ -418,7 +418,7 @@ impl Connection for LiveConnection {
                 return stream.write(&user, StreamCommand::Update(update)).await.map(drop);
             }
             let Some(intent) = Intent::for_session_update(held.id.clone(), update) else { return Ok(()) };
-            self.node.homes.request(&user, call::write(user.clone(), intent, None)).await?;
+            self.node.homes.request(&user, Write { user: user.clone(), intent, key: None }).await?;
             Ok(())
         })
     }
@@ -514,7 +514,7 @@ impl Connection for LiveConnection {
             let (user, session) = (self.user().clone(), held.id.clone());
             self.node.registry.record_last_seen(self.at.number, at);
             let partition = self.node.homes.partition_of(&user);
-            self.node.homes.queue([PartitionRequest { partition, request: HomeRequest::Touch { user, session, at } }]);
+            self.node.homes.queue([PartitionMessage { partition, message: HomeMessage::Touch { user, session, at } }]);
         }
     }
 

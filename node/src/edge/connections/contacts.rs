@@ -1,7 +1,7 @@
 //! Begins to follow the contacts of a connection's user: with the connection, or later for a client that knows some of them already.
 
 use super::connection::LiveConnection;
-use crate::{edge::rosters::following::load_group_watches, wire::call};
+use crate::{edge::rosters::following::load_group_watches, requests::watches::Follow};
 use rollcall_api::service::{ServiceError, WatchedContacts};
 use rollcall_presence::UserId;
 use std::collections::HashMap;
@@ -26,7 +26,7 @@ impl LiveConnection {
         let (contacts, revision) = match self.contacts.take().map(|first| *first) {
             // An announcement repairs only the contacts and blocks that the outbox has.
             Some((contacts, epoch)) if self.node.sync.settled_epoch(&user) == Some(epoch) => contacts,
-            _ => self.node.homes.request(&user, call::follow(user.clone(), self.at.clone())).await?,
+            _ => self.node.homes.request(&user, Follow { user: user.clone(), at: self.at.clone() }).await?,
         };
         self.node.admit_growth(is_admitted || self.is_restoring())?;
         self.node.registry.check_watch_limit(&self.outbox, contacts.iter().map(|contact| &contact.user))?;

@@ -8,10 +8,14 @@ use crate::{
         node::Node,
         outboxes::outbox::Outbox,
     },
+    requests::{
+        connections::{Open, Opened},
+        watches::Follow,
+    },
     wire::{
-        call,
+        batch::HomeMessage,
+        error::HomeError,
         grace::LostConnection,
-        request::{HomeError, HomeRequest, Open, Opened},
         requested_session::{OpenConditions, RequestedSession},
     },
 };
@@ -96,7 +100,9 @@ impl Drop for ConnectionGuard {
             self.node.registry.forget(self.at.number);
             // The home may know the connection already, from the request or from an announcement of this node.
             let user = &self.outbox.viewer().user;
-            self.node.homes.send(user, HomeRequest::Disconnect { user: user.clone(), at: self.at.clone(), loss: None });
+            self.node
+                .homes
+                .send(user, HomeMessage::Disconnect { user: user.clone(), at: self.at.clone(), cause: None });
         }
     }
 }
@@ -184,11 +190,11 @@ async fn request_session(
     );
     if request.follow && !node.registry.has_watch_capacity(outbox, node.limits.contacts) {
         // Near the limit, the contacts are counted first, so that a client that is rejected is not shown online.
-        let (contacts, _) = node.homes.request(&user, call::follow(user.clone(), at.clone())).await?;
+        let (contacts, _) = node.homes.request(&user, Follow { user: user.clone(), at: at.clone() }).await?;
         node.registry.check_watch_limit(outbox, contacts.iter().map(|contact| &contact.user))?;
     }
     let last_contact = node.clock.unix_ms();
-    let response = node.homes.request_as(&Caller::new(token), &user, call::open(request)).await;
+    let response = node.homes.request_as(&Caller::new(token), &user, request).await;
     response.map_err(|error| match error {
         HomeError::OutcomeUnknown if has_session => {
             node.lost.record(LostConnection { user, at, last_contact }, None); // the guard sends the first notice

@@ -1,10 +1,7 @@
 //! Opens the stream of a gateway again, on the connection that it already has.
 
 use super::connection::LiveConnection;
-use crate::{
-    base::token,
-    wire::{call, request::Open},
-};
+use crate::{base::token, requests::connections::Open};
 use rollcall_api::service::{ServiceError, StreamRequest};
 use rollcall_presence::{
     Intent, SessionId,
@@ -32,7 +29,7 @@ impl LiveConnection {
             track: false,
             intent: Some(intent),
         };
-        let opening = self.node.homes.request(&request.user, call::open(open));
+        let opening = self.node.homes.request(&request.user, open);
         let opened = stream.gateway.fence.guard(Box::pin(opening)).await?.map_err(ServiceError::from);
         let opened = opened.inspect_err(|error| stream.gateway.note_failure(&request.user, error))?;
         let session = opened.session.ok_or(ServiceError::Internal)?;

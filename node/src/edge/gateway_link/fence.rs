@@ -5,11 +5,11 @@
 
 use crate::{
     base::limits::{EPOCH_CONFIRMED_MS, EPOCH_WRITE_MS, RETRY_AFTER_MS},
+    requests::gateways::ReadLease,
     routing::{
         homes::Homes,
         majority::{in_each_partition, is_majority},
     },
-    wire::call,
 };
 use futures::{StreamExt as _, future::BoxFuture};
 use rollcall_api::service::ServiceError;
@@ -68,7 +68,7 @@ impl Fence {
     /// Whether a majority has the connection's epoch now.
     pub(crate) async fn is_newest(&self) -> bool {
         let homes = &*self.homes;
-        let mut reads = in_each_partition(homes, |id| homes.request_partition(id, call::lease(self.gateway)));
+        let mut reads = in_each_partition(homes, |id| homes.request_partition(id, ReadLease { gateway: self.gateway }));
         let mut confirmed = 0;
         while !is_majority(homes, confirmed)
             && let Some(lease) = reads.next().await

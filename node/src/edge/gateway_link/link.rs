@@ -4,8 +4,9 @@ use super::{fence::Fence, partitions::Partitions};
 use crate::{
     base::limits::RETRY_AFTER_MS,
     edge::{node::Node, rooms::handover::HeldMembers},
+    requests::writes::Write,
     routing::majority,
-    wire::{call, request::HomeError},
+    wire::error::HomeError,
 };
 use futures::{FutureExt as _, future::BoxFuture};
 use parking_lot::Mutex;
@@ -65,7 +66,7 @@ impl GatewayLink {
 
     pub(crate) async fn write(&self, user: &UserId, intent: Intent) -> Result<CommandReply, ServiceError> {
         self.require_partition(user)?;
-        let writing = self.node.homes.request(user, call::write(user.clone(), intent, None));
+        let writing = self.node.homes.request(user, Write { user: user.clone(), intent, key: None });
         match self.fence.guard(Box::pin(writing)).await? {
             Err(HomeError::Rejected(Rejection::OldAttachment)) => Err(REPLACED),
             reply => reply.map_err(ServiceError::from).inspect_err(|error| self.note_failure(user, error)),

@@ -16,11 +16,14 @@ use crate::{
         node::Node,
         outboxes::outbox::Outbox,
     },
+    requests::gateways::ReadStreams,
     routing::majority,
-    wire::{call, stats::GatewayReport},
+    wire::gateway_report::GatewayReport,
 };
-use futures::future::BoxFuture;
-use futures::{FutureExt as _, future::join_all};
+use futures::{
+    FutureExt as _,
+    future::{BoxFuture, join_all},
+};
 use parking_lot::Mutex;
 use rollcall_api::service::{
     ConnectedGateway, Connection, Disconnect, GatewayLease, GatewayRequest, GoodbyeReason, ServiceError,
@@ -152,7 +155,7 @@ impl GatewayLease for Leases {
             let _ = spawn_boxed(release(link, socket, held, ending)).await;
             if ending == Disconnect::Closed && majority::lease(&homes, gateway).await == Ok(None) {
                 for home in homes.partitions() {
-                    let streams = || homes.request_partition(home.id(), call::streams(gateway, i64::MIN));
+                    let streams = || homes.request_partition(home.id(), ReadStreams { gateway, from: i64::MIN });
                     while streams().await.is_ok_and(|left| !left.is_empty()) {
                         sleep(Duration::from_millis(HOME_POLL_MS)).await;
                     }

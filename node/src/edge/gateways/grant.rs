@@ -7,14 +7,16 @@ use crate::{
         gateway_link::link::REPLACED,
         node::Node,
     },
+    requests::{
+        connections::Open,
+        gateways::{ReadLease, ReadStreams},
+        sessions::ReadSessions,
+    },
     routing::{
         homes::Homes,
         majority::{self, is_majority},
     },
-    wire::{
-        call,
-        request::{HomeError, Open},
-    },
+    wire::error::HomeError,
 };
 use futures::{
     FutureExt as _, StreamExt as _,
@@ -105,18 +107,18 @@ fn is_held_here(node: &Node, leases: &[(Lease, UnixMs)]) -> bool {
 
 /// The lease of a partition, and the gateway's last sign of life.
 async fn read(homes: &Homes, gateway: GatewayId, partition: PartitionId) -> Result<Option<(Lease, UnixMs)>, HomeError> {
-    let sessions = homes.request_partition(partition, call::sessions(gateway.lease_holder(partition.0)));
-    let (lease, sessions) = try_join(homes.request_partition(partition, call::lease(gateway)), sessions).await?;
+    let sessions = homes.request_partition(partition, ReadSessions { user: gateway.lease_holder(partition.0) });
+    let (lease, sessions) = try_join(homes.request_partition(partition, ReadLease { gateway }), sessions).await?;
     Ok(lease.zip(sessions.first().map(|listed| listed.last_seen)))
 }
 
 /// Whether any lease still keeps a session alive.
 async fn has_streams(homes: &Homes, gateway: GatewayId) -> Result<bool, HomeError> {
     let read = |partition| async move {
-        if homes.request_partition(partition, call::lease(gateway)).await?.is_none() {
+        if homes.request_partition(partition, ReadLease { gateway }).await?.is_none() {
             return Ok(None);
         }
-        Ok(homes.request_partition(partition, call::streams(gateway, i64::MIN)).await?.pop())
+        Ok(homes.request_partition(partition, ReadStreams { gateway, from: i64::MIN }).await?.pop())
     };
     Ok(!majority::search(homes, read).await?.is_empty())
 }

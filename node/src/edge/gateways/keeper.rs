@@ -10,7 +10,8 @@ use crate::{
         gateway_link::link::GatewayLink,
         outboxes::outbox::{Outbox, OutboxItem},
     },
-    wire::{call, request::HomeError},
+    requests::gateways::{ReadLease, ReadStreams},
+    wire::error::HomeError,
 };
 use parking_lot::Mutex;
 use rollcall_api::service::{Delivery, GoodbyeReason};
@@ -98,7 +99,8 @@ impl Keeper {
     /// Reads the lease as soon as the partition responds.
     async fn read(&self) -> Option<Lease> {
         loop {
-            match self.link.node.homes.request_partition(self.partition, call::lease(self.link.gateway)).await {
+            match self.link.node.homes.request_partition(self.partition, ReadLease { gateway: self.link.gateway }).await
+            {
                 Ok(lease) => return lease,
                 Err(HomeError::Busy) => {}
                 Err(_) => self.link.partitions.update(self.partition, |state| state.is_available = false),
@@ -152,7 +154,13 @@ impl Keeper {
     async fn kept_streams(&self) -> Vec<(i64, UserId)> {
         let (mut streams, mut next) = (Vec::new(), (self.grant != Grant::FIRST).then_some(i64::MIN));
         while let Some(from) = next {
-            match self.link.node.homes.request_partition(self.partition, call::streams(self.link.gateway, from)).await {
+            match self
+                .link
+                .node
+                .homes
+                .request_partition(self.partition, ReadStreams { gateway: self.link.gateway, from })
+                .await
+            {
                 Ok(page) => {
                     next = page.get(STREAMS_PER_PAGE - 1).map(|(last, _)| last + 1);
                     streams.extend(page);

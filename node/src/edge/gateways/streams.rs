@@ -9,8 +9,9 @@ use crate::{
         connections::{opening::ConnectionGuard, reopening::open_intent},
         gateway_link::link::{GatewayLink, StreamLink},
     },
+    requests::connections::Open,
     routing::majority,
-    wire::request::{HomeError, Open},
+    wire::error::HomeError,
 };
 use rollcall_api::{
     admission::gate::Priority,

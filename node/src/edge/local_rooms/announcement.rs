@@ -16,8 +16,8 @@ use crate::{
     },
     wire::{
         announcement::HeldSession,
+        error::HomeError,
         leader_term::LeaderTerm,
-        request::HomeError,
         room::{AnnouncedMember, AnnouncedRoom, InvisibleSession, RoomAnnouncement, RoomReply, RoomRequest},
     },
 };

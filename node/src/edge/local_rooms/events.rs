@@ -7,8 +7,8 @@ use crate::{
     edge::outboxes::outbox::Outbox,
     wire::{
         announcement::HeldSession,
+        error::HomeError,
         leader_term::LeaderTerm,
-        request::HomeError,
         room::{RoomReply, RoomRequest, RoomUpdate},
         user_state::UserSnapshot,
     },

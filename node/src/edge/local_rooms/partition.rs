@@ -14,7 +14,7 @@ use super::{
 use crate::{
     base::limits::{HOME_POLL_MS, HOME_WAIT_MS, RETRY_AFTER_MS, ROOM_EMPTY_MS},
     wire::{
-        request::HomeError,
+        error::HomeError,
         room::{KnownRoom, RoomReply, RoomRequest},
     },
 };

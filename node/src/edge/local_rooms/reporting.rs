@@ -12,7 +12,7 @@ use crate::{
     base::limits::RETRY_AFTER_MS,
     wire::{
         announcement::HeldSession,
-        request::HomeError,
+        error::HomeError,
         room::{JoiningSession, MemberChange, Membership, ReportKind, RoomReply, RoomReport, RoomRequest},
     },
 };

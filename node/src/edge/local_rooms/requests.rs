@@ -11,7 +11,7 @@ use super::{
     reporting::unconfirmed,
     room::LocalRoom,
 };
-use crate::wire::request::HomeError;
+use crate::wire::error::HomeError;
 use rollcall_api::service::ServiceError;
 use std::collections::VecDeque;
 

@@ -1,6 +1,6 @@
 //! The gateways that are connected to this node.
 
-use crate::wire::stats::GatewayReport;
+use crate::wire::gateway_report::GatewayReport;
 use parking_lot::Mutex;
 use rollcall_presence::GatewayId;
 use std::collections::BTreeMap;

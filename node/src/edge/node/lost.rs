@@ -6,9 +6,10 @@
 use super::mass_drops::MassDrops;
 use crate::{
     base::limits::ENTRIES_PER_PAGE,
+    requests::connections::ReportLost,
     routing::homes::Homes,
     time::clock::Clock,
-    wire::{grace::LostConnection, request::HomeRequest},
+    wire::{batch::HomeMessage, grace::LostConnection},
 };
 use parking_lot::Mutex;
 use rollcall_cluster::spawn_boxed;
@@ -34,10 +35,9 @@ impl LostConnections {
     }
 
     /// Remembers a connection for the repeated notice. Returns the first one.
-    pub(crate) fn record(&self, connection: LostConnection, cause: Option<Cause>) -> HomeRequest {
+    pub(crate) fn record(&self, connection: LostConnection, cause: Option<Cause>) -> HomeMessage {
         self.lost.lock().push_back((self.clock.monotonic_ms(), connection.clone(), cause));
-        let LostConnection { user, at, last_contact } = connection;
-        HomeRequest::Disconnect { user, at, loss: cause.map(|cause| (cause, last_contact)) }
+        HomeMessage::Disconnect { user: connection.user, at: connection.at, cause }
     }
 
     /// Reports the connections that were lost a grace period ago. Call it on every tick.
@@ -48,7 +48,7 @@ impl LostConnections {
         }
         for ((partition, cause), lost) in due {
             for connections in lost.chunks(ENTRIES_PER_PAGE).map(<[_]>::to_vec) {
-                let request = HomeRequest::Lost { cause, connections };
+                let request = ReportLost { cause, connections };
                 spawn_boxed(self.homes.clone().request_until_served(partition, request));
             }
         }

@@ -15,7 +15,7 @@ use super::{
     slot_table::{SlotRevisions, SlotTable},
     subject::{Subject, Subjects},
 };
-use crate::{base::limits::DELIVERY_MAX, wire::request::CheckedUser};
+use crate::{base::limits::DELIVERY_MAX, wire::update::CheckedUser};
 use parking_lot::Mutex;
 use rollcall_api::{
     service::{Delivery, GoodbyeReason},

@@ -7,7 +7,7 @@ use super::{
     slot::{Decision, WatchReason},
     subject::Subjects,
 };
-use crate::{base::limits::DELIVERY_MAX, wire::request::CheckedUser};
+use crate::{base::limits::DELIVERY_MAX, wire::update::CheckedUser};
 use rollcall_api::service::{Delivery, GoodbyeReason};
 use rollcall_presence::{PublicPresence, RoomId, Status, UserId, Viewer};
 use std::{

@@ -5,7 +5,7 @@ use super::{
     outbox::{Outbox, OutboxState},
     slot::{BLOCK_UNCONFIRMED, CONTACT, VIEWER_ALLOWS},
 };
-use crate::{base::limits::CONTACT_CHANGES_MAX, wire::request::CheckedUser};
+use crate::{base::limits::CONTACT_CHANGES_MAX, wire::update::CheckedUser};
 use rollcall_api::service::GoodbyeReason;
 use rollcall_presence::{StatusSetting, UserId, dnd::DndRules};
 use std::collections::{BTreeSet, HashSet};

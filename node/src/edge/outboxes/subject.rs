@@ -13,7 +13,7 @@ use super::{
 use crate::{
     base::limits::is_oversized,
     wire::{
-        request::Permission,
+        permission::Permission,
         resume::{BucketDigest, ResumedSubject},
     },
 };

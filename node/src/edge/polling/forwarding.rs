@@ -4,12 +4,12 @@ use super::table::{Polls, split_id};
 use crate::{
     base::limits::{MAILBOX_DEADLINE_MS, MAILBOX_REQUESTS_MAX, RETRY_AFTER_MS},
     wire::{
-        peer::{PeerReply, PeerRequest},
+        peer::PeerRequest,
         polling::{MailboxOperation, MailboxReply, MailboxRequest},
     },
 };
 use rollcall_api::service::ServiceError;
-use rollcall_presence::NodeName;
+use rollcall_presence::{NodeInstance, NodeName};
 use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::Semaphore,
@@ -18,6 +18,15 @@ use tokio::{
 
 const NO_RESPONSE: ServiceError =
     ServiceError::Unavailable { why: "the node of this connection does not respond", after_ms: RETRY_AFTER_MS };
+
+impl PeerRequest for MailboxRequest {
+    type Reply = MailboxReply;
+    type Server = Polls;
+
+    async fn serve(self, polls: &Polls, from: &NodeInstance) -> Option<MailboxReply> {
+        Some(polls.serve(&from.node, self))
+    }
+}
 
 impl Polls {
     /// The reply is [`MailboxReply::Wait`] only once `wait` is over.
@@ -61,13 +70,13 @@ impl Polls {
         }
         let new = || Arc::new(Semaphore::new(MAILBOX_REQUESTS_MAX));
         let forwards = self.forwards.lock().entry(node.clone()).or_insert_with(new).clone();
-        let (deadline, request) = (Duration::from_millis(MAILBOX_DEADLINE_MS), PeerRequest::Mailbox(request));
+        let deadline = Duration::from_millis(MAILBOX_DEADLINE_MS);
         let forwarding = async {
             let _permit = forwards.acquire().await;
             self.peers.request(node, &request, deadline).await
         };
         match timeout(deadline, Box::pin(forwarding)).await {
-            Ok(Ok(PeerReply::Mailbox(reply))) => Ok(reply),
+            Ok(Ok(reply)) => Ok(reply),
             _ => Err(NO_RESPONSE),
         }
     }

@@ -11,7 +11,7 @@ use crate::{
     },
     routing::peers::PeerNodes,
     wire::{
-        peer::PeerMessage,
+        message::PeerMessage,
         polling::{MailboxReply, MailboxRequest},
     },
 };

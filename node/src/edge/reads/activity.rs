@@ -1,10 +1,7 @@
 //! Reads from their homes whether users are at a device.
 
 use super::presences::Reads;
-use crate::{
-    edge::node::Node,
-    wire::{activity::ActivityReport, call},
-};
+use crate::{edge::node::Node, requests::sessions::ReadActivity, wire::activity::ActivityReport};
 use futures::future::try_join_all;
 use rollcall_api::service::{Caller, ServiceError, UserActivity};
 use rollcall_presence::{PartitionId, UserId};
@@ -17,7 +14,7 @@ pub(crate) async fn read(node: &Node, users: &[UserId]) -> Result<Vec<UserActivi
         by_partition.entry(node.homes.partition_of(user)).or_default().push(user.clone());
     }
     let reports =
-        try_join_all(by_partition.values().map(|of| reads.request(&of[0], call::activity(of.clone())))).await?;
+        try_join_all(by_partition.values().map(|of| reads.request(&of[0], ReadActivity { users: of.clone() }))).await?;
     let reports: BTreeMap<_, _> = by_partition.values().zip(reports).flat_map(|(of, all)| of.iter().zip(all)).collect();
     let activity = |user: &UserId| {
         let ActivityReport { is_connected, devices, dnd, stale } =

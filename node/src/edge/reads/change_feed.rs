@@ -5,12 +5,12 @@
 
 use crate::{
     base::limits::CHANGES_AHEAD,
+    requests::change_feed::ReadRevision,
     routing::{
         changes::{ChangesFollower, PartitionEvent},
         homes::Homes,
     },
     time::clock::Clock,
-    wire::call,
 };
 use futures::{
     FutureExt as _,
@@ -119,8 +119,7 @@ impl ChangeFeed {
 
     /// The present revision of each partition.
     async fn revisions(&self) -> Result<Vec<u64>, ServiceError> {
-        let requests =
-            self.homes.partitions().iter().map(|home| self.homes.request_partition(home.id(), call::revision()));
+        let requests = self.homes.partitions().iter().map(|home| self.homes.request_partition(home.id(), ReadRevision));
         Ok(try_join_all(requests).await?)
     }
 }

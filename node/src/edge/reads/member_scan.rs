@@ -2,8 +2,9 @@
 
 use crate::{
     base::limits::MEMBER_SCAN_CONCURRENCY,
+    requests::groups::{ScanMembers, ScannedMembers},
     routing::homes::Homes,
-    wire::{call, group_members::ScannedMembers, request::HomeError},
+    wire::error::HomeError,
 };
 use futures::future::try_join_all;
 use rollcall_api::service::UserPosition;
@@ -74,8 +75,8 @@ pub(super) async fn scan_members(
     statuses: Option<&[Status]>,
 ) -> Result<ScannedMembers, HomeError> {
     let limit = u32::try_from(limit).unwrap_or(u32::MAX);
-    let call = call::scan_members(group.clone(), after, limit, statuses.map(<[_]>::to_vec));
-    let scanned = homes.request_partition(partition, call).await?;
+    let request = ScanMembers { group: group.clone(), after, limit, statuses: statuses.map(<[_]>::to_vec) };
+    let scanned = homes.request_partition(partition, request).await?;
     if scanned.last.is_some() {
         tokio::task::yield_now().await; // a local home responds without yielding
     }

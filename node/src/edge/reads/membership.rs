@@ -7,8 +7,12 @@ use super::{
 use crate::{
     base::limits::{MEMBER_PAGE_SCAN_MAX, MEMBER_SCAN_CONCURRENCY, MEMBER_SCAN_STEP, MEMBER_WRITE_CONCURRENCY},
     edge::node::Node,
+    requests::{
+        groups::{CheckClaim, ClaimEffect, IsMember, WouldChangeGroups},
+        writes::Write,
+    },
     routing::homes::Homes,
-    wire::{call, group_members::ClaimEffect, request::HomeError},
+    wire::error::HomeError,
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use rollcall_api::{
@@ -39,21 +43,25 @@ impl<'a> Membership<'a> {
     ) -> Result<(), ServiceError> {
         groups.sort_unstable();
         groups.dedup();
-        if self.reads.request(user, call::would_change_groups(user.clone(), groups.clone(), issued_at_s)).await? {
+        if self
+            .reads
+            .request(user, WouldChangeGroups { user: user.clone(), groups: groups.clone(), issued_at_s })
+            .await?
+        {
             let intent = Intent::SetGroups { groups, issued_at_s, max: self.max };
-            self.reads.request(user, call::write(user.clone(), intent, None)).await?;
+            self.reads.request(user, Write { user: user.clone(), intent, key: None }).await?;
         }
         Ok(())
     }
 
     /// Writes the claim of a token that names only the groups in use, if there is anything to store.
     pub(crate) async fn apply_active_claim(&self, user: &UserId, claim: ActiveGroups) -> Result<(), ServiceError> {
-        let effect = self.reads.request(user, call::claim_effect(user.clone(), claim.clone())).await?;
+        let effect = self.reads.request(user, CheckClaim { user: user.clone(), claim: claim.clone() }).await?;
         if effect == ClaimEffect::None {
             return Ok(());
         }
         let intent = Intent::UseGroups { claim, max: self.max };
-        let written = self.reads.request(user, call::write(user.clone(), intent, None)).await;
+        let written = self.reads.request(user, Write { user: user.clone(), intent, key: None }).await;
         // The token can be served without its upkeep, which a later request repeats.
         if effect == ClaimEffect::Upkeep { Ok(()) } else { written.map(drop) }
     }
@@ -68,7 +76,10 @@ impl<'a> Membership<'a> {
     ) -> Result<GroupPage, ServiceError> {
         if !scope.includes(group)
             || !viewer.service
-                && !self.reads.request(&viewer.user, call::is_member(viewer.user.clone(), group.clone())).await?
+                && !self
+                    .reads
+                    .request(&viewer.user, IsMember { user: viewer.user.clone(), group: group.clone() })
+                    .await?
         {
             return Err(ServiceError::NotAMember);
         }
@@ -119,7 +130,7 @@ impl<'a> Membership<'a> {
         // Writes to one partition that are in flight together share log entries.
         changes.sort_by_cached_key(|(user, _)| self.homes.partition_of(user));
         let writes = stream::iter(changes).map(|(user, intent)| async move {
-            match self.homes.request(&user, call::write(user.clone(), intent, None)).await {
+            match self.homes.request(&user, Write { user: user.clone(), intent, key: None }).await {
                 Ok(_) => Ok(None),
                 Err(HomeError::Rejected(Rejection::LimitExceeded { .. })) => Ok(Some(user)),
                 Err(error) => Err(error),

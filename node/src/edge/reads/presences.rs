@@ -10,12 +10,14 @@ use crate::{
         outboxes::group_member::Times,
         watches::subscribe::Watches,
     },
+    requests::{
+        groups::ReadGroups,
+        presences::{ReadPresences, ReadProfile},
+        table::RoutedRequest,
+    },
     routing::homes::Homes,
     time::clock::Clock,
-    wire::{
-        call::{self, Call},
-        request::{CheckedUser, HomeError},
-    },
+    wire::{error::HomeError, update::CheckedUser},
 };
 use futures::future::{try_join, try_join_all};
 use rollcall_api::service::{Caller, GroupScope, ServiceError, VisiblePresence};
@@ -31,9 +33,6 @@ struct GroupViewer {
     viewer: Viewer,
     groups: Vec<GroupId>,
 }
-
-/// A request for presences at one home. Its response says whether they are stale.
-type PresenceCall = Call<(Vec<PublicPresence>, bool)>;
 
 /// Hides a presence if the viewer blocks its user. It stays as stale as it was.
 fn mask(viewer: &Viewer, blocked: bool, seen: &mut VisiblePresence) {
@@ -57,21 +56,21 @@ impl<'a> Reads<'a> {
     }
 
     /// Sends a request to the home of `user`, unless this node is still starting.
-    pub(crate) async fn request<R>(&self, user: &UserId, call: Call<R>) -> Result<R, ServiceError> {
+    pub(crate) async fn request<R: RoutedRequest>(&self, user: &UserId, request: R) -> Result<R::Reply, ServiceError> {
         self.admission.admit_request()?;
-        Ok(self.homes.request_as(self.caller, user, call).await?)
+        Ok(self.homes.request_as(self.caller, user, request).await?)
     }
 
     /// Like [`request`](Self::request), but waits for the home where a replica would respond.
-    pub(crate) async fn request_fresh<R>(
+    pub(crate) async fn request_fresh<R: RoutedRequest>(
         &self,
         user: &UserId,
-        call: impl Fn() -> Call<R>,
-        is_stale: fn(&R) -> bool,
-    ) -> Result<R, ServiceError> {
+        request: R,
+        is_stale: fn(&R::Reply) -> bool,
+    ) -> Result<R::Reply, ServiceError> {
         let deadline = Instant::now() + Duration::from_millis(HOME_WAIT_MS);
         while Instant::now() < deadline {
-            let reply = self.request(user, call()).await?;
+            let reply = self.request(user, request.clone()).await?;
             if !is_stale(&reply) {
                 return Ok(reply);
             }
@@ -86,7 +85,7 @@ impl<'a> Reads<'a> {
             return Ok(true);
         }
         let user = &of.viewer.user;
-        let current = self.request(user, call::user_groups(user.clone(), None, u32::MAX)).await?;
+        let current = self.request(user, ReadGroups { user: user.clone(), after: None, limit: u32::MAX }).await?;
         Ok(of.groups.iter().all(|group| current.iter().any(|(other, _)| other == group)))
     }
 
@@ -121,11 +120,14 @@ impl<'a> Reads<'a> {
         CheckedUser { user, blocked }: &CheckedUser,
     ) -> Result<Profile, ServiceError> {
         let is_allowed = viewer_allows(user, &of.viewer, *blocked);
-        let mut profile =
-            self.request(user, call::profile(of.viewer.clone(), None, user.clone())).await?.filter(|_| is_allowed);
+        let mut profile = self
+            .request(user, ReadProfile { viewer: of.viewer.clone(), groups: None, user: user.clone() })
+            .await?
+            .filter(|_| is_allowed);
         if profile.is_none() && !of.groups.is_empty() {
-            let call = call::profile(of.viewer.clone(), Some(of.groups.clone()), user.clone());
-            profile = self.request(user, call).await?.filter(|_| is_allowed);
+            let request =
+                ReadProfile { viewer: of.viewer.clone(), groups: Some(of.groups.clone()), user: user.clone() };
+            profile = self.request(user, request).await?.filter(|_| is_allowed);
         }
         Ok(profile.unwrap_or_else(Profile::empty))
     }
@@ -140,7 +142,7 @@ impl<'a> Reads<'a> {
         if let Some(early) = self.early_return(viewer, users).await? {
             return Ok(early);
         }
-        let reading = self.subjects(users, |subjects| call::presences(viewer.clone(), None, subjects));
+        let reading = self.subjects(users, |subjects| ReadPresences { viewer: viewer.clone(), groups: None, subjects });
         if viewer.service {
             // No block binds a service.
             return reading.await;
@@ -160,7 +162,8 @@ impl<'a> Reads<'a> {
             all.iter_mut().zip(checked.subjects).filter(|(seen, _)| seen.presence.version == 0).collect();
         let users: Vec<UserId> = hidden.iter().map(|(_, subject)| subject.user.clone()).collect();
         let member = GroupViewer { viewer: viewer.clone(), groups: checked.groups };
-        let by_group = |subjects| call::presences(viewer.clone(), Some(member.groups.clone()), subjects);
+        let by_group =
+            |subjects| ReadPresences { viewer: viewer.clone(), groups: Some(member.groups.clone()), subjects };
         let shared = Box::pin(self.subjects(&users, by_group)).await?;
         // A replica may have missed that the viewer left. If its home cannot confirm otherwise, the users stay hidden.
         let is_confirmed = Box::pin(self.has_groups(&member, (!checked.stale).then_some(began))).await == Ok(true);
@@ -178,11 +181,11 @@ impl<'a> Reads<'a> {
     async fn subjects(
         &self,
         users: &[UserId],
-        call: impl Fn(Vec<UserId>) -> PresenceCall + Sync,
+        request: impl Fn(Vec<UserId>) -> ReadPresences + Sync,
     ) -> Result<Vec<VisiblePresence>, ServiceError> {
         if let [user] = users {
             // Most reads are of one user, and need no table.
-            return self.subjects_of_one_home(user, call(vec![user.clone()])).await;
+            return self.subjects_of_one_home(user, request(vec![user.clone()])).await;
         }
         let mut by_partition: BTreeMap<PartitionId, Vec<usize>> = BTreeMap::new();
         for (index, user) in users.iter().enumerate() {
@@ -190,10 +193,10 @@ impl<'a> Reads<'a> {
         }
         let mut requests = Vec::new();
         for of in by_partition.values().flat_map(|of| of.chunks(SUBJECTS_PER_REQUEST)) {
-            let call = call(of.iter().map(|index| users[*index].clone()).collect());
-            requests.push(
-                async move { Ok::<_, ServiceError>((of, self.subjects_of_one_home(&users[of[0]], call).await?)) },
-            );
+            let request = request(of.iter().map(|index| users[*index].clone()).collect());
+            requests.push(async move {
+                Ok::<_, ServiceError>((of, self.subjects_of_one_home(&users[of[0]], request).await?))
+            });
         }
         let mut all: Vec<Option<VisiblePresence>> = vec![None; users.len()];
         for (of, seen) in try_join_all(requests).await? {
@@ -207,9 +210,9 @@ impl<'a> Reads<'a> {
     async fn subjects_of_one_home(
         &self,
         first: &UserId,
-        call: PresenceCall,
+        request: ReadPresences,
     ) -> Result<Vec<VisiblePresence>, ServiceError> {
-        let (presences, stale) = self.request(first, call).await?;
+        let (presences, stale) = self.request(first, request).await?;
         Ok(presences.into_iter().map(|presence| VisiblePresence { presence, stale }).collect())
     }
 

@@ -3,7 +3,11 @@
 use super::presences::Reads;
 use crate::{
     edge::node::Node,
-    wire::{call, request::HomeError},
+    requests::{
+        users::{ReadList, ReadStatus},
+        watches::CheckViewer,
+    },
+    wire::error::HomeError,
 };
 use futures::future::try_join4;
 use rollcall_api::service::{Caller, Explanation, GroupScope, ServiceError, VisibilityReason};
@@ -18,9 +22,15 @@ pub(crate) async fn explain(
 ) -> Result<Explanation, ServiceError> {
     let reads = Reads::of(node, &Caller::EXEMPT);
     let ((by_user, mut groups), (by_viewer, of_viewer), (setting, ..), is_contact) = try_join4(
-        reads.request_fresh(user, || call::check_viewer(user.clone(), vec![viewer.clone()]), |(read, _)| read.stale),
-        reads.request_fresh(viewer, || call::check_viewer(viewer.clone(), vec![user.clone()]), |(read, _)| read.stale),
-        reads.request_fresh(user, || call::status(user.clone()), |(.., stale)| *stale),
+        reads.request_fresh(user, CheckViewer { viewer: user.clone(), subjects: vec![viewer.clone()] }, |(read, _)| {
+            read.stale
+        }),
+        reads.request_fresh(
+            viewer,
+            CheckViewer { viewer: viewer.clone(), subjects: vec![user.clone()] },
+            |(read, _)| read.stale,
+        ),
+        reads.request_fresh(user, ReadStatus { user: user.clone() }, |(.., stale)| *stale),
         has_contact(&reads, user, viewer),
     )
     .await?;
@@ -45,7 +55,9 @@ pub(crate) async fn explain(
 async fn has_contact(reads: &Reads<'_>, user: &UserId, other: &UserId) -> Result<bool, ServiceError> {
     let mut after = None;
     loop {
-        let page = reads.request(user, call::list(user.clone(), ListKind::Contacts, after, PAGE_MAX as u32)).await?;
+        let page = reads
+            .request(user, ReadList { user: user.clone(), list: ListKind::Contacts, after, limit: PAGE_MAX as u32 })
+            .await?;
         match page.get(PAGE_MAX - 1) {
             Some((last, _)) if last < other => after = Some(last.clone()),
             _ => return Ok(page.iter().any(|(contact, _)| contact == other)),

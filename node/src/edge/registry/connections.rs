@@ -15,8 +15,9 @@ use crate::{
     time::clock::Clock,
     wire::{
         announcement::HeldSession,
-        request::{CheckedUser, Permission, Update},
+        permission::Permission,
         resume::BucketDigest,
+        update::{CheckedUser, Update},
         user_state::UserState,
     },
 };

@@ -2,12 +2,13 @@
 
 use super::node_losses::NodeLosses;
 use crate::{
-    base::limits::{GRACE_USERS_PER_REQUEST, ROOM_REJOIN_MS, SUPERSEDED_WAIT_MS},
+    base::limits::{GRACE_USERS_PER_REQUEST, ROOM_REJOIN_MS, SUPERSEDED_WAIT_MS, SYNC_DEADLINE_MS},
     edge::{
         local_rooms::events::{Call, Event, KnownUser, Outcome, Purpose, Responder, Review},
         registry::connections::ConnectionRegistry,
         sync::{HomeSync, driver::AnnounceRooms, fence},
     },
+    requests::writes::Write,
     routing::homes::Homes,
     time::{
         clock::Clock,
@@ -15,9 +16,8 @@ use crate::{
     },
     wire::{
         announcement::HeldSession,
-        call,
-        peer::{PeerMessage, PeerReply, PeerRequest},
-        request::{HomeError, HomeReply, HomeRequest},
+        error::HomeError,
+        message::PeerMessage,
         room::{RoomReply, RoomRequest},
     },
 };
@@ -109,7 +109,7 @@ impl Rooms {
                 Event::Response(purpose, guarded(self.request_once(partition, request)).await)
             }
             Call::Home(purpose, request) => {
-                Event::Response(purpose, guarded(self.homes.request_room(partition, request)).await)
+                Event::Response(purpose, guarded(self.homes.request_partition(partition, request)).await)
             }
             Call::Prepare(number) => {
                 Event::Response(Purpose::Announcement(number), guarded(self.prepare(partition)).await)
@@ -145,7 +145,7 @@ impl Rooms {
 
     async fn read_user(&self, user: UserId, after: Option<Intent>) -> Result<KnownUser, HomeError> {
         if let Some(intent) = after {
-            self.homes.request(&user, call::write(user.clone(), intent, None)).await?;
+            self.homes.request(&user, Write { user: user.clone(), intent, key: None }).await?;
         }
         Ok(self.sync.track(&[user]).await?.pop().unwrap_or_default())
     }
@@ -178,10 +178,7 @@ impl Rooms {
     }
 
     async fn request_once(&self, partition: PartitionId, request: RoomRequest) -> Result<RoomReply, HomeError> {
-        let request = PeerRequest::Home { partition, request: HomeRequest::Room(Box::new(request)) };
-        match self.sync.request_once(partition, request).await {
-            Ok(PeerReply::Home(Ok(HomeReply::Room(reply)))) => Ok(*reply),
-            _ => Err(HomeError::OutcomeUnknown),
-        }
+        let reply = self.homes.request_once(partition, request, Duration::from_millis(SYNC_DEADLINE_MS)).await;
+        reply.ok_or(HomeError::OutcomeUnknown)
     }
 }

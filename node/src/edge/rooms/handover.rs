@@ -6,8 +6,9 @@ use super::Rooms;
 use crate::{
     base::limits::{DRAIN_BATCH, HOME_ATTEMPT_MS, LEASE_POLL_MS, ROOM_STOPPING_MS},
     edge::local_rooms::events::{Event, ExitCause, Loss, MemberKey},
+    requests::gateways::ReadLease,
     routing::majority,
-    wire::{announcement::HeldSession, call, room::RoomRequest},
+    wire::{announcement::HeldSession, room::RoomRequest},
 };
 use futures::future::join_all;
 use rollcall_presence::{GatewayId, NodeInstance, PartitionId, RoomId, UserId, gateway::Lease};
@@ -33,8 +34,8 @@ impl Rooms {
         let rooms = self.registry.rooms();
         self.is_stopping.store(true, Ordering::Release);
         let partitions = self.homes.partitions().iter().map(|home| home.id()).filter(|id| rooms.lock(*id).has_rooms());
-        let requests =
-            partitions.map(|id| self.homes.request_room(id, RoomRequest::Stopping(self.registry.instance().clone())));
+        let requests = partitions
+            .map(|id| self.homes.request_partition(id, RoomRequest::Stopping(self.registry.instance().clone())));
         // A home that does not respond stops counting them when this node is declared dead.
         let _ = timeout(Duration::from_millis(ROOM_STOPPING_MS), join_all(requests)).await;
     }
@@ -59,7 +60,7 @@ impl Rooms {
                 let mut reads = Vec::new();
                 for partition in waiting.keys().copied() {
                     reads.push(async move {
-                        let reading = homes.request_partition(partition, call::lease(gateway));
+                        let reading = homes.request_partition(partition, ReadLease { gateway });
                         (is_final || matches!(timeout(patience, reading).await, Ok(Ok(lease)) if is_over(&lease)))
                             .then_some(partition)
                     });

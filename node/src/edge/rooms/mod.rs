@@ -6,7 +6,7 @@ mod members;
 pub(crate) mod node_losses;
 mod queries;
 mod read_rounds;
-mod removal;
+pub(crate) mod removal;
 mod staleness;
 mod tracking;
 

@@ -4,16 +4,17 @@ use super::Rooms;
 use crate::{
     base::limits::{HOME_POLL_MS, HOME_WAIT_MS},
     edge::local_rooms::reporting::HOME_NOT_READY,
-    wire::{
-        call::{self, RoomCall},
-        room::{RoomMember, RoomReply, RoomSize},
+    requests::{
+        rooms::{ReadLargestRooms, ReadRoomMembers, ReadRoomTotals},
+        table::RoutedRequest,
     },
+    wire::room::{RoomMember, RoomSize},
 };
 use rollcall_api::{
     rooms::{EncodedMember, MemberPage, RoomPage, RoomSummary, RoomTotal},
     service::ServiceError,
 };
-use rollcall_presence::{MemberId, NodeInstance, PartitionId, RoomId, UserId, limits::PAGE_MAX};
+use rollcall_presence::{MemberId, PartitionId, RoomId, UserId, limits::PAGE_MAX};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -33,30 +34,21 @@ fn member_page(mut members: Vec<(RoomMember, Option<bool>)>, limit: usize, total
 }
 
 impl Rooms {
-    /// Sends a request to a home, and waits while it does not know all members yet. Also returns whether the response is stale: it is
-    /// fresh only if the home has the members of all nodes in `live`.
-    pub(crate) async fn read_rooms<R>(
+    /// Sends a request to a home, and waits while it does not know all members yet.
+    pub(crate) async fn request_when_ready<T>(
         &self,
         partition: PartitionId,
-        call: RoomCall<R>,
-        live: Option<&[NodeInstance]>,
-    ) -> Result<(R, bool), ServiceError> {
+        request: impl RoutedRequest<Reply = Option<T>>,
+    ) -> Result<T, ServiceError> {
         let began = Instant::now();
         loop {
-            let request = call.request.clone();
-            let (reply, is_complete) = match live {
-                None => (self.homes.request_room(partition, request).await?, false),
-                Some(live) => {
-                    self.homes.request_partition(partition, call::room_of_nodes(request, live.to_vec())).await?
-                }
-            };
-            match reply {
-                RoomReply::NotReady if began.elapsed() < Duration::from_millis(HOME_WAIT_MS) => {
-                    tokio::time::sleep(Duration::from_millis(HOME_POLL_MS)).await;
-                }
-                RoomReply::NotReady => return Err(HOME_NOT_READY),
-                reply => return Ok((call.reply.extract(reply)?, !is_complete)),
+            if let Some(reply) = self.homes.request_partition(partition, request.clone()).await? {
+                return Ok(reply);
             }
+            if began.elapsed() >= Duration::from_millis(HOME_WAIT_MS) {
+                return Err(HOME_NOT_READY);
+            }
+            tokio::time::sleep(Duration::from_millis(HOME_POLL_MS)).await;
         }
     }
 
@@ -69,30 +61,29 @@ impl Rooms {
         with_invisible: bool,
     ) -> Result<MemberPage, ServiceError> {
         let one_more = u32::try_from(limit + 1).unwrap_or(u32::MAX);
-        let (partition, live) = (self.registry.rooms().partition_of(id), self.nodes_for_fresh_read());
-        if !with_invisible {
-            let request = call::room_members(id.clone(), after, one_more);
-            let ((total, members), stale) = self.read_rooms(partition, request, live.as_deref()).await?;
-            return Ok(member_page(members.into_iter().map(|member| (member, None)).collect(), limit, total, stale));
-        }
-        let ((total, members), stale) =
-            self.read_rooms(partition, call::all_room_members(id.clone(), after, one_more), live.as_deref()).await?;
-        Ok(member_page(
-            members.into_iter().map(|(member, is_invisible)| (member, Some(is_invisible))).collect(),
-            limit,
-            total,
-            stale,
-        ))
+        let (partition, live) =
+            (self.registry.rooms().partition_of(id), self.nodes_for_fresh_read().unwrap_or_default());
+        let request = ReadRoomMembers { room: id.clone(), after, limit: one_more, with_invisible, live };
+        let ((total, members), stale) = self.request_when_ready(partition, request).await?;
+        let members =
+            members.into_iter().map(|(member, is_invisible)| (member, with_invisible.then_some(is_invisible)));
+        Ok(member_page(members.collect(), limit, total, stale))
     }
 
     /// The users of a room's listed, visible members.
     pub(crate) async fn room_users(&self, id: &RoomId) -> Result<BTreeSet<UserId>, ServiceError> {
         let (partition, mut users, mut after) = (self.registry.rooms().partition_of(id), BTreeSet::new(), None);
         loop {
-            let request = call::room_members(id.clone(), after, PAGE_MAX as u32);
-            let ((_, members), _) = self.read_rooms(partition, request, None).await?;
-            after = members.get(PAGE_MAX - 1).map(|last| last.member.clone());
-            users.extend(members.into_iter().map(|member| member.user));
+            let request = ReadRoomMembers {
+                room: id.clone(),
+                after,
+                limit: PAGE_MAX as u32,
+                with_invisible: false,
+                live: Vec::new(),
+            };
+            let ((_, members), _) = self.request_when_ready(partition, request).await?;
+            after = members.get(PAGE_MAX - 1).map(|(last, _)| last.member.clone());
+            users.extend(members.into_iter().map(|(member, _)| member.user));
             if after.is_none() {
                 return Ok(users);
             }
@@ -102,10 +93,9 @@ impl Rooms {
     /// A page of all rooms, the largest first.
     pub(crate) async fn largest_rooms(&self, after: Option<RoomTotal>, limit: usize) -> Result<RoomPage, ServiceError> {
         let after = after.map(|RoomTotal { total, room }| RoomSize { total, room });
-        let request = || call::largest_rooms(after.clone(), u32::try_from(limit + 1).unwrap_or(u32::MAX));
-        let live = self.nodes_for_fresh_read();
-        let requests =
-            self.homes.partitions().iter().map(|home| self.read_rooms(home.id(), request(), live.as_deref()));
+        let live = self.nodes_for_fresh_read().unwrap_or_default();
+        let request = ReadLargestRooms { after, limit: u32::try_from(limit + 1).unwrap_or(u32::MAX), live };
+        let requests = self.homes.partitions().iter().map(|home| self.request_when_ready(home.id(), request.clone()));
         let (mut rooms, mut is_any_stale) = (Vec::new(), false);
         for (sizes, stale) in futures::future::try_join_all(requests).await? {
             rooms.extend(sizes.into_iter().map(|RoomSize { total, room }| RoomSummary {
@@ -129,15 +119,15 @@ impl Rooms {
         rooms: &[RoomId],
         with_users: bool,
     ) -> Result<Vec<RoomSummary>, ServiceError> {
-        let live = self.nodes_for_fresh_read();
-        let live = live.as_deref();
+        let live = &self.nodes_for_fresh_read().unwrap_or_default();
         let mut by_partition: BTreeMap<PartitionId, Vec<usize>> = BTreeMap::new();
         for (index, id) in rooms.iter().enumerate() {
             by_partition.entry(self.registry.rooms().partition_of(id)).or_default().push(index);
         }
         let requests = by_partition.iter().map(|(partition, of)| async move {
-            let request = call::room_totals(of.iter().map(|index| rooms[*index].clone()).collect(), with_users);
-            Ok::<_, ServiceError>((of, self.read_rooms(*partition, request, live).await?))
+            let rooms = of.iter().map(|index| rooms[*index].clone()).collect();
+            let request = ReadRoomTotals { rooms, with_users, live: live.clone() };
+            Ok::<_, ServiceError>((of, self.request_when_ready(*partition, request).await?))
         });
         let mut totals: Vec<RoomSummary> =
             rooms.iter().map(|room| RoomSummary { room: room.clone(), total: 0, stale: true, users: None }).collect();

@@ -7,21 +7,37 @@ use super::Rooms;
 use crate::{
     base::limits::HOME_WAIT_MS,
     edge::local_rooms::events::{ExitCause, MemberKey},
+    requests::{rooms::EvictFromRoom, writes::Write},
     routing::peers::PeerError,
-    wire::{
-        call,
-        peer::{PeerReply, PeerRequest},
-        request::HomeError,
-    },
+    wire::{error::HomeError, peer::PeerRequest},
 };
 use futures::future::join_all;
 use rollcall_api::service::ServiceError;
-use rollcall_presence::{Intent, MemberState, NodeName, RoomId, UserId};
+use rollcall_presence::{Intent, MemberState, NodeInstance, NodeName, RoomId, UserId, message_codec};
 use std::{sync::Arc, time::Duration};
+
+/// Removes all connections of a user on the receiving node from a room.
+#[derive(Debug)]
+pub(crate) struct RemoveFromRoom {
+    room: RoomId,
+    user: UserId,
+}
+message_codec!(RemoveFromRoom { room, user });
+
+impl PeerRequest for RemoveFromRoom {
+    type Reply = ();
+    type Server = Arc<Rooms>;
+
+    async fn serve(self, rooms: &Arc<Rooms>, _: &NodeInstance) -> Option<()> {
+        rooms.remove_from_room(&self.room, &self.user).await;
+        // Until a restart is committed, homes keep the members of the earlier incarnation, which this one does not know.
+        rooms.homes.peers().is_admitted().then_some(())
+    }
+}
 
 impl Rooms {
     /// Removes all connections of a user on this node from a room.
-    pub(crate) async fn remove_from_room(self: &Arc<Self>, id: &RoomId, user: &UserId) {
+    async fn remove_from_room(self: &Arc<Self>, id: &RoomId, user: &UserId) {
         let rooms = self.registry.rooms();
         let numbers = rooms.lock(rooms.partition_of(id)).connections_of(id, user);
         join_all(numbers.into_iter().map(|number| self.exit(MemberKey(id.clone(), number), ExitCause::Removed))).await;
@@ -31,8 +47,10 @@ impl Rooms {
     pub(crate) async fn remove_everywhere(self: &Arc<Self>, id: &RoomId, user: &UserId) -> Result<(), ServiceError> {
         let partition = self.registry.rooms().partition_of(id);
         // Members whose node has stopped or died exist only at the home. They are removed even if a node does not respond.
-        let evict = || self.read_rooms(partition, call::evict_from_room(id.clone(), user.clone()), None);
-        let store = self.homes.request(user, call::write(user.clone(), Intent::RemoveFromRoom(id.clone()), None));
+        let evict = || self.request_when_ready(partition, EvictFromRoom { room: id.clone(), user: user.clone() });
+        let store = self
+            .homes
+            .request(user, Write { user: user.clone(), intent: Intent::RemoveFromRoom(id.clone()), key: None });
         let (home, stored) = futures::join!(evict(), store);
         let is_confirmed = self.remove_on_all_nodes(id, user).await;
         // A home that has taken over meanwhile may have accepted a rejoin.
@@ -43,13 +61,13 @@ impl Rooms {
     /// Returns whether all live nodes have confirmed the removal.
     async fn remove_on_all_nodes(self: &Arc<Self>, id: &RoomId, user: &UserId) -> bool {
         self.remove_from_room(id, user).await;
-        let removal = PeerRequest::RemoveFromRoom { room: id.clone(), user: user.clone() };
+        let removal = RemoveFromRoom { room: id.clone(), user: user.clone() };
         let others = self.homes.peers().live().into_iter().skip(1);
         let requests = others.map(|other| {
             let removal = &removal;
             async move {
                 match self.homes.peers().request(&other.node, removal, Duration::from_millis(HOME_WAIT_MS)).await {
-                    Ok(reply) => reply == PeerReply::Done,
+                    Ok(()) => true,
                     Err(error) => error == PeerError::Unreachable && self.is_drained(&other.node),
                 }
             }

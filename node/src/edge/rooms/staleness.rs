@@ -10,8 +10,8 @@ use crate::{
         injected_bugs::{self, InjectedBug},
         limits::{GRACE_CHECK_MS, ROOM_REJOIN_MS},
     },
+    requests::connections::RemainingGrace,
     time::grace_clock::Holder,
-    wire::call,
 };
 use futures::future::try_join_all;
 use rollcall_cluster::aligned_sleep;
@@ -69,7 +69,12 @@ impl Rooms {
     /// The longest remaining grace period of a lost node's session, ms. `None` if a home does not know it.
     async fn remaining_grace(&self, live: &[NodeInstance]) -> Option<u64> {
         let requests = self.homes.partitions().iter().map(|home| async move {
-            self.homes.request_partition(home.id(), call::remaining_grace(live.to_vec())).await.ok().flatten().ok_or(())
+            self.homes
+                .request_partition(home.id(), RemainingGrace { live: live.to_vec() })
+                .await
+                .ok()
+                .flatten()
+                .ok_or(())
         });
         try_join_all(requests).await.ok()?.into_iter().max()
     }

@@ -3,12 +3,9 @@
 use crate::{
     base::limits::{FEED_CHECK_DEADLINE_MS, FEED_CHECK_TICKS_WITHOUT_GROUPS, FEED_WAIT_MS},
     edge::outboxes::group_member::Times,
-    routing::homes::Homes,
+    routing::{homes::Homes, watch_requests::CheckCursors},
     time::clock::Clock,
-    wire::{
-        member_feed::FeedCursor,
-        peer::{PeerReply, PeerRequest},
-    },
+    wire::{member_feed::FeedCursor, peer::PeerRequest as _},
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use parking_lot::Mutex;
@@ -72,13 +69,13 @@ impl CursorChecks {
 async fn check(homes: &Homes, clock: &dyn Clock, node: NodeName, polls: Vec<(PartitionId, WaitingPoll)>) {
     let (peers, sent) = (homes.peers(), Times::now(clock));
     let cursors = polls.iter().map(|(partition, poll)| (*partition, poll.cursor.clone())).collect();
-    let request = PeerRequest::FeedCursors { instance: peers.this().clone(), cursors };
+    let request = CheckCursors { instance: peers.this().clone(), cursors };
     let reply = if node == peers.this().node {
-        Ok(homes.reply(request).await)
+        request.serve(homes.server(), peers.this()).await
     } else {
-        peers.request(&node, &request, Duration::from_millis(FEED_CHECK_DEADLINE_MS)).await
+        peers.request(&node, &request, Duration::from_millis(FEED_CHECK_DEADLINE_MS)).await.ok()
     };
-    let are_current = if let Ok(PeerReply::FeedCursors(all)) = reply { all } else { Vec::new() };
+    let are_current = reply.unwrap_or_default();
     for (index, (_, poll)) in polls.iter().enumerate() {
         poll.result.send_replace((are_current.get(index) == Some(&true)).then_some(sent));
     }

@@ -8,7 +8,7 @@ use crate::{
     base::limits::{HOME_WAIT_MS, RETRY_AFTER_MS},
     edge::outboxes::outbox::Outbox,
     time::clock::Clock,
-    wire::request::CheckedUser,
+    wire::update::CheckedUser,
 };
 use rollcall_api::{
     roster::RosterList,

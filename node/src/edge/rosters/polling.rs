@@ -12,12 +12,7 @@ use crate::{
     edge::outboxes::group_member::Times,
     routing::homes::Homes,
     time::clock::Clock,
-    wire::{
-        call,
-        member_feed::{FeedReply, FeedRequest},
-        peer::{PeerReply, PeerRequest},
-        request::HomeReply,
-    },
+    wire::member_feed::{FeedReply, FeedRequest},
 };
 use rollcall_presence::PartitionId;
 use std::time::Duration;
@@ -57,7 +52,7 @@ impl Poller<'_> {
                         reply => directory.apply(partition, sent, reply),
                     }
                 } else {
-                    match homes.request_partition(partition, call::member_feed(request)).await {
+                    match homes.request_partition(partition, request).await {
                         Ok(reply) => directory.apply(partition, sent, reply),
                         Err(_) => sleep(Duration::from_millis(HOME_POLL_MS)).await,
                     }
@@ -88,15 +83,11 @@ impl Poller<'_> {
                 }
             }
         };
-        let request = call::member_feed(FeedRequest { wait_ms: FEED_LONG_WAIT_MS, ..request }).request;
-        let request = PeerRequest::Home { partition, request };
+        let request = FeedRequest { wait_ms: FEED_LONG_WAIT_MS, ..request };
         let deadline = Duration::from_millis(FEED_LONG_WAIT_MS + HOME_ATTEMPT_MS);
         tokio::select! {
             biased;
-            reply = self.homes.request_once(partition, &request, deadline) => match reply? {
-                PeerReply::Home(Ok(HomeReply::MemberFeed(reply))) => reply.map(|reply| *reply),
-                _ => None,
-            },
+            reply = self.homes.request_once(partition, request, deadline) => reply.flatten(),
             () = confirming => None,
         }
     }

@@ -12,7 +12,10 @@ use super::{
 use crate::{
     base::{
         injected_bugs::{self, InjectedBug},
-        limits::{CONNECTION_FIXES_CONCURRENCY, ENTRIES_PER_PAGE, SUBJECTS_PER_REQUEST},
+        limits::{
+            CONNECTION_FIXES_CONCURRENCY, ENTRIES_PER_PAGE, SUBJECTS_PER_REQUEST, SYNC_DEADLINE_MS,
+            SYNC_PAGE_DEADLINE_MS,
+        },
     },
     edge::{
         outboxes::{outbox::Outbox, slot::Decision, subject::Subject},
@@ -21,13 +24,16 @@ use crate::{
             pages::{Resumption, connection_page, subject_pages},
         },
     },
+    requests::{
+        bans::ReadRestrictions,
+        watches::{AtRevision, CheckBlocks, Follow},
+    },
+    routing::watch_requests::Announce,
     wire::{
         announcement::{AnnouncementPage, ConnectionCorrection, ConnectionEntry, ConnectionFix},
-        batch::PartitionRequest,
-        call::{self, AtRevision},
+        announcement_step::{AnnouncementReply, AnnouncementStep},
+        batch::{HomeMessage, PartitionMessage},
         leader_term::LeaderTerm,
-        peer::{AnnouncementStep, PeerReply, PeerRequest},
-        request::HomeRequest,
         resume::ResumePoint,
     },
 };
@@ -35,7 +41,10 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rollcall_api::service::GoodbyeReason;
 use rollcall_cluster::off_worker;
 use rollcall_presence::{ConnectionRef, PartitionId, UserId, visibility::viewer_allows};
-use std::sync::{Arc, atomic::Ordering};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 /// An announcement that has begun.
 struct Announcing<'a> {
@@ -71,7 +80,7 @@ impl Announcing<'_> {
         for page in pages {
             self.note_sent(&page.connections, page.subjects.iter().map(|entry| &entry.user));
             let step = AnnouncementStep::Resume(self.leader_term.clone(), page);
-            let PeerReply::Resumed(changes) = self.sync.send_step(self.partition, step).await? else {
+            let AnnouncementReply::Resumed(changes) = self.sync.send_step(self.partition, step).await? else {
                 return Err(HomeLost);
             };
             let Some(changes) = changes else { return Ok(None) };
@@ -96,7 +105,7 @@ impl Announcing<'_> {
             self.note_sent(&page.connections, page.subjects.iter().map(|entry| &entry.user));
             let announced = page.subjects.clone();
             let step = AnnouncementStep::Page(self.leader_term.clone(), page);
-            let PeerReply::Corrected(mut corrections) = self.sync.send_step(self.partition, step).await? else {
+            let AnnouncementReply::Corrected(mut corrections) = self.sync.send_step(self.partition, step).await? else {
                 return Err(HomeLost);
             };
             self.stale |= corrections.stale;
@@ -122,9 +131,9 @@ impl Announcing<'_> {
         let ended = self.connections.iter().filter(|(number, _)| registry.outbox(*number).is_none());
         let disconnects = ended.map(|(number, user)| {
             let at = ConnectionRef { instance: registry.instance().clone(), number: *number };
-            PartitionRequest {
+            PartitionMessage {
                 partition: self.partition,
-                request: HomeRequest::Disconnect { user: user.clone(), at, loss: None },
+                message: HomeMessage::Disconnect { user: user.clone(), at, cause: None },
             }
         });
         homes.send_with_unsubscribes(disconnects.collect::<Vec<_>>());
@@ -148,11 +157,15 @@ impl HomeSync {
         &self,
         partition: PartitionId,
         step: AnnouncementStep,
-    ) -> Result<PeerReply, HomeLost> {
+    ) -> Result<AnnouncementReply, HomeLost> {
         // A step for a local home waits for no socket, so the worker would not poll those of Raft either.
         tokio::task::yield_now().await;
-        let instance = self.registry.instance().clone();
-        self.request_once(partition, PeerRequest::Announce { partition, instance, step }).await
+        let deadline_ms = match step {
+            AnnouncementStep::Page(..) | AnnouncementStep::Resume(..) => SYNC_PAGE_DEADLINE_MS,
+            AnnouncementStep::Begin | AnnouncementStep::End(..) | AnnouncementStep::Digest => SYNC_DEADLINE_MS,
+        };
+        let request = Announce { partition, instance: self.registry.instance().clone(), step };
+        self.homes.announce(request, Duration::from_millis(deadline_ms)).await.ok_or(HomeLost)
     }
 
     /// Makes one announcement, and resumes `from` a point if there is one.
@@ -161,7 +174,7 @@ impl HomeSync {
         partition: PartitionId,
         from: Option<ResumePoint>,
     ) -> Result<SyncEvent, HomeLost> {
-        let PeerReply::Begun { leader_term, number, stale } =
+        let AnnouncementReply::Begun { leader_term, number, stale } =
             self.send_step(partition, AnnouncementStep::Begin).await?
         else {
             return Err(HomeLost);
@@ -186,7 +199,8 @@ impl HomeSync {
         };
         off_worker(|| announcing.withdraw_ended());
         let Announcing { leader_term, stale, left, .. } = announcing;
-        let PeerReply::Done = self.send_step(partition, AnnouncementStep::End(leader_term.clone(), below)).await?
+        let AnnouncementReply::Ended =
+            self.send_step(partition, AnnouncementStep::End(leader_term.clone(), below)).await?
         else {
             return Err(HomeLost);
         };
@@ -206,7 +220,7 @@ impl HomeSync {
         let observers = off_worker(|| self.registry.observer_tokens(partition));
         for page in observers.chunks(SUBJECTS_PER_REQUEST) {
             let users = page.iter().map(|(_, token)| token.user.clone()).collect();
-            let Ok((all, false)) = self.homes.request_partition(partition, call::restrictions(users)).await else {
+            let Ok((all, false)) = self.homes.request_partition(partition, ReadRestrictions { users }).await else {
                 return Err(HomeLost);
             };
             for ((number, token), restrictions) in page.iter().zip(all) {
@@ -226,7 +240,7 @@ impl HomeSync {
             ConnectionFix::Follow => {
                 let user = outbox.viewer().user.clone();
                 let at = ConnectionRef { instance: self.registry.instance().clone(), number };
-                let following = self.homes.request(&user, call::follow(user.clone(), at));
+                let following = self.homes.request(&user, Follow { user: user.clone(), at });
                 let (contacts, revision) = following.await.map_err(|_| HomeLost)?;
                 // If a change has overtaken the response, the announcement is repeated.
                 outbox.follow_all(contacts, revision).then_some(()).ok_or(HomeLost)
@@ -242,8 +256,10 @@ impl HomeSync {
             return Ok(());
         }
         for subjects in outbox.watched().chunks(SUBJECTS_PER_REQUEST) {
-            let response =
-                self.homes.request(&viewer.user, call::check_blocks(viewer.user.clone(), subjects.to_vec())).await;
+            let response = self
+                .homes
+                .request(&viewer.user, CheckBlocks { viewer: viewer.user.clone(), subjects: subjects.to_vec() })
+                .await;
             // A replica may not know of a block yet, so a stale response is not enough.
             let Ok(AtRevision { value: blocked, revision, stale: false }) = response else {
                 return Err(HomeLost);

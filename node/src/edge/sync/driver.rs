@@ -8,17 +8,15 @@ use super::{
     stale_marks::StaleMarks,
 };
 use crate::{
-    base::limits::{
-        ANNOUNCE_CONCURRENCY, PAUSE_RECOVERY_MS, PAUSE_THRESHOLD_MS, SYNC_DEADLINE_MS, SYNC_LOCK_WAIT_MS,
-        SYNC_PAGE_DEADLINE_MS,
-    },
+    base::limits::{ANNOUNCE_CONCURRENCY, PAUSE_RECOVERY_MS, PAUSE_THRESHOLD_MS, SYNC_LOCK_WAIT_MS},
     edge::{outboxes::latest::KnownDecisions, registry::connections::ConnectionRegistry},
     routing::homes::Homes,
     time::clock::Clock,
     wire::{
+        announcement_step::{AnnouncementReply, AnnouncementStep},
         leader_term::LeaderTerm,
-        peer::{AnnouncementStep, PeerReply, PeerRequest, UpdateBatch},
         resume::HomeDigest,
+        update::UpdateBatch,
     },
 };
 use futures::{FutureExt as _, future::BoxFuture};
@@ -339,24 +337,9 @@ impl HomeSync {
         }
     }
 
-    pub(crate) async fn request_once(
-        &self,
-        partition: PartitionId,
-        request: PeerRequest,
-    ) -> Result<PeerReply, HomeLost> {
-        let deadline_ms = match &request {
-            PeerRequest::Announce { step: AnnouncementStep::Page(..) | AnnouncementStep::Resume(..), .. } => {
-                SYNC_PAGE_DEADLINE_MS
-            }
-            _ => SYNC_DEADLINE_MS,
-        };
-        let pending = self.homes.request_once(partition, &request, Duration::from_millis(deadline_ms));
-        pending.await.ok_or(HomeLost)
-    }
-
     async fn compare(&self, partition: PartitionId) -> Option<Compared> {
         let own = self.registry.digest(partition);
-        let PeerReply::Digest(reply) = self.send_step(partition, AnnouncementStep::Digest).await.ok()? else {
+        let AnnouncementReply::Digest(reply) = self.send_step(partition, AnnouncementStep::Digest).await.ok()? else {
             return None;
         };
         let HomeDigest { leader_term, number, point, digest, stale } = *reply;

@@ -2,8 +2,9 @@
 
 use crate::{
     base::limits::{GRACE_USERS_PER_REQUEST, SUPERSEDED_WAIT_MS},
+    requests::connections::CheckSuperseded,
     routing::homes::Homes,
-    wire::{announcement::HeldSession, call},
+    wire::announcement::HeldSession,
 };
 use futures::future::join_all;
 use rollcall_presence::UserId;
@@ -22,7 +23,7 @@ pub(crate) async fn superseded<T: Copy>(homes: &Homes, members: Vec<(T, &UserId,
             let (keys, sessions): (Vec<T>, _) =
                 page.iter().map(|&(key, user, held)| (key, (user.clone(), held.clone()))).unzip();
             requests.push(async move {
-                let request = homes.request_partition(partition, call::superseded(sessions));
+                let request = homes.request_partition(partition, CheckSuperseded { sessions });
                 let flags = timeout(Duration::from_millis(SUPERSEDED_WAIT_MS), request).await.ok()?.ok()?;
                 Some(keys.into_iter().zip(flags))
             });

@@ -13,11 +13,11 @@ use crate::{
         registry::connections::ConnectionRegistry,
         watches::teardown::Teardown,
     },
+    requests::watches::{AtRevision, CheckViewer},
     routing::homes::Homes,
     wire::{
         batch::{KnownSubject, PartitionGrants, PartitionSubjects},
-        call::{self, AtRevision},
-        request::CheckedUser,
+        update::CheckedUser,
     },
 };
 use parking_lot::Mutex;
@@ -101,9 +101,9 @@ impl Watches {
             let subjects = subjects.into_iter().map(|user| CheckedUser { user, blocked: false }).collect();
             return Ok(CheckedSubjects { subjects, groups: Vec::new(), revision: 0, stale: false });
         }
-        let call = call::check_viewer(viewer.user.clone(), subjects.clone());
+        let request = CheckViewer { viewer: viewer.user.clone(), subjects: subjects.clone() };
         let (AtRevision { value: blocked, revision, stale }, groups) =
-            self.homes.request_as(caller, &viewer.user, call).await?;
+            self.homes.request_as(caller, &viewer.user, request).await?;
         if blocked.len() != subjects.len() {
             return Err(ServiceError::Internal);
         }

@@ -4,7 +4,7 @@
 use super::{
     expiry_window::ExpiryWindow,
     messages::{Condition, Envelope, Heartbeat, LeaderMsg, PartitionMsg, UserMsg, WatchChange},
-    responder::Responder,
+    responder::{ActorReply, Responder},
     tick_schedule::ALWAYS,
     user_actors::UserActors,
 };
@@ -18,10 +18,7 @@ use crate::{
         rooms::Moment,
         term::{Context, TermEffect, TermEvent, TermState, UserTimer},
     },
-    wire::{
-        announcement::HeldSession,
-        request::{HomeError, HomeReply},
-    },
+    wire::{announcement::HeldSession, error::HomeError},
 };
 use ractor::{ActorId, ActorRef};
 use rollcall_api::stats::UsersByStatus;
@@ -155,7 +152,7 @@ impl Leader {
                 // A new connection requests its contacts last. In a storm of connections, actors that stayed would take as much memory as
                 // the sockets.
                 self.users.notify(&user, UserMsg::Passivate);
-                reply.send(self.home.reads.contacts(&user));
+                reply.send(self.home.reads.contacts(&user).map(ActorReply::Contacts));
             }
             LeaderMsg::Connected { user, at, held, reply } => self.connected(user, at, held, *reply),
             LeaderMsg::Respond(reply) => {
@@ -352,7 +349,7 @@ impl Leader {
         // Repeated values may undo a change that the user's actor has in flight. With a key, the response to them must be stored.
         let needs_actor = !update.is_empty() && (update.meta.is_some() || key.is_some() || self.users.contains(user));
         if !needs_actor && self.state.sessions.has(user, session, update.activity, update.session_status.as_ref()) {
-            reply.send(Ok(HomeReply::Done));
+            reply.send(Ok(ActorReply::Done));
         } else {
             self.forward(user, UserMsg::Heartbeat { heartbeat, reply });
         }

@@ -4,7 +4,7 @@ use super::messages::{Condition, Envelope, LeaderMsg, PartitionMsg, Query, Watch
 use crate::{
     base::limits::PARTITION_REQUESTS_MAX,
     home::term::{Context, TermEffect, TermEvent, TermState},
-    wire::{leader_term::LeaderTerm, request::HomeError},
+    wire::{error::HomeError, leader_term::LeaderTerm},
 };
 use parking_lot::{Mutex, RwLock};
 use ractor::ActorRef;

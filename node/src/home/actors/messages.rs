@@ -3,7 +3,7 @@
 use super::responder::Responder;
 use crate::{
     home::term::{Context, TermEffect, TermEvent, TermState, UserTimer},
-    wire::{announcement::HeldSession, request::HomeError, requested_session::RequestedSession},
+    wire::{announcement::HeldSession, error::HomeError, requested_session::RequestedSession},
 };
 use ractor::ActorId;
 use rollcall_cluster::ProposeError;

@@ -2,9 +2,9 @@
 //! caller then gets the best response known so far: a committed write still counts, and a write that was never proposed can go to the next
 //! home.
 
-use crate::wire::request::{HomeError, HomeReply};
+use crate::wire::{error::HomeError, update::CheckedUser};
 use rollcall_cluster::ProposeError;
-use rollcall_presence::Outcome;
+use rollcall_presence::{CommandReply, Outcome, Session};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
@@ -18,20 +18,35 @@ impl From<ProposeError> for HomeError {
     }
 }
 
-pub(crate) type HomeResult = Result<HomeReply, HomeError>;
+/// What the actors of a home respond with.
+#[derive(Debug)]
+pub(crate) enum ActorReply {
+    Written(CommandReply),
+    /// To a heartbeat that has changed nothing.
+    Done,
+    Connected {
+        session: Session,
+        /// Whether an existing session was resumed.
+        resumed: bool,
+    },
+    /// The user's contacts, and the revision of the partition.
+    Contacts((Vec<CheckedUser>, u64)),
+}
+
+pub(crate) type ActorResult = Result<ActorReply, HomeError>;
 
 /// The response channel of one request. It responds exactly once, even if the actor stops.
 #[derive(Debug)]
 pub(crate) struct Responder {
-    to: Option<oneshot::Sender<HomeResult>>,
+    to: Option<oneshot::Sender<ActorResult>>,
     /// The response to give if this is dropped.
-    fallback: HomeResult,
+    fallback: ActorResult,
 }
 
 impl Responder {
     /// A new reply, and the receiver of its response.
     #[must_use]
-    pub(crate) fn new() -> (Self, oneshot::Receiver<HomeResult>) {
+    pub(crate) fn new() -> (Self, oneshot::Receiver<ActorResult>) {
         let (to, response) = oneshot::channel();
         (Self { to: Some(to), fallback: Err(HomeError::NoHome) }, response)
     }
@@ -43,16 +58,16 @@ impl Responder {
 
     /// The result of the proposal is known.
     pub(crate) fn set_result(&mut self, result: &Result<Arc<Outcome>, ProposeError>) {
-        self.set_response(response(result).map(HomeReply::Written));
+        self.set_response(response(result).map(ActorReply::Written));
     }
 
     /// Sets the response that is sent by [`finish`](Self::finish), or when this is dropped.
-    pub(crate) fn set_response(&mut self, response: HomeResult) {
+    pub(crate) fn set_response(&mut self, response: ActorResult) {
         self.fallback = response;
     }
 
     /// Sends the response. Returns whether the caller was still waiting.
-    pub(crate) fn send(mut self, response: HomeResult) -> bool {
+    pub(crate) fn send(mut self, response: ActorResult) -> bool {
         self.to.take().is_some_and(|to| to.send(response).is_ok())
     }
 
@@ -78,9 +93,7 @@ impl Drop for Responder {
 }
 
 /// The caller's response for the result of a proposal.
-pub(crate) fn response(
-    result: &Result<Arc<Outcome>, ProposeError>,
-) -> Result<rollcall_presence::CommandReply, HomeError> {
+pub(crate) fn response(result: &Result<Arc<Outcome>, ProposeError>) -> Result<CommandReply, HomeError> {
     match result {
         Ok(outcome) => outcome.reply.clone().map_err(HomeError::Rejected),
         Err(error) => Err(error.clone().into()),
@@ -93,7 +106,7 @@ mod tests {
     use futures::FutureExt;
     use rollcall_presence::{Command, Intent, Ledger, UserId};
 
-    fn left(change: impl FnOnce(&mut Responder)) -> HomeResult {
+    fn left(change: impl FnOnce(&mut Responder)) -> ActorResult {
         let (mut reply, response) = Responder::new();
         change(&mut reply);
         drop(reply);
@@ -108,9 +121,9 @@ mod tests {
         assert!(matches!(left(|reply| reply.set_result(&moved)), Err(HomeError::NoHome)));
         let user = UserId::new("alice").unwrap();
         let command = Command { user, term: 1, at: 1, key: None, intent: Intent::ClearStatus };
-        let outcome = Outcome::unchanged(&Ledger::default(), &command, Ok(rollcall_presence::CommandReply::Done));
+        let outcome = Outcome::unchanged(&Ledger::default(), &command, Ok(CommandReply::Done));
         let committed = Ok(Arc::new(outcome));
-        assert!(matches!(left(|reply| reply.set_result(&committed)), Ok(HomeReply::Written(_))));
+        assert!(matches!(left(|reply| reply.set_result(&committed)), Ok(ActorReply::Written(_))));
     }
 
     #[test]

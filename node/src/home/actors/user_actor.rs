@@ -7,7 +7,7 @@
 use super::{
     messages::{AfterCommit, Heartbeat, LeaderMsg, UserMsg},
     quiet_window::with_quiet_window,
-    responder::{self, Responder},
+    responder::{self, ActorReply, Responder},
 };
 use crate::{
     home::{
@@ -15,11 +15,7 @@ use crate::{
         storage::growth::has_room_for,
         term::{TermEvent, UserTimer},
     },
-    wire::{
-        announcement::HeldSession,
-        request::{HomeError, HomeReply},
-        requested_session::RequestedSession,
-    },
+    wire::{announcement::HeldSession, error::HomeError, requested_session::RequestedSession},
 };
 use ractor::{Actor, ActorProcessingErr, ActorRef, MessagingErr};
 use rollcall_cluster::{OnOutcome, ProposeError};
@@ -208,7 +204,7 @@ impl UserState {
             (AfterCommit::Connected { at, resumes, mut reply, .. }, Ok(CommandReply::Session(session))) => {
                 let held = HeldSession { id: session.id.clone(), attachment: session.attachment };
                 // If the leader term has ended, the next home learns of the connection from its node.
-                reply.set_response(Ok(HomeReply::Connected { session: Some(session), resumed: resumes }));
+                reply.set_response(Ok(ActorReply::Connected { session, resumed: resumes }));
                 home.mailbox.tell(LeaderMsg::Connected { user: user.clone(), at, held, reply: Box::new(reply) });
             }
             // The session ended in the meantime. Open another only if the request still waits: otherwise no node would end it.
@@ -229,7 +225,7 @@ impl UserState {
             }
             (AfterCommit::Reply(mut reply) | AfterCommit::Connected { mut reply, .. }, response) => {
                 // A responder sends its response when it is dropped, so it does so without a leader term, too.
-                reply.set_response(response.map(HomeReply::Written));
+                reply.set_response(response.map(ActorReply::Written));
                 home.mailbox.tell(LeaderMsg::Respond(Box::new(reply)));
             }
         }
@@ -244,7 +240,7 @@ impl UserState {
             // With a key, the response must be remembered, a rejection too, and only committed responses are remembered.
             Some(change) if is_new || key.is_some() => self.propose(change, key, AfterCommit::Reply(reply)),
             _ => {
-                reply.send(live.map(|_| HomeReply::Done).ok_or(HomeError::Rejected(Rejection::UnknownSession)));
+                reply.send(live.map(|_| ActorReply::Done).ok_or(HomeError::Rejected(Rejection::UnknownSession)));
             }
         }
     }

@@ -6,10 +6,7 @@
 use crate::{
     base::limits::{CHANGES_SCAN_MS, CHANGES_SCAN_USERS, CHANGES_STEP_USERS, CHANGES_WAIT_MS, SUBJECTS_PER_REQUEST},
     home::{actors::mailbox::Mailbox, replica::Replica, webhooks::store::WebhookStore},
-    wire::{
-        change_feed::{ChangesReply, ChangesRequest},
-        request::{HomeError, HomeReply},
-    },
+    wire::{change_feed::ChangesReply, error::HomeError},
 };
 use rollcall_cluster::{ReadError, View};
 use rollcall_presence::{Intent, PublicPresence, Status, UserId, limits::RESTORED_VERSION_GAP};
@@ -51,32 +48,6 @@ impl ChangeFeed {
         Self { replica, mailbox, webhooks, full_scans: AtomicU64::new(0) }
     }
 
-    /// Serves a change feed request.
-    pub(crate) async fn serve_changes(&self, request: ChangesRequest) -> Result<HomeReply, HomeError> {
-        self.replica.confirm_lease().await?;
-        let reply = match request {
-            ChangesRequest::Now => ChangesReply::At(self.revision()?),
-            ChangesRequest::RaiseRevision { only_once: true } if self.is_raised() => ChangesReply::At(self.revision()?),
-            ChangesRequest::RaiseRevision { .. } => ChangesReply::At(self.raise_revision().await?),
-            ChangesRequest::After(revision) => self.changes_after(revision).await?,
-            ChangesRequest::UpdateWebhook { webhook, update } => {
-                ChangesReply::At(self.webhooks.serve_webhook_update(&webhook, update).await?)
-            }
-            ChangesRequest::ClaimReset { webhook, node } => ChangesReply::At(self.webhooks.claim_reset(webhook, node)?),
-            ChangesRequest::WebhookState { webhook } => {
-                let rooms = self.webhooks.occupancy()?.subscriptions.remove(&webhook).unwrap_or_default().rooms;
-                ChangesReply::WebhookState(Box::new((self.webhooks.webhook_state(&webhook)?, rooms)))
-            }
-            ChangesRequest::Since { revision, after, is_shown } => {
-                self.changed_since(revision, after, is_shown, None).await?
-            }
-            ChangesRequest::Deletions { revision, after } => {
-                self.changed_since(revision, None, false, Some(after)).await?
-            }
-        };
-        Ok(HomeReply::Changes(Box::new(reply)))
-    }
-
     /// The current presences of `users`. A deleted user has the version of the deletion, or the current revision if that is not recent.
     pub(crate) fn current_presences(&self, users: &[UserId]) -> Result<Vec<PublicPresence>, HomeError> {
         let read = |view: &View<'_>| -> Result<Vec<PublicPresence>, ReadError> {
@@ -103,12 +74,12 @@ impl ChangeFeed {
         self.revision().is_ok_and(|revision| revision >= RESTORED_VERSION_GAP)
     }
 
-    async fn raise_revision(&self) -> Result<u64, HomeError> {
+    pub(crate) async fn raise_revision(&self) -> Result<(), HomeError> {
         if !self.webhooks.propose_for_webhook(self.replica.term(), Intent::RaiseRevision).await {
             return Err(HomeError::OutcomeUnknown);
         }
         self.webhooks.table.notify();
-        self.revision()
+        Ok(())
     }
 
     /// Whether all changes since `revision` are known. Versions jump when a user is restored or lost replicas are given
@@ -119,7 +90,7 @@ impl ChangeFeed {
     }
 
     /// The changes after `revision`, oldest first. Waits a while for one if there is none.
-    async fn changes_after(&self, revision: u64) -> Result<ChangesReply, HomeError> {
+    pub(crate) async fn changes_after(&self, revision: u64) -> Result<ChangesReply, HomeError> {
         let latest = self.mailbox.ask(|state, cx| {
             state.changes.note_reader(cx.now.monotonic_ms);
             state.changes.latest()
@@ -150,7 +121,7 @@ impl ChangeFeed {
 
     /// A page of the users that have changed since `revision`, in the order of their ids. With `is_shown`, only those who [show anything](shows_anything).
     /// The users who were deleted after `deleted_after` come first, and may fill the page.
-    async fn changed_since(
+    pub(crate) async fn changed_since(
         &self,
         revision: u64,
         after: Option<UserId>,

@@ -20,8 +20,8 @@ use crate::{
         announcement::HeldSession,
         leader_term::LeaderTerm,
         room::{
-            KnownRoom, MemberChange, Orphan, ReportKind, RoomDelta, RoomReply, RoomReport, RoomRequest, RoomSize,
-            RoomUpdate, RoomVersion,
+            KnownRoom, MemberChange, Orphan, ReportKind, RoomDelta, RoomMember, RoomReply, RoomReport, RoomRequest,
+            RoomSize, RoomUpdate, RoomVersion,
         },
         user_state::UserSnapshot,
     },
@@ -130,6 +130,51 @@ impl PartitionRooms {
         let totals = self.rooms.values().map(HomeRoom::total).filter(|total| *total > 0);
         totals
             .fold(RoomCounts::default(), |sum, total| RoomCounts { rooms: sum.rooms + 1, members: sum.members + total })
+    }
+
+    /// Whether all nodes have announced their members. Until then, nothing may be read or changed.
+    pub(crate) fn is_ready(&self) -> bool {
+        self.all_announced
+    }
+
+    /// How many are in a room, including members that are only counted.
+    pub(crate) fn total(&self, id: &RoomId) -> u64 {
+        self.rooms.get(id).map_or(0, HomeRoom::total)
+    }
+
+    pub(crate) fn first_users(&self, id: &RoomId) -> Vec<UserId> {
+        self.rooms.get(id).map(HomeRoom::first_users).unwrap_or_default()
+    }
+
+    /// A page of a room's listed, visible members.
+    pub(crate) fn page(&self, id: &RoomId, after: Option<&MemberId>, limit: usize) -> Vec<RoomMember> {
+        self.rooms.get(id).map(|room| room.page(after, limit)).unwrap_or_default()
+    }
+
+    /// The total and a page that include the invisible members, which are marked.
+    pub(crate) fn page_with_invisible(
+        &self,
+        id: &RoomId,
+        after: Option<&MemberId>,
+        limit: usize,
+        is_gone: impl Fn(&NodeInstance) -> bool,
+    ) -> (u64, Vec<(RoomMember, bool)>) {
+        self.rooms.get(id).map(|room| room.page_with_invisible(after, limit, is_gone)).unwrap_or_default()
+    }
+
+    /// Removes the members of a user that no live node holds, and returns this home. `None` unless it [is ready](Self::is_ready).
+    pub(crate) fn evict(
+        &mut self,
+        room: RoomId,
+        user: UserId,
+        is_gone: impl Fn(&NodeInstance) -> bool,
+        now: Moment,
+        updates: &mut RoomUpdates,
+    ) -> Option<LeaderTerm> {
+        self.all_announced.then(|| {
+            self.remove(Occupant { room, user }, is_gone, now, updates);
+            self.leader_term.clone()
+        })
     }
 
     /// Whether the rooms have all members of these nodes.
@@ -301,30 +346,6 @@ impl PartitionRooms {
             }
             RoomRequest::CatchUp { instance, rooms } => self.missed(&instance, rooms),
             RoomRequest::Forget { instance, rooms } => self.forget(&instance, &rooms, now, updates),
-            RoomRequest::Members { room, after, limit } => {
-                let room = self.rooms.get(&room);
-                let members = room.map(|room| room.page(after.as_ref(), limit as usize)).unwrap_or_default();
-                RoomReply::Members { total: room.map_or(0, HomeRoom::total), members }
-            }
-            RoomRequest::AllMembers(room, after, limit) => {
-                let page =
-                    self.rooms.get(&room).map(|room| room.page_with_invisible(after.as_ref(), limit as usize, is_gone));
-                let (total, members) = page.unwrap_or_default();
-                RoomReply::AllMembers(total, members)
-            }
-            RoomRequest::Largest { after, limit } => RoomReply::Sizes(self.largest(after.as_ref(), limit as usize)),
-            RoomRequest::Totals(rooms) => {
-                RoomReply::Totals(rooms.iter().map(|id| self.rooms.get(id).map_or(0, HomeRoom::total)).collect())
-            }
-            RoomRequest::Users(rooms) => {
-                let summary =
-                    |id| self.rooms.get(id).map(|room| (room.total(), room.first_users())).unwrap_or_default();
-                RoomReply::Users(rooms.iter().map(summary).collect())
-            }
-            RoomRequest::Evict(room, user) => {
-                self.remove(Occupant { room, user }, is_gone, now, updates);
-                RoomReply::Evicted(self.leader_term.clone())
-            }
         }
     }
 
@@ -478,7 +499,7 @@ impl PartitionRooms {
         RoomReply::Missed(delta)
     }
 
-    fn largest(&self, after: Option<&RoomSize>, limit: usize) -> Vec<RoomSize> {
+    pub(crate) fn largest(&self, after: Option<&RoomSize>, limit: usize) -> Vec<RoomSize> {
         let sizes = self.rooms.iter().map(|(id, room)| RoomSize { total: room.total(), room: id.clone() });
         let mut sizes: Vec<RoomSize> =
             sizes.filter(|size| size.total > 0 && after.is_none_or(|after| size < after)).collect();

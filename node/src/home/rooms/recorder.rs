@@ -4,7 +4,7 @@ use super::Completeness;
 use crate::{
     base::limits::ROOM_REJOIN_MS,
     home::partition::HomePartition,
-    wire::{leader_term::LeaderTerm, request::HomeError},
+    wire::{error::HomeError, leader_term::LeaderTerm},
 };
 use rollcall_presence::{
     Intent, NodeInstance,

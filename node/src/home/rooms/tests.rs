@@ -468,7 +468,8 @@ fn a_state_update_from_a_node_that_has_missed_a_removal_permits_no_rejoin() {
         let user = UserId::new(name).unwrap();
         home.enter("n2", session(name, 1));
         if is_removed {
-            home.send(RoomRequest::Evict(room(), user.clone()));
+            let (now, live) = (home.moment(), home.live.clone());
+            home.rooms.evict(room(), user.clone(), |node| !live.contains(node), now, &mut home.sent).unwrap();
         }
         let report = |from, attachment| {
             let (session, device) = (session(name, attachment), Device::new("web").unwrap());

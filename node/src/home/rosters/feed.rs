@@ -4,8 +4,8 @@ use crate::{
     base::limits::{FEED_CHECK_PARTITION_MS, FEED_LONG_WAIT_MS, FEED_PART_BYTES, FEED_READS_PER_POLL},
     home::{actors::mailbox::Mailbox, reads::public_presence, replica::Replica, term::PendingChange},
     wire::{
+        error::HomeError,
         member_feed::{FeedCursor, FeedJob, FeedReply, FeedRequest, JobResult, MemberChange, MemberState},
-        request::HomeError,
     },
 };
 use rollcall_cluster::{ReadError, View};

@@ -1,5 +1,4 @@
 //! Groups at a home: stored membership, and the member feed from which nodes build rosters.
 
 pub(crate) mod feed;
-pub(crate) mod members;
 pub(crate) mod subscribers;

@@ -1,13 +1,10 @@
-//! Serves the requests that open the leases and streams of gateways, and lists their streams.
+//! Opens the leases and streams of gateways.
 
 use crate::{
     home::{partition::HomePartition, term::TermEvent},
-    wire::{
-        announcement::HeldSession,
-        request::{HomeError, HomeReply},
-    },
+    wire::{announcement::HeldSession, error::HomeError},
 };
-use rollcall_presence::{CommandReply, ConnectionRef, GatewayId, Intent, Session, UserId, gateway::StreamCommand};
+use rollcall_presence::{CommandReply, ConnectionRef, Intent, Session, UserId, gateway::StreamCommand};
 use std::sync::Arc;
 
 /// Opens a lease or a stream with `intent`, and links its session to the connection.
@@ -21,7 +18,7 @@ pub(crate) async fn open_for_gateway(
     let session = match unchanged_stream(home, user, &intent)? {
         Some(session) => home.confirm_lease().await.map(|()| session)?,
         None => match home.write(user.clone(), intent, None).await? {
-            HomeReply::Written(CommandReply::Session(session)) => session,
+            CommandReply::Session(session) => session,
             _ => return Err(HomeError::OutcomeUnknown),
         },
     };
@@ -44,10 +41,4 @@ fn unchanged_stream(home: &HomePartition, user: &UserId, intent: &Intent) -> Res
     };
     let lease = home.group.read(|view| view.lease(stream.gateway))??;
     Ok(lease.is_some_and(|lease| lease.epoch == stream.epoch).then(|| session.clone()))
-}
-
-pub(crate) async fn streams(home: &HomePartition, gateway: GatewayId, from: i64) -> Result<HomeReply, HomeError> {
-    home.confirm_lease().await?;
-    let page = home.mailbox.ask(move |state, _| state.sessions.streams(gateway, from)).await?;
-    page.map(HomeReply::Streams).ok_or(HomeError::NoHome)
 }

@@ -8,7 +8,7 @@
 use crate::{
     base::limits::{CLOCK_SET_FROM_MS, LAST_SEEN_MAX, TRANSFER_AGE_MAX_MS},
     home::rooms::Moment,
-    wire::peer::SessionSeen,
+    wire::message::SessionSeen,
 };
 use rollcall_presence::{SessionId, UnixMs};
 use std::{

@@ -23,7 +23,7 @@ use crate::{
         term::events::{Context, UserTimer},
     },
     time::grace_clock::Holder,
-    wire::{peer::SessionSeen, request::ListedSession},
+    wire::message::SessionSeen,
 };
 use rollcall_presence::{
     Activity, Cause, EndCause, GatewayId, Intent, NodeInstance, Session, SessionId, SessionKind, SessionStatus, UnixMs,
@@ -467,12 +467,9 @@ impl Sessions {
         of_gateway.unwrap_or(live.unix_ms).max(session.last_contact)
     }
 
-    /// The sessions of a user with this record, and when each was last seen.
-    pub(crate) fn list(&self, user: &UserId, record: &UserRecord, now: Moment) -> Vec<ListedSession> {
-        // A clock that was ahead may have left a time in the future.
-        let listed =
-            |s: &Session| ListedSession { session: s.clone(), last_seen: self.last_contact(user, s).min(now.unix_ms) };
-        record.sessions.iter().map(listed).collect()
+    /// When a session was last seen, as its user is shown it. A clock that was ahead may have left a time in the future.
+    pub(crate) fn shown_last_seen(&self, user: &UserId, session: &Session, now: Moment) -> UnixMs {
+        self.last_contact(user, session).min(now.unix_ms)
     }
 
     /// A page of a gateway's open streams, from the number `from` on. `None` until all sessions are recovered.

@@ -4,16 +4,43 @@
 use crate::{
     base::limits::{BACKUP_ABANDONED_MS, BACKUP_IDLE_MS, BACKUP_READERS_MAX},
     home::partition::HomePartition,
-    wire::peer::{PeerReply, SectionError, SectionPage},
+    wire::error::NotLeader,
 };
 use parking_lot::Mutex;
 use rollcall_cluster::{
     Role,
-    backup::{BackupReader, ReadBackupError},
+    backup::{BackupPage, BackupReader, ReadBackupError},
 };
-use rollcall_presence::{PartitionId, UnixMs};
+use rollcall_presence::{PartitionId, UnixMs, message_codec};
 use std::{collections::HashMap, time::Duration};
 use tokio::time::Instant;
+
+/// A page of a partition's users, for a backup.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SectionPage {
+    /// The ticket for requesting the next page from this node.
+    pub ticket: u64,
+    pub page: BackupPage,
+}
+message_codec!(SectionPage { ticket, page });
+
+/// Why a home gives no page of a backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SectionError {
+    /// Too many sections are being read here.
+    Busy,
+    /// This node cannot confirm that it is the home, or no longer has a replica.
+    NoHome,
+    /// The section that was begun is lost, and must start over.
+    Broken,
+}
+message_codec!(enum SectionError {
+    0 => Busy,
+    1 => NoHome,
+    2 => Broken,
+});
+
+pub type SectionReply = Result<Result<SectionPage, SectionError>, NotLeader>;
 
 /// A section that is being read.
 struct OpenSection {
@@ -100,16 +127,16 @@ impl BackupSections {
     }
 
     /// Reads a page of a section at its home. Without a ticket this is the first page, and only a home that holds its lease may begin.
-    pub async fn read(&self, home: &HomePartition, backup: u64, ticket: Option<u64>) -> PeerReply {
+    pub async fn read(&self, home: &HomePartition, backup: u64, ticket: Option<u64>) -> SectionReply {
         if let Some(ticket) = ticket {
-            return PeerReply::Section(self.next(home, ticket));
+            return Ok(self.next(home, ticket));
         }
         match home.role() {
-            Role::Follower { leader } => PeerReply::NotLeader { leader },
+            Role::Follower { leader } => Err(NotLeader { leader }),
             // The backup must contain every write that was acknowledged before it.
             Role::Leader { .. } => match home.confirm_lease().await {
-                Ok(()) => PeerReply::Section(self.begin(home, backup, home.alive_until().await)),
-                Err(_) => PeerReply::Section(Err(SectionError::NoHome)),
+                Ok(()) => Ok(self.begin(home, backup, home.alive_until().await)),
+                Err(_) => Ok(Err(SectionError::NoHome)),
             },
         }
     }

@@ -7,7 +7,6 @@
 use crate::{
     base::limits::{EXPIRY_PASS_MS, EXPIRY_SCAN_MS, EXPIRY_SCAN_USERS, EXPIRY_SKIPPED_SCANS_MAX},
     home::partition::HomePartition,
-    wire::request::HomeRequest,
 };
 use futures::future::join_all;
 use rollcall_cluster::aligned_interval;
@@ -106,9 +105,7 @@ async fn drop_some_expired(home: &Arc<HomePartition>, pass: &mut ExpiryPass) {
         (Vec::from_iter(placeholder), Intent::DropExpired),
         (found.remains, Intent::DropRemains),
     ] {
-        writes.extend(
-            users.into_iter().map(|user| home.serve(HomeRequest::Write { user, intent: intent.clone(), key: None })),
-        );
+        writes.extend(users.into_iter().map(|user| home.write(user, intent.clone(), None)));
     }
     // The next pass finds again what fails, or what one command does not delete.
     join_all(writes).await;

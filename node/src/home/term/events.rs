@@ -5,9 +5,10 @@ use crate::{
     time::grace_clock::Holder,
     wire::{
         announcement::HeldSession,
-        peer::{SessionSeen, UpdateBatch},
-        request::{CheckedUser, Permission},
+        message::SessionSeen,
+        permission::Permission,
         room::Orphan,
+        update::{CheckedUser, UpdateBatch},
         user_state::UserSnapshot,
     },
 };
@@ -16,6 +17,9 @@ use rollcall_presence::{
     Visibility,
 };
 use std::sync::Arc;
+
+/// Whether this home cannot reach a node.
+pub(crate) type IsGone<'a> = &'a dyn Fn(&NodeInstance) -> bool;
 
 /// The time of an event, and the cluster's members at that time.
 #[derive(Clone, Copy)]

@@ -13,7 +13,7 @@ mod tests;
 mod tracking;
 
 pub(crate) use super::rosters::subscribers::PendingChange;
-pub(crate) use events::{AppliedCommand, Context, ListChanges, TermEffect, TermEvent, UserTimer};
+pub(crate) use events::{AppliedCommand, Context, IsGone, ListChanges, TermEffect, TermEvent, UserTimer};
 
 use super::{
     change_feed::recent_changes::RecentChanges,
@@ -38,9 +38,9 @@ use crate::{
         announcement::{ConnectionEntry, ConnectionFix, HeldSession},
         grace::LostConnection,
         leader_term::LeaderTerm,
-        request::Update,
         resume::BucketDigest,
         room::{RoomReply, RoomRequest},
+        update::Update,
         user_state::UserState,
     },
 };
@@ -420,11 +420,25 @@ impl TermState {
     /// Serves a request about rooms. The effects must be executed before the reply is sent.
     #[must_use]
     pub(crate) fn serve_room(&mut self, request: RoomRequest, cx: Context<'_>) -> (RoomReply, Vec<TermEffect>) {
+        let max = self.config.room_members;
+        let (reply, effects) = self.with_rooms(cx, |rooms, is_gone, updates| {
+            Some(rooms.serve(request, cx.now, max, is_gone, updates))
+                .filter(|reply| !matches!(reply, RoomReply::NotReady))
+        });
+        (reply.unwrap_or(RoomReply::NotReady), effects)
+    }
+
+    /// Lets `serve` read or change the rooms, and publishes the changes. It returns `None` if they are not ready.
+    #[must_use]
+    pub(crate) fn with_rooms<T>(
+        &mut self,
+        cx: Context<'_>,
+        serve: impl FnOnce(&mut PartitionRooms, IsGone<'_>, &mut RoomUpdates) -> Option<T>,
+    ) -> (Option<T>, Vec<TermEffect>) {
         let reachable = std::cell::LazyCell::new(|| cx.nodes.reachable());
-        let is_gone = |instance: &NodeInstance| !reachable.contains(instance);
         let mut updates = RoomUpdates::new();
-        let reply = self.rooms.serve(request, cx.now, self.config.room_members, is_gone, &mut updates);
-        if matches!(reply, RoomReply::NotReady) {
+        let reply = serve(&mut self.rooms, &|instance| !reachable.contains(instance), &mut updates);
+        if reply.is_none() {
             self.check_room_nodes(&mut updates, cx); // the last announcement may have just arrived
         }
         self.publish_rooms(updates, cx);

@@ -7,7 +7,7 @@ use crate::{
         sampling::is_sampled,
     },
     home::{rooms::RoomUpdates, sessions::connections::UserConnection},
-    wire::{peer::UpdateBatch, request::Update},
+    wire::update::{Update, UpdateBatch},
 };
 use rollcall_presence::{ChangedRow, ConnectionRef, EndCause, NodeInstance, Outcome, UserId, Visibility};
 use std::{collections::BTreeMap, sync::Arc};

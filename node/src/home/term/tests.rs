@@ -5,8 +5,9 @@ use crate::{
     base::limits::{DUE_PER_TICK, TICK_MS, TIMER_RETRY_MS},
     home::nodes::Nodes,
     wire::{
-        peer::{SessionSeen, UpdateBatch},
-        request::Permission,
+        message::SessionSeen,
+        permission::Permission,
+        update::{Update, UpdateBatch},
     },
 };
 use rollcall_presence::{
@@ -285,7 +286,7 @@ fn a_recovered_session_has_a_full_ttl_unless_it_was_transferred() {
         let seen = SessionSeen { user: alice(), session: id(), at: home.now.unix_ms - 10_000, ago_ms: 10_000 };
         reported.merge(std::slice::from_ref(&seen), is_transfer, home.now);
         home.with(|state, cx| state.recover(&alice(), &record, &mut reported, cx));
-        assert_eq!(home.state.sessions.list(&alice(), &record, home.now)[0].last_seen, seen.at);
+        assert_eq!(home.state.sessions.shown_last_seen(&alice(), &record.sessions[0], home.now), seen.at);
         assert_eq!(home.end_of_session(&record), Some((left_ms, EndCause::Expired)));
     }
 }

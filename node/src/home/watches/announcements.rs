@@ -15,9 +15,10 @@ use crate::{
             AnnouncementPage, ConnectionCorrection, ConnectionEntry, ConnectionFix, ContactsDigest, Corrections,
             SubjectCorrection, SubjectEntry,
         },
+        announcement_step::{AnnouncementReply, AnnouncementStep},
+        error::NotLeader,
         leader_term::LeaderTerm,
-        peer::{AnnouncementStep, PeerReply},
-        request::Permission,
+        permission::Permission,
         resume::{HomeDigest, PageChanges, ResumePage, ResumePoint, ResumedSubject},
     },
 };
@@ -26,21 +27,25 @@ use rollcall_presence::{ListKind, NodeInstance, UserId, UserRecord, Viewer, limi
 use std::sync::Arc;
 
 /// Handles one step of the announcement of `instance`.
-pub(crate) async fn handle(home: &Arc<HomePartition>, instance: NodeInstance, step: AnnouncementStep) -> PeerReply {
+pub(crate) async fn handle(
+    home: &Arc<HomePartition>,
+    instance: NodeInstance,
+    step: AnnouncementStep,
+) -> Result<AnnouncementReply, NotLeader> {
     if home.term().is_none() {
-        return not_home(home);
+        return Err(not_home(home));
     }
     let stale = home.confirm_lease().await.is_err();
     let reply = match step {
         AnnouncementStep::Begin => {
             let beginning = home.mailbox.ask(move |state, cx| {
                 let number = state.begin_announcement(&instance, cx)?;
-                Some(PeerReply::Begun { leader_term: state.leader_term().clone(), number, stale })
+                Some(AnnouncementReply::Begun { leader_term: state.leader_term().clone(), number, stale })
             });
             beginning.await.ok().flatten()
         }
         AnnouncementStep::Page(of, page) => {
-            correct_page(home, instance, of, page, stale).await.map(PeerReply::Corrected)
+            correct_page(home, instance, of, page, stale).await.map(AnnouncementReply::Corrected)
         }
         AnnouncementStep::Resume(of, page) => resume_page(home, instance, of, page, stale).await,
         AnnouncementStep::Digest => {
@@ -50,7 +55,7 @@ pub(crate) async fn handle(home: &Arc<HomePartition>, instance: NodeInstance, st
                 let point = visibility.map(|visibility| ResumePoint { revision: state.published(), visibility });
                 HomeDigest { leader_term: state.leader_term().clone(), number, point, digest, stale }
             });
-            digesting.await.ok().map(|digest| PeerReply::Digest(Box::new(digest)))
+            digesting.await.ok().map(|digest| AnnouncementReply::Digest(Box::new(digest)))
         }
         AnnouncementStep::End(of, below) => {
             let ending = home
@@ -58,17 +63,17 @@ pub(crate) async fn handle(home: &Arc<HomePartition>, instance: NodeInstance, st
                 .ask(move |state, _| *state.leader_term() == of && state.end_announcement(&instance, below));
             (ending.await == Ok(true)).then(|| {
                 home.sweep();
-                PeerReply::Done
+                AnnouncementReply::Ended
             })
         }
     };
-    reply.unwrap_or_else(|| not_home(home))
+    reply.ok_or_else(|| not_home(home))
 }
 
-fn not_home(home: &HomePartition) -> PeerReply {
+fn not_home(home: &HomePartition) -> NotLeader {
     match home.role() {
-        Role::Leader { .. } => PeerReply::NotLeader { leader: None },
-        Role::Follower { leader } => PeerReply::NotLeader { leader },
+        Role::Leader { .. } => NotLeader { leader: None },
+        Role::Follower { leader } => NotLeader { leader },
     }
 }
 
@@ -168,9 +173,9 @@ async fn resume_page(
     of: LeaderTerm,
     ResumePage { from, connections, subjects }: ResumePage,
     stale: bool,
-) -> Option<PeerReply> {
+) -> Option<AnnouncementReply> {
     if !home.reads.knows_visibility() || home.reads.visibility() != from.visibility {
-        return Some(PeerReply::Resumed(None));
+        return Some(AnnouncementReply::Resumed(None));
     }
     let watched = subjects.iter().map(|entry| entry.user.clone()).collect();
     let reviewed = register(home, instance, of, (connections, watched), stale).await?;
@@ -179,7 +184,7 @@ async fn resume_page(
         let changed = view.changes_since(from.revision);
         changed.map(|changed| page_changes(view, &changed, &reviewed, subjects, stale)).transpose()
     });
-    changes.map(PeerReply::Resumed)
+    changes.map(AnnouncementReply::Resumed)
 }
 
 fn page_changes(

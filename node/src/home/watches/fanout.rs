@@ -8,7 +8,7 @@ use crate::{
         partition::HomePartition,
         term::{AppliedCommand, TermEvent},
     },
-    wire::request::Permission,
+    wire::permission::Permission,
 };
 use parking_lot::RwLock;
 use rollcall_cluster::{Observer, View};

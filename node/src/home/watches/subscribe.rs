@@ -36,7 +36,7 @@ struct Part<'a> {
 /// Registers the watches of `requests`, which come from one node, and returns the grants for each partition of each request.
 ///
 /// They are `None` if this node does not hold the lease, the actor must respond first, or the store cannot be read. A
-/// [`Subscribe`](crate::wire::request::HomeRequest::Subscribe) handles those cases.
+/// [`Subscribe`](crate::requests::watches::Subscribe) handles those cases.
 pub(crate) async fn serve_subscribes(
     homes: &[Arc<HomePartition>],
     requests: &[SubscribeBatch],

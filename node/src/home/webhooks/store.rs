@@ -4,7 +4,7 @@ use super::table::WebhookTable;
 use crate::{
     base::limits::HOME_DEADLINE_MS,
     home::{actors::mailbox::Mailbox, replica::Replica},
-    wire::request::HomeError,
+    wire::error::HomeError,
 };
 use rollcall_presence::{
     Command, Intent, NodeName, UserId,

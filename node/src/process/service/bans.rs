@@ -1,16 +1,16 @@
 //! Bans and revoked tokens.
 
 use super::NodeService;
-use crate::{edge::reads::presences::Reads, wire::call};
+use crate::{edge::reads::presences::Reads, requests::bans::ReadRestrictions};
 use rollcall_api::service::{BanService, Caller, Page, ServiceFuture};
 use rollcall_presence::{UnixMs, UserId, restrictions::UserToken};
 
 impl BanService for NodeService {
     fn banned_until<'a>(&'a self, user: &'a UserId) -> ServiceFuture<'a, Option<UnixMs>> {
         Box::pin(async move {
-            let call = || call::restrictions(vec![user.clone()]);
+            let request = ReadRestrictions { users: vec![user.clone()] };
             let (all, _) =
-                Reads::of(&self.node, &Caller::EXEMPT).request_fresh(user, call, |(_, stale)| *stale).await?;
+                Reads::of(&self.node, &Caller::EXEMPT).request_fresh(user, request, |(_, stale)| *stale).await?;
             Ok(all.first().and_then(|restrictions| restrictions.at(self.node.clock.unix_ms()).banned_until))
         })
     }
@@ -26,7 +26,10 @@ impl BanService for NodeService {
         Box::pin(async move {
             // The request reads nothing: it only carries the token.
             let user = token.user.clone();
-            self.node.homes.request_as(&Caller::new(Some(token)), &user, call::restrictions(Vec::new())).await?;
+            self.node
+                .homes
+                .request_as(&Caller::new(Some(token)), &user, ReadRestrictions { users: Vec::new() })
+                .await?;
             Ok(())
         })
     }

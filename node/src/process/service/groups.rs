@@ -1,7 +1,7 @@
 //! Groups and their members.
 
 use super::NodeService;
-use crate::{edge::reads::membership::Membership, wire::call};
+use crate::{edge::reads::membership::Membership, requests::groups::ReadGroups};
 use rollcall_api::{
     service::{Caller, GroupPage, GroupScope, GroupService, Page, ServiceFuture, StatusQuery},
     wire::GroupSize,
@@ -61,7 +61,7 @@ impl GroupService for NodeService {
             self.node.admission.admit_request()?;
             let one_more = u32::try_from(limit + 1).unwrap_or(u32::MAX);
             let wanted = if *scope == GroupScope::All { one_more } else { u32::MAX };
-            let mut items = self.request(caller, user, call::user_groups(user.clone(), after, wanted)).await?;
+            let mut items = self.request(caller, user, ReadGroups { user: user.clone(), after, limit: wanted }).await?;
             items.retain(|(group, _)| scope.includes(group));
             let more = items.len() > limit;
             items.truncate(limit);

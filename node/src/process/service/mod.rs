@@ -15,8 +15,8 @@ use super::keys::certificates::CertificatesInUse;
 use crate::{
     admin::{backups::create::BackupCreator, operations::Admin, status::ClusterView},
     edge::{node::Node, reads::presences::Reads},
+    requests::table::RoutedRequest,
     webhooks::Webhooks,
-    wire::call::Call,
 };
 use rollcall_api::service::{Caller, PresenceService, ServiceError};
 use rollcall_presence::UserId;
@@ -56,8 +56,13 @@ impl NodeService {
         Self { certificates, ..self }
     }
 
-    async fn request<R>(&self, caller: &Caller, user: &UserId, call: Call<R>) -> Result<R, ServiceError> {
-        Reads::of(&self.node, caller).request(user, call).await
+    async fn request<R: RoutedRequest>(
+        &self,
+        caller: &Caller,
+        user: &UserId,
+        request: R,
+    ) -> Result<R::Reply, ServiceError> {
+        Reads::of(&self.node, caller).request(user, request).await
     }
 }
 

@@ -2,8 +2,13 @@
 
 use super::NodeService;
 use crate::{
+    requests::{
+        groups::IsDeleted,
+        sessions::{ListedSession, ReadSessions},
+        users::{PrivateDataReply, ReadHistory, ReadList, ReadPrivacy, ReadPrivateData, ReadStatus},
+        writes::{Heartbeat, Write},
+    },
     time::quiet_hours,
-    wire::{call, private_data::PrivateDataReply, request::ListedSession},
 };
 use rollcall_api::service::{
     Caller, DndState, HistoryQuery, LiveSession, Page, PrivateData, ServiceError, ServiceFuture, UserService,
@@ -25,7 +30,7 @@ impl NodeService {
         calendar: &Calendar,
     ) -> Result<Option<SyncedCalendar>, ServiceError> {
         let PrivateDataReply { mut scheduled, read_at, .. } =
-            self.request(caller, user, call::private_data(user.clone())).await?;
+            self.request(caller, user, ReadPrivateData { user: user.clone() }).await?;
         scheduled.advance(read_at);
         let synced = calendar.apply_to(&mut scheduled.clone(), read_at);
         Ok((synced.scheduled == scheduled).then_some(synced))
@@ -47,7 +52,7 @@ impl UserService for NodeService {
             {
                 return Ok(CommandReply::Calendar(Box::new(unchanged)));
             }
-            self.request(caller, user, call::write(user.clone(), intent, key)).await
+            self.request(caller, user, Write { user: user.clone(), intent, key }).await
         })
     }
 
@@ -60,10 +65,10 @@ impl UserService for NodeService {
         key: Option<RequestKey>,
     ) -> ServiceFuture<'a, ()> {
         Box::pin(async move {
-            let heartbeat = call::heartbeat(user.clone(), session.clone(), update, key);
+            let heartbeat = Heartbeat { user: user.clone(), session: session.clone(), update, key };
             match self.request(caller, user, heartbeat).await {
                 Err(ServiceError::UnknownSession)
-                    if Box::pin(self.node.homes.request_as(caller, user, call::is_deleted(user.clone()))).await? =>
+                    if Box::pin(self.node.homes.request_as(caller, user, IsDeleted { user: user.clone() })).await? =>
                 {
                     Err(ServiceError::UserDeleted)
                 }
@@ -74,9 +79,9 @@ impl UserService for NodeService {
 
     fn sessions<'a>(&'a self, caller: &'a Caller, user: &'a UserId) -> ServiceFuture<'a, Vec<LiveSession>> {
         Box::pin(async move {
-            let sessions = self.request(caller, user, call::connected_sessions(user.clone())).await?;
-            let live = |(ListedSession { session, last_seen }, connected)| LiveSession {
-                connected,
+            let sessions = self.request(caller, user, ReadSessions { user: user.clone() }).await?;
+            let live = |ListedSession { session, last_seen, is_connected }| LiveSession {
+                connected: is_connected,
                 meta: session.meta(),
                 session: session.id,
                 device: session.device,
@@ -92,7 +97,7 @@ impl UserService for NodeService {
 
     fn private_data<'a>(&'a self, caller: &'a Caller, user: &'a UserId) -> ServiceFuture<'a, PrivateData> {
         Box::pin(async move {
-            let reply = self.request(caller, user, call::private_data(user.clone())).await?;
+            let reply = self.request(caller, user, ReadPrivateData { user: user.clone() }).await?;
             let PrivateDataReply { last_seen, inactive_since, groups, restrictions, before_invisible, .. } = reply;
             let (dnd, mut scheduled) = (quiet_hours::state(reply.dnd, reply.read_at), reply.scheduled);
             scheduled.advance(reply.read_at);
@@ -132,7 +137,7 @@ impl UserService for NodeService {
         user: &'a UserId,
     ) -> ServiceFuture<'a, (StatusSetting, VisiblePresence)> {
         Box::pin(async move {
-            let (setting, presence, stale) = self.request(caller, user, call::status(user.clone())).await?;
+            let (setting, presence, stale) = self.request(caller, user, ReadStatus { user: user.clone() }).await?;
             Ok((setting, VisiblePresence { presence, stale }))
         })
     }
@@ -147,7 +152,8 @@ impl UserService for NodeService {
     ) -> ServiceFuture<'a, Page<(UserId, UnixMs), UserId>> {
         Box::pin(async move {
             let one_more = u32::try_from(limit + 1).unwrap_or(u32::MAX);
-            let mut items = self.request(caller, user, call::list(user.clone(), list, after, one_more)).await?;
+            let mut items =
+                self.request(caller, user, ReadList { user: user.clone(), list, after, limit: one_more }).await?;
             let more = items.len() > limit;
             items.truncate(limit);
             let next = if more { items.last().map(|(other, _)| other.clone()) } else { None };
@@ -156,7 +162,7 @@ impl UserService for NodeService {
     }
 
     fn privacy<'a>(&'a self, caller: &'a Caller, user: &'a UserId) -> ServiceFuture<'a, Privacy> {
-        Box::pin(async move { self.request(caller, user, call::privacy(user.clone())).await })
+        Box::pin(async move { self.request(caller, user, ReadPrivacy { user: user.clone() }).await })
     }
 
     fn history<'a>(
@@ -168,7 +174,17 @@ impl UserService for NodeService {
         Box::pin(async move {
             let one_more = u32::try_from(query.limit + 1).unwrap_or(u32::MAX);
             let mut items = self
-                .request(caller, user, call::history(user.clone(), query.from, query.to, query.before, one_more))
+                .request(
+                    caller,
+                    user,
+                    ReadHistory {
+                        user: user.clone(),
+                        from: query.from,
+                        to: query.to,
+                        before: query.before,
+                        limit: one_more,
+                    },
+                )
                 .await?;
             let more = items.len() > query.limit;
             items.truncate(query.limit);

@@ -9,7 +9,10 @@ pub use error::PeerError;
 
 use crate::{
     base::limits::REPORT_DEADLINE_MS,
-    wire::peer::{self, PeerMessage, PeerReply, PeerRequest},
+    wire::{
+        message::{PeerMessage, encode_message},
+        peer::{PeerRequest, decode_reply, encode_request},
+    },
 };
 use futures::{
     StreamExt,
@@ -154,18 +157,29 @@ impl PeerNodes {
     ///
     /// # Errors
     /// [`PeerError`]. The request may have taken effect only after `NoResponse`.
-    pub async fn request(
+    pub async fn request<R: PeerRequest>(
         &self,
         node: &NodeName,
-        request: &PeerRequest,
+        request: &R,
         deadline: Duration,
-    ) -> Result<PeerReply, PeerError> {
+    ) -> Result<R::Reply, PeerError> {
+        let reply = self.exchange(node, encode_request(request), request.subscribed_users(), deadline).await?;
+        decode_reply(&reply).ok_or(PeerError::NoResponse)
+    }
+
+    async fn exchange(
+        &self,
+        node: &NodeName,
+        request: Vec<u8>,
+        subscribed_users: usize,
+        deadline: Duration,
+    ) -> Result<Vec<u8>, PeerError> {
         let load = Arc::clone(self.in_flight.lock().entry(node.clone()).or_default());
-        let admitted = load.admit(request.subscribed_users(), deadline).await?;
-        match self.links.request(node, peer::encode_request(request), deadline).await {
-            Ok(bytes) => {
+        let admitted = load.admit(subscribed_users, deadline).await?;
+        match self.links.request(node, request, deadline).await {
+            Ok(reply) => {
                 admitted.responded();
-                peer::decode_reply(&bytes).ok_or(PeerError::NoResponse)
+                Ok(reply)
             }
             Err(LinkError::Unreachable(_)) => Err(PeerError::Unreachable),
             Err(LinkError::NoResponse(_)) => Err(PeerError::NoResponse),
@@ -174,7 +188,7 @@ impl PeerNodes {
 
     /// Sends `node` a message. Returns `false` if it could not be sent.
     pub fn send(&self, node: &NodeName, message: &PeerMessage) -> bool {
-        self.links.send(node, peer::encode_message(message))
+        self.links.send(node, encode_message(message))
     }
 
     /// The live nodes of the cluster, this one first.
@@ -221,15 +235,15 @@ impl PeerNodes {
     }
 
     /// Sends each node its request, and yields the responses that arrive within [`REPORT_DEADLINE_MS`].
-    pub(crate) fn request_reports(
-        &self,
-        requests: impl Iterator<Item = (NodeName, PeerRequest)>,
-    ) -> BoxStream<'_, (NodeName, PeerReply)> {
+    pub(crate) fn request_reports<'a, R: PeerRequest + 'a>(
+        &'a self,
+        requests: impl Iterator<Item = (NodeName, R)>,
+    ) -> BoxStream<'a, (NodeName, R::Reply)> {
         let pending: FuturesUnordered<_> = requests.map(|(node, request)| self.request_report(node, request)).collect();
         pending.filter_map(std::future::ready).boxed()
     }
 
-    async fn request_report(&self, node: NodeName, request: PeerRequest) -> Option<(NodeName, PeerReply)> {
+    async fn request_report<R: PeerRequest>(&self, node: NodeName, request: R) -> Option<(NodeName, R::Reply)> {
         let reply = self.request(&node, &request, Duration::from_millis(REPORT_DEADLINE_MS)).await.ok()?;
         Some((node, reply))
     }

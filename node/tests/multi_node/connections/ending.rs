@@ -10,13 +10,12 @@ use crate::{
 };
 use rollcall_api::service::{Caller, Disconnect, GoodbyeReason, prelude::*};
 use rollcall_node::{
+    admin::report::Report,
     base::limits::PAUSE_THRESHOLD_MS,
     home::partition::{HomePartition, Nodes},
+    process::grace_pauses::ExchangePauses,
     time::clock::Clock,
-    wire::{
-        peer::{PeerRequest, SessionSeen},
-        request::HomeRequest,
-    },
+    wire::{batch::HomeMessage, message::SessionSeen},
 };
 use rollcall_presence::{
     Device, EndCause, Intent, ListKind, MemberPhase, MemberState, Reason, SessionId, SessionSpec, UserId, partition_of,
@@ -300,7 +299,7 @@ async fn replicas_know_the_last_heartbeat_time_of_each_session() {
         .node
         .homes
         .peers()
-        .request(&stage.nodes[1].instance.node, &PeerRequest::Report, crate::multi_node::stage::DEADLINE)
+        .request(&stage.nodes[1].instance.node, &Report::default(), crate::multi_node::stage::DEADLINE)
         .await
         .unwrap();
     stage.make_home(partition, 1);
@@ -348,7 +347,7 @@ async fn a_liveness_signal_is_recorded_at_a_new_home_even_for_an_idle_user() {
     let opened = stage.nodes[2].service.sessions(&Caller::EXEMPT, &alice).await.unwrap()[0].last_heartbeat;
     stage.until("time has passed", || stage.nodes[2].clock.unix_ms() > opened).await;
     let at = stage.nodes[2].clock.unix_ms();
-    stage.nodes[2].assembled.node.homes.send(&alice, HomeRequest::Touch { user: alice.clone(), session, at });
+    stage.nodes[2].assembled.node.homes.send(&alice, HomeMessage::Touch { user: alice.clone(), session, at });
     // Messages arrive in order, so the liveness signal arrives before this request.
     assert_eq!(stage.nodes[2].service.sessions(&Caller::EXEMPT, &alice).await.unwrap()[0].last_heartbeat, at);
     drop(online);
@@ -425,7 +424,8 @@ async fn storm_of_six_minutes(overloaded: usize) {
     for user in (0..36).map(|nth| Stage::user_at(0, nth)).chain([Stage::user_at(1, 0)]) {
         waiting.push((Client::connect(&stage, 2, &user).await.welcome.resume, user));
     }
-    let (peers, overload) = (stage.nodes[2].assembled.node.homes.peers(), PeerRequest::Pauses { is_overloaded: true });
+    let (peers, overload) =
+        (stage.nodes[2].assembled.node.homes.peers(), ExchangePauses { is_overloaded: true, with_past: false });
     for (resume, user) in waiting {
         for home in stage.nodes[..2].iter().filter(|_| resumed.len() < overloaded) {
             peers.request(&home.instance.node, &overload, Duration::from_secs(1)).await.unwrap();

@@ -14,7 +14,8 @@ use rollcall_api::service::{
 };
 use rollcall_node::{
     base::limits::OPENS_PER_REQUEST,
-    wire::{peer::PeerRequest, request::HomeRequest},
+    requests::table::AnyHomeRequest,
+    routing::to_home::{Opens, ToHome},
 };
 use rollcall_presence::{
     Activity, Device, Intent, PartitionId, UserId, Viewer,
@@ -32,13 +33,10 @@ fn users_in(partition: u16, count: usize) -> Vec<UserId> {
 
 /// The partition and the size of each request with opens that [`HERE`] has sent since the last call.
 fn take_requests(stage: &Stage) -> Vec<(u16, usize)> {
-    let size = |(_, sent)| match sent {
-        Sent::Request(request) => match *request {
-            PeerRequest::Opens { partition, requests } => Some((partition.0, requests.len())),
-            PeerRequest::Home { partition, request: HomeRequest::Open(_) } => Some((partition.0, 1)),
-            _ => None,
-        },
-        Sent::Message(_) => None,
+    let size = |(_, sent): (_, Sent)| match (sent.request::<Opens>(), sent.home_request()) {
+        (Some(opens), _) => Some((opens.partition.0, opens.calls.len())),
+        (_, Some(AnyHomeRequest::Open(_))) => Some((sent.request::<ToHome>()?.partition.0, 1)),
+        _ => None,
     };
     let mut requests = Vec::from_iter(stage.nodes[HERE].links.sent.lock().unwrap().drain(..).filter_map(size));
     requests.sort_unstable();

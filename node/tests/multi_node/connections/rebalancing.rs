@@ -9,9 +9,12 @@ use rollcall_api::{
     warnings::WarningCode,
 };
 use rollcall_cluster::{Peer, PresenceLane};
-use rollcall_node::wire::{
-    peer::{self, PeerReply, PeerRequest},
-    rebalance::RebalanceShare,
+use rollcall_node::{
+    process::grace_pauses::ExchangePauses,
+    wire::{
+        peer::{self, PeerRequest},
+        rebalance::RebalanceShare,
+    },
 };
 use rollcall_presence::{MemberState, PartitionId, Viewer};
 use std::{
@@ -67,7 +70,7 @@ async fn assert_conflict(stage: &Stage, cause: &str) {
 }
 
 /// Hands the first node a request from the second.
-async fn peer_request(stage: &Stage, request: PeerRequest) -> PeerReply {
+async fn peer_request<R: PeerRequest>(stage: &Stage, request: R) -> R::Reply {
     let from = Peer { name: node_name(1), raft_id: 0, generation: 1 };
     peer::decode_reply(&stage.lane(0).on_request(&from, peer::encode_request(&request)).await.unwrap()).unwrap()
 }
@@ -124,17 +127,17 @@ async fn a_degraded_or_overloaded_cluster_is_not_rebalanced() {
 async fn a_rebalance_stops_when_a_node_leaves_or_is_overloaded() {
     let stage = Stage::with(|settings| settings.presence.grace_ms = 60_000).await;
     let sockets = Sockets::open(&stage, 0, 9).await;
-    let share = |per_tick| PeerRequest::Rebalance(RebalanceShare { mean: 3, per_tick });
+    let share = |per_tick| RebalanceShare { mean: 3, per_tick };
     for is_overloaded in [false, true] {
         // The runtime has one thread, and nothing yields between the start and the fault.
-        assert_eq!(peer_request(&stage, share(1)).await, PeerReply::Rebalancing(6));
+        assert_eq!(peer_request(&stage, share(1)).await, 6);
         if is_overloaded {
-            peer_request(&stage, PeerRequest::Pauses { is_overloaded }).await;
+            peer_request(&stage, ExchangePauses { is_overloaded, with_past: false }).await;
         } else {
             stage.member(2, |member| member.state = MemberState::Draining);
         }
         let deadline = Instant::now() + DEADLINE;
-        while peer_request(&stage, share(0)).await != PeerReply::Rebalancing(0) {
+        while peer_request(&stage, share(0)).await != 0 {
             assert!(Instant::now() < deadline, "the rebalance did not end");
             sleep(Duration::from_millis(20)).await;
         }
@@ -162,8 +165,8 @@ async fn a_rebalance_continues_only_if_the_first_sessions_resume() {
         while is_running {
             assert!(Instant::now() < deadline, "the rebalance did not end");
             sleep(Duration::from_millis(50)).await;
-            let query = PeerRequest::Rebalance(RebalanceShare { mean: 10, per_tick: 0 });
-            is_running = peer_request(&stage, query).await != PeerReply::Rebalancing(0);
+            let query = RebalanceShare { mean: 10, per_tick: 0 };
+            is_running = peer_request(&stage, query).await != 0;
             let mut cx = Context::from_waker(Waker::noop());
             for (client, user) in clients.extract_if(.., |(it, _)| it.connection.poll_delivery(&mut cx).is_ready()) {
                 if resumes {

@@ -7,7 +7,7 @@ use crate::multi_node::{
 };
 use rollcall_api::service::GoodbyeReason;
 use rollcall_cluster::Role;
-use rollcall_node::{base::limits::COMPARE_INTERVAL_MS, home::raft_group::RaftGroup, wire::peer::PeerMessage};
+use rollcall_node::{base::limits::COMPARE_INTERVAL_MS, home::raft_group::RaftGroup, wire::message::PeerMessage};
 use rollcall_presence::{EndCause, Intent, ListKind, MemberPhase, MemberState, UserId, partition_of};
 use std::{sync::atomic::Ordering, time::Duration};
 

@@ -1,12 +1,9 @@
 //! The guarantees for rooms.
 
 use super::world::{USERS, View, World, instance, room, user_id};
-use crate::{
-    edge::local_rooms::{
-        events::{Place, Request},
-        member::{MemberState, Step},
-    },
-    wire::room::{RoomReply, RoomRequest},
+use crate::edge::local_rooms::{
+    events::{Place, Request},
+    member::{MemberState, Step},
 };
 use rollcall_api::{rooms::RoomList, service::Delivery};
 use rollcall_presence::{MemberId, SessionId};
@@ -117,7 +114,7 @@ impl Checker {
                             self.stable.extend(list.me.map(|me| (it.user, (*changes, me))));
                         }
                     }
-                    (Request::Leave { .. }, Ok(Ok(_))) => it.view = None,
+                    (Request::Leave, Ok(Ok(_))) => it.view = None,
                     _ => {}
                 }
                 false
@@ -178,9 +175,8 @@ pub(super) fn converged(world: &mut World) {
     expected.sort();
     assert_eq!((listed, total), (expected, expected_total));
     assert!(expected_total <= USERS as u64);
-    let RoomReply::AllMembers(_, all) = world.serve(RoomRequest::AllMembers(room(), None, 100)) else {
-        panic!("the home is ready")
-    };
+    let (_, all) =
+        world.at_home(|home, _, live, _| home.page_with_invisible(&room(), None, 100, |node| !live.contains(node)));
     let mut hidden = Vec::from_iter(all.into_iter().filter(|it| it.1).map(|it| it.0.user));
     hidden.sort();
     invisible.sort();

@@ -9,10 +9,7 @@ use self::{
     world::{Fate, GRACE_MS, Message, NODES, USERS, World, room, user_id},
 };
 use super::events::{Call, Event, ExitCause, JoinKind, Loss, MemberKey, Request};
-use crate::{
-    home::rooms::PartitionRooms,
-    wire::room::{RoomReply, RoomRequest},
-};
+use crate::home::rooms::PartitionRooms;
 use proptest::prelude::*;
 use rollcall_api::rooms::RoomEntry;
 use rollcall_presence::Meta;
@@ -84,7 +81,7 @@ impl World {
     fn pick(&self, pick: usize) -> Option<usize> {
         let open = Vec::from_iter((0..self.connections.len()).filter(|number| {
             let it = &self.connections[*number];
-            let is_busy = it.waiting.iter().any(|it| matches!(it.0, Request::Join { .. } | Request::Leave { .. }));
+            let is_busy = it.waiting.iter().any(|it| matches!(it.0, Request::Join { .. } | Request::Leave));
             it.is_open && !self.nodes[it.node].is_paused && !is_busy
         }));
         open.get(pick % open.len().max(1)).copied()
@@ -110,7 +107,9 @@ impl World {
         self.users[user].session.as_ref()?;
         self.users[user].removal = Some(self.revision);
         self.commit(user);
-        let RoomReply::Evicted(_) = self.serve(RoomRequest::Evict(room(), user_id(user))) else { return None };
+        self.at_home(|home, now, live, updates| {
+            home.evict(room(), user_id(user), |node| !live.contains(node), now, updates)
+        })?;
         let running = self.nodes.iter().filter(|node| !node.is_paused);
         let numbers = running.flat_map(|node| node.members.connections_of(&room(), &user_id(user)));
         let mut numbers = Vec::from_iter(numbers.map(|number| number as usize));

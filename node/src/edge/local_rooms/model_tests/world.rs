@@ -18,8 +18,8 @@ use crate::{
     home::rooms::{Moment, PartitionRooms, RoomUpdates},
     wire::{
         announcement::HeldSession,
+        error::HomeError,
         leader_term::LeaderTerm,
-        request::HomeError,
         room::{RoomMember, RoomReply, RoomRequest},
         user_state::{ShownSession, UserSnapshot},
     },
@@ -164,7 +164,7 @@ impl World {
         let (responder, response) = oneshot::channel();
         let was_absent = self.nodes[connection.node].was_absent && !matches!(request, Request::Exit(_));
         let suspicion = if was_absent { Suspicion::Absence } else { Suspicion::Nothing };
-        let client = matches!(request, Request::Join { .. } | Request::Leave { .. }).then(|| connection.client.clone());
+        let client = matches!(request, Request::Join { .. } | Request::Leave).then(|| connection.client.clone());
         connection.waiting.push((request.clone(), self.users[connection.user].changes, response));
         let (node, operation) = (connection.node, Operation { request, suspicion, responder: Some(responder) });
         self.on(node, Event::Request(MemberKey(room(), number as u64), client, operation));
@@ -269,10 +269,7 @@ impl World {
 
     /// The total and the members that a backend reads. `None` while the home is not ready.
     pub(super) fn listed(&mut self) -> Option<(u64, Vec<RoomMember>)> {
-        match self.serve(RoomRequest::Members { room: room(), after: None, limit: 100 }) {
-            RoomReply::Members { total, members } => Some((total, members)),
-            _ => None,
-        }
+        self.at_home(|home, _, _, _| home.is_ready().then(|| (home.total(&room()), home.page(&room(), None, 100))))
     }
 
     /// Handles the message at this position, unless its node is paused. A request that has left that node still arrives.
