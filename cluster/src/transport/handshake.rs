@@ -114,7 +114,7 @@ pub(crate) enum HandshakeError {
     )]
     Tls(String),
     /// The other side speaks HTTP/2, as the links of those releases did.
-    #[error("a peer runs Rollcall 0.6.0 or older: {UPGRADE_ADVICE}")]
+    #[error("the other node runs Rollcall 0.6.0 or older: {UPGRADE_ADVICE}")]
     EarlierRelease,
     /// The other side speaks another protocol, or none.
     #[error(
