@@ -61,7 +61,8 @@ impl Upgrader {
             waited_s,
             absent = absent.map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(","),
             "this node serves no clients until a quorum runs this release, and raises the cluster to protocol version {version}. Stop \
-             the absent members, upgrade them and start them again. If they are lost, run `rollcall repair`; see docs/operations/upgrade.md"
+             the absent members, upgrade them and start them again. If they are lost, run `rollcall repair`. If none is absent, check the \
+             network; see docs/operations/upgrade.md"
         );
     }
 

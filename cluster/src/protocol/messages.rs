@@ -29,7 +29,7 @@ pub enum RaftRequest {
     PreVote(VoteRequest<TypeConfig>),
     /// Take over the leadership.
     TransferLeader(TransferLeaderRequest<TypeConfig>),
-    /// One of the above, with its sender's position. Since protocol version 10.
+    /// One of the above, with its sender's position.
     At(SyncPosition, Box<Self>),
 }
 
@@ -112,7 +112,7 @@ pub enum RaftResponse {
         /// How long it withholds its vote, ms.
         withheld_ms: u32,
     },
-    /// One of the above, with its sender's position. Since protocol version 10.
+    /// One of the above, with its sender's position.
     At(SyncPosition, Box<Self>),
 }
 

@@ -32,7 +32,8 @@ fn update_warnings(cluster: &Cluster, warnings: &Warnings) {
     const CODE: WarningCode = WarningCode::UpgradeNotFinalized;
     const QUORUM: &str = "quorum";
     const MEMBERS: &str = "members";
-    if *cluster.awaits_upgrade().borrow() {
+    // A new member has no old data. It only passes through old versions while it replays the placement's log.
+    if *cluster.awaits_upgrade().borrow() && !cluster.identity().is_first_start {
         let detail = format!(
             "this node serves no clients until a quorum runs protocol version {OLDEST_PEER_PROTOCOL}. Stop the other members, upgrade \
              them and start them again; see docs/operations/upgrade.md"
