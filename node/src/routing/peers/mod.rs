@@ -163,20 +163,21 @@ impl PeerNodes {
         request: &R,
         deadline: Duration,
     ) -> Result<R::Reply, PeerError> {
-        let reply = self.exchange(node, encode_request(request), request.subscribed_users(), deadline).await?;
+        let reply = self.exchange(node, &|| encode_request(request), request.subscribed_users(), deadline).await?;
         decode_reply(&reply).ok_or(PeerError::NoResponse)
     }
 
+    /// Encodes the request only once it is admitted, so that one that waits or is rejected costs no copy.
     async fn exchange(
         &self,
         node: &NodeName,
-        request: Vec<u8>,
+        encode: &(dyn Fn() -> Vec<u8> + Sync),
         subscribed_users: usize,
         deadline: Duration,
     ) -> Result<Vec<u8>, PeerError> {
         let load = Arc::clone(self.in_flight.lock().entry(node.clone()).or_default());
         let admitted = load.admit(subscribed_users, deadline).await?;
-        match self.links.request(node, request, deadline).await {
+        match self.links.request(node, encode(), deadline).await {
             Ok(reply) => {
                 admitted.responded();
                 Ok(reply)
