@@ -6,8 +6,8 @@
 
 use crate::{
     membership::{
-        admission::Join, call::Call, health_probes::Probe, heartbeat::Heartbeat, identify::Identify,
-        placement_writer::Propose, pressure_reports::PressureReport, survivor::SurveyRequest, verification::Inquiry,
+        admission::Join, call::Call, health_probes::Probe, identify::Identify, leases::Heartbeat,
+        pressure_reports::PressureReport, propose::Propose, survivor::SurveyRequest, verification::Inquiry,
     },
     protocol::{
         envelope::{self, ContentKind},

@@ -1,25 +1,13 @@
 //! The addresses of the members, for the links and for nodes that join.
 
 use super::{
-    admission::{JoinAccepted, JoinRejection},
     extra_peers::ExtraPeers,
+    join_reply::{JoinAccepted, JoinRejection, MemberInfo},
     local_node::LocalNode,
 };
 use crate::transport::{interface::PeerAddress, is_local_only};
-use rollcall_presence::{JoiningNode, NodeName, message_codec};
+use rollcall_presence::{JoiningNode, NodeName};
 use std::{collections::BTreeMap, sync::Arc};
-
-/// What a node without the placement needs to know about a member.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct MemberInfo {
-    pub name: NodeName,
-    pub raft_id: u64,
-    /// Counts its starts.
-    pub generation: u64,
-    /// The address at which nodes reach it.
-    pub peer: String,
-}
-message_codec!(MemberInfo { name, raft_id, generation, peer });
 
 /// Combines the placement with the addresses that peers have announced.
 pub(super) struct AddressBook {

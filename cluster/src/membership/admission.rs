@@ -3,14 +3,15 @@
 //! A node without a link sends it to any member, which passes it on. Only the placement leader admits a node.
 
 use super::{
-    address_book::MemberInfo,
     call::{Call, Caller},
-    leader_client::{LeaderCall, LeaderService},
-    server::ControlServer,
+    join_reply::{JoinAccepted, JoinRejection},
+    leader_client::LeaderClient,
+    leader_service::{LeaderCall, LeaderService},
+    verification::LocalCopy,
 };
 use crate::{base::limits::LEADER_REQUEST_TIMEOUT_MS, replicas::proposer::ProposeError};
-use rollcall_presence::{Applied, JoiningNode, NodeName, PlacementCommand, PlacementRejection, Release, message_codec};
-use std::time::Duration;
+use rollcall_presence::{Applied, JoiningNode, PlacementCommand, Release, message_codec};
+use std::{sync::Arc, time::Duration};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Join {
@@ -26,60 +27,36 @@ pub(crate) struct Join {
 }
 message_codec!(Join { node, cluster_id, cluster_name, partitions, is_restart });
 
-/// What a node learns when it is admitted.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct JoinAccepted {
-    pub cluster_id: String,
-    /// Its members, including the admitted node.
-    pub members: Vec<MemberInfo>,
-}
-message_codec!(JoinAccepted { cluster_id, members });
-
-/// Why a node is not admitted. Nothing was changed. `ours` is what the responding node has.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum JoinRejection {
-    /// It belongs to another cluster.
-    WrongCluster { ours: String },
-    /// It is configured with a different number of partitions.
-    Partitions { ours: u16 },
-    /// It is no longer a member.
-    Removed,
-    /// The placement rejects it.
-    Placement(PlacementRejection),
-    /// It runs on another machine, and other machines cannot reach the node `name`, a member or itself, at its address `peer`.
-    Unadvertised { name: NodeName, peer: String },
-    /// It has another `cluster.name`.
-    ClusterName { ours: Option<String> },
-}
-message_codec!(enum JoinRejection {
-    0 => WrongCluster { ours },
-    1 => Partitions { ours },
-    2 => Removed,
-    3 => Placement(rejection),
-    4 => Unadvertised { name, peer },
-    5 => ClusterName { ours },
-});
-
 pub(crate) type Admission = Result<JoinAccepted, JoinRejection>;
+
+/// What a member needs to check a node that has dialed it, and to pass its request on.
+pub(crate) struct JoinServer {
+    pub(super) client: Arc<LeaderClient>,
+    pub(super) copy: Arc<LocalCopy>,
+    /// The setting `cluster.name`.
+    pub(super) cluster_name: Option<String>,
+}
 
 impl Call for Join {
     const TAG: u8 = 1;
     type Reply = Result<Admission, ProposeError>;
+    type Server = JoinServer;
 
-    async fn handle(self, server: &ControlServer, caller: Caller<'_>) -> Option<Self::Reply> {
+    async fn handle(self, server: &JoinServer, caller: Caller<'_>) -> Option<Self::Reply> {
+        let service = &server.client.service;
         Some(match caller {
-            Caller::Member(_) => server.limited(server.client.decide_here(self)).await,
-            Caller::Dialer { is_remote } => server.limited(self.pass_on(server, is_remote)).await,
+            Caller::Member(_) => service.limited(service.decide_here(self)).await,
+            Caller::Dialer { is_remote } => service.limited(self.pass_on(server, is_remote)).await,
         })
     }
 }
 
 impl Join {
     /// The part of the member that the node has dialed.
-    async fn pass_on(self, server: &ControlServer, is_remote: bool) -> Result<Admission, ProposeError> {
-        let node = &self.node;
+    async fn pass_on(self, server: &JoinServer, is_remote: bool) -> Result<Admission, ProposeError> {
+        let (node, service) = (&self.node, &server.client.service);
         if self.cluster_id.is_none() {
-            if server.verifier.copy.foreign.is_suspended() {
+            if server.copy.foreign.is_suspended() {
                 return Err(ProposeError::Busy); // the node tries its other addresses
             }
             if self.cluster_name != server.cluster_name {
@@ -88,23 +65,23 @@ impl Join {
             }
         }
         // A fence is final, so it needs no leader.
-        if server.node.current_placement().is_fenced(node.raft_id) {
+        if service.node.current_placement().is_fenced(node.raft_id) {
             return Ok(Err(JoinRejection::Removed));
         }
         if is_remote
             && !self.is_restart
-            && let Some(rejection) = server.addresses.check_advertised(node)
+            && let Some(rejection) = service.addresses.check_advertised(node)
         {
             return Ok(Err(rejection));
         }
         let has_moved = self.is_restart
-            && self.cluster_id.as_ref().is_some_and(|cluster_id| server.addresses.has_moved(cluster_id, node));
+            && self.cluster_id.as_ref().is_some_and(|cluster_id| service.addresses.has_moved(cluster_id, node));
         // A node that has moved must get a response before it stops waiting, even without a leader: the cluster may need its vote to elect
         // one.
         let max_wait = if has_moved { LEADER_REQUEST_TIMEOUT_MS / 2 } else { LEADER_REQUEST_TIMEOUT_MS };
         match server.client.request_leader(&self, Duration::from_millis(max_wait)).await {
             Ok(admission) => Ok(admission),
-            Err(_) if has_moved => Ok(Ok(server.addresses.join_accepted())),
+            Err(_) if has_moved => Ok(Ok(service.addresses.join_accepted())),
             Err(_) => Err(ProposeError::NotLeader { leader: None }),
         }
     }

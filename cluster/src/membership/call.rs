@@ -3,20 +3,21 @@
 //! Each request is a struct that implements [`Call`], which names its tag, its reply and its handler. On the wire it is the tag and then the
 //! struct; the reply has no tag. Both can [gain fields](rollcall_presence::message_codec!). A malformed request gets no reply.
 
-use super::server::ControlServer;
 use crate::transport::interface::{JoinFailure, LinkError, Peer, PeerLink};
 use bincode::{Decode, Encode};
 use rollcall_presence::{NodeName, codec, message_codec};
 use std::time::Duration;
 
-/// A control request. List a new one in [`ControlServer::handle`] and in the fuzz target.
+/// A control request. List a new one in `server.rs` and in the fuzz target.
 pub(crate) trait Call: Encode + Decode<()> + Send + Sync {
     /// Never use a tag again.
     const TAG: u8;
     type Reply: Encode + Decode<()> + Send;
+    /// The part of the control plane that the handler works with.
+    type Server;
 
     /// The reply of a running node; `None` if it has none for this caller.
-    fn handle(self, server: &ControlServer, caller: Caller<'_>) -> impl Future<Output = Option<Self::Reply>> + Send;
+    fn handle(self, server: &Self::Server, caller: Caller<'_>) -> impl Future<Output = Option<Self::Reply>> + Send;
 
     fn encoded(&self) -> Vec<u8> {
         codec::encode(&(Self::TAG, self))

@@ -3,14 +3,17 @@
 use super::{
     address_book::AddressBook,
     admin::Admin,
+    admission::JoinServer,
     duplicates::DuplicateMonitor,
     event_reports::EventReporter,
     extra_peers::ExtraPeers,
     fence::EpochFence,
     fenced_nodes::FenceMonitor,
-    health_probes::HealthProber,
+    health_probes::{HealthProber, ProbeServer},
     heartbeat::HeartbeatSender,
-    leader_client::{LeaderClient, LeaderService},
+    identify::IdentityServer,
+    leader_client::LeaderClient,
+    leader_service::LeaderService,
     local_node::LocalNode,
     local_replicas::ReplicaManager,
     placement_leader::PlacementLeader,
@@ -126,6 +129,7 @@ impl ControlPlane {
             addresses: addresses.clone(),
             writer: writer.clone(),
             leader: leader.clone(),
+            request_permits: Semaphore::new(CONTROL_IN_FLIGHT),
         };
         let client = Arc::new(LeaderClient { node: node.clone(), service });
         let admin = Arc::new(Admin::new(node.clone(), contact.clone(), removal.clone(), client.clone()));
@@ -135,6 +139,8 @@ impl ControlPlane {
             writer: writer.clone(),
             admin: admin.clone(),
         });
+        let identity =
+            Arc::new(IdentityServer { node: node.clone(), addresses: addresses.clone(), nonce: random_u64() });
         let duplicates = Arc::new(DuplicateMonitor {
             node: node.clone(),
             contact: contact.clone(),
@@ -142,18 +148,15 @@ impl ControlPlane {
             on_fatal: on_fatal.clone(),
             data_dir: data_dir.clone(),
             join: options.join.clone(),
-            nonce: random_u64(),
+            identity: identity.clone(),
         });
+        let (copy, cluster_name) = (options.copy.clone(), options.cluster_name.clone());
         let server = Arc::new(ControlServer {
-            node: node.clone(),
-            addresses: addresses.clone(),
-            client: client.clone(),
-            duplicates: duplicates.clone(),
+            identity,
+            probes: ProbeServer { gate: copy.gate.clone(), health: health.clone() },
+            joins: JoinServer { client: client.clone(), copy, cluster_name },
             survivor: survivor.clone(),
-            health: health.clone(),
             verifier: Self::new_verifier(&node, &addresses, &contact, &removal, options),
-            cluster_name: options.cluster_name.clone(),
-            request_permits: Semaphore::new(CONTROL_IN_FLIGHT),
         });
         let hook = options.before_transfer.clone();
         let reconciler =

@@ -6,8 +6,8 @@
 //! which Raft does not tolerate, so the earlier checks are the ones that protect data.
 
 use super::{
-    address_book::MemberInfo,
-    identify::{Identity, ProcessIdentity, identify},
+    identify::{Identity, IdentityServer, ProcessIdentity, identify},
+    join_reply::MemberInfo,
     local_node::LocalNode,
     quorum_contact::Contact,
     removal::Removal,
@@ -102,7 +102,7 @@ fn must_yield(me: &ProcessIdentity, other: &ProcessIdentity) -> bool {
     other.nonce != me.nonce && other.is_admitted && other.generation >= me.generation
 }
 
-/// Identifies this process to others, and terminates it if it is a duplicate.
+/// Terminates this process if it is a duplicate.
 pub(super) struct DuplicateMonitor {
     pub(super) node: Arc<LocalNode>,
     pub(super) contact: Arc<Contact>,
@@ -111,32 +111,17 @@ pub(super) struct DuplicateMonitor {
     pub(super) data_dir: PathBuf,
     /// The addresses in `cluster.join`.
     pub(super) join: Vec<String>,
-    /// Distinguishes this process from one that runs a copy of the same data directory.
-    pub(super) nonce: u64,
+    pub(super) identity: Arc<IdentityServer>,
 }
 
 impl DuplicateMonitor {
-    /// This process, as it identifies itself.
-    pub(super) fn process_identity(&self) -> ProcessIdentity {
-        let (me, placement) = (&self.node.this_node, self.node.current_placement());
-        let has_my_addresses = |member: &Member| member.peer == me.peer && member.http == me.http;
-        ProcessIdentity {
-            cluster_id: self.node.cluster_id.clone(),
-            raft_id: me.raft_id,
-            generation: me.generation,
-            nonce: self.nonce,
-            is_admitted: self.node.is_registered(&placement)
-                && placement.members.get(&me.name).is_some_and(has_my_addresses),
-        }
-    }
-
     /// Terminates the process if the cluster has admitted a duplicate instead. Sends nothing while the cluster is in contact with this
     /// node.
     pub(super) async fn run(self: Arc<Self>) {
         let interval = Duration::from_millis(DUPLICATE_CHECK_MS);
         while !self.removal.is_removed() {
             sleep(interval).await;
-            if self.process_identity().is_admitted && self.is_in_placement_group(interval) {
+            if self.identity.process_identity().is_admitted && self.is_in_placement_group(interval) {
                 continue;
             }
             let placement = self.node.current_placement();
@@ -145,7 +130,7 @@ impl DuplicateMonitor {
                 let names_other = |member: &Member| member.generation == other.generation && member.peer == address;
                 let is_recorded = placement.members.get(self.node.me()).is_some_and(names_other);
                 let other = ProcessIdentity { is_admitted: other.is_admitted || is_recorded, ..other.clone() };
-                must_yield(&self.process_identity(), &other)
+                must_yield(&self.identity.process_identity(), &other)
             };
             if let Some(address) = self.duplicate_search(&placement).find(wins).await {
                 return self.exit_as_duplicate(address);
@@ -160,7 +145,7 @@ impl DuplicateMonitor {
         let Some(previous) = previous.filter(|previous| *previous != self.node.this_node.peer) else { return false };
         let search = self.duplicate_search(placement);
         // Once a member knows of the move, the cluster may have admitted this process, and the other one would exit too.
-        if !search.is_duplicate_at(previous, self.nonce).await || search.is_known_to_a_member().await {
+        if !search.is_duplicate_at(previous, self.identity.nonce).await || search.is_known_to_a_member().await {
             return false;
         }
         self.exit_as_duplicate(previous.to_owned());

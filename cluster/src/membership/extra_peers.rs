@@ -2,7 +2,7 @@
 //!
 //! The control plane updates it, and the peer handler consults it to decide which peers may link.
 
-use super::address_book::MemberInfo;
+use super::join_reply::MemberInfo;
 use crate::transport::interface::Peer;
 use parking_lot::Mutex;
 use rollcall_presence::{NodeName, Placement};

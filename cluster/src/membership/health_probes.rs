@@ -5,7 +5,6 @@
 use super::{
     call::{Call, Caller, Received, call_member},
     local_node::LocalNode,
-    server::ControlServer,
 };
 use crate::{
     base::{
@@ -18,6 +17,7 @@ use crate::{
         report::HealthReport,
     },
     protocol::messages::SyncPosition,
+    raft::gate::Gate,
     transport::interface::LinkError,
 };
 use futures::{StreamExt, stream::FuturesUnordered};
@@ -33,13 +33,20 @@ pub(crate) struct Probe {
 }
 message_codec!(Probe { health, position });
 
+/// Records what peers report in their probes.
+pub(crate) struct ProbeServer {
+    pub(super) gate: Arc<Gate>,
+    pub(super) health: Arc<Mutex<Detector>>,
+}
+
 impl Call for Probe {
     const TAG: u8 = 4;
     type Reply = Received;
+    type Server = ProbeServer;
 
-    async fn handle(self, server: &ControlServer, caller: Caller<'_>) -> Option<Received> {
+    async fn handle(self, server: &ProbeServer, caller: Caller<'_>) -> Option<Received> {
         let from = caller.member()?;
-        server.verifier.copy.gate.state().observe(from.raft_id, self.position);
+        server.gate.state().observe(from.raft_id, self.position);
         server.health.lock().record_report(from.name.clone(), from.generation, self.health, Instant::now());
         Some(Received)
     }

@@ -5,11 +5,12 @@
 use super::{
     call::{Call, Caller, call_member},
     fence::EpochFence,
-    leader_client::{LeaderCall, LeaderClient, LeaderService},
+    leader_client::LeaderClient,
+    leader_service::{LeaderCall, LeaderService},
+    leases::{Heartbeat, HeartbeatResponse},
     local_node::LocalNode,
     quorum_contact::{Confirmed, Contact},
     removal::Removal,
-    server::ControlServer,
 };
 use crate::{
     base::{
@@ -20,41 +21,19 @@ use crate::{
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use parking_lot::Mutex;
-use rollcall_presence::{NodeName, Placement, UnixMs, message_codec};
+use rollcall_presence::Placement;
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout};
 
 const MAX_WAIT: Duration = Duration::from_millis(HEARTBEAT_TIMEOUT_MS);
 
-/// A node instance, and what it is doing.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Heartbeat {
-    pub name: NodeName,
-    pub raft_id: u64,
-    pub generation: u64,
-    /// Its wall clock.
-    pub unix_ms: UnixMs,
-    /// The partitions that it leads.
-    pub leads: Vec<u16>,
-}
-message_codec!(Heartbeat { name, raft_id, generation, unix_ms, leads });
-
-/// The response to a heartbeat, given once a quorum has confirmed that the responding node leads the placement.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct HeartbeatResponse {
-    /// The epoch of its placement.
-    pub epoch: u64,
-    /// The median time of the clocks of a majority, if the leader knows that.
-    pub median_unix_ms: Option<UnixMs>,
-}
-message_codec!(HeartbeatResponse { epoch, median_unix_ms });
-
 impl Call for Heartbeat {
     const TAG: u8 = 2;
     /// `None` if the node is no longer a member.
     type Reply = Result<Option<HeartbeatResponse>, ProposeError>;
+    type Server = LeaderService;
 
-    async fn handle(self, server: &ControlServer, caller: Caller<'_>) -> Option<Self::Reply> {
+    async fn handle(self, server: &LeaderService, caller: Caller<'_>) -> Option<Self::Reply> {
         let is_from_origin = caller.member()?.name == self.name;
         let handling = async {
             // The sender may not reach the placement leader. A heartbeat is forwarded at most once.
@@ -63,7 +42,7 @@ impl Call for Heartbeat {
                     let reply = call_member(server.node.link(), &leader, &self, MAX_WAIT).await;
                     reply.unwrap_or(Err(ProposeError::NotLeader { leader: Some(leader) }))
                 }
-                None => server.client.decide_here(self).await,
+                None => server.decide_here(self).await,
             }
         };
         Some(server.limited(handling).await)

@@ -1,12 +1,14 @@
 //! The call that asks the process at an address who it is. It needs no leader, and changes nothing.
 
 use super::{
-    address_book::MemberInfo,
+    address_book::AddressBook,
     call::{Call, Caller, call_address},
-    server::ControlServer,
+    join_reply::MemberInfo,
+    local_node::LocalNode,
 };
 use crate::transport::interface::{JoinFailure, PeerLink};
-use rollcall_presence::message_codec;
+use rollcall_presence::{Member, message_codec};
+use std::sync::Arc;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Identify {
@@ -56,13 +58,38 @@ pub(crate) struct ProcessIdentity {
 }
 message_codec!(ProcessIdentity { cluster_id, raft_id, generation, nonce, is_admitted });
 
+/// Identifies this process to others.
+pub(crate) struct IdentityServer {
+    pub(super) node: Arc<LocalNode>,
+    pub(super) addresses: Arc<AddressBook>,
+    /// Distinguishes this process from one that runs a copy of the same data directory.
+    pub(super) nonce: u64,
+}
+
+impl IdentityServer {
+    /// This process, as it identifies itself.
+    pub(super) fn process_identity(&self) -> ProcessIdentity {
+        let (me, placement) = (&self.node.this_node, self.node.current_placement());
+        let has_my_addresses = |member: &Member| member.peer == me.peer && member.http == me.http;
+        ProcessIdentity {
+            cluster_id: self.node.cluster_id.clone(),
+            raft_id: me.raft_id,
+            generation: me.generation,
+            nonce: self.nonce,
+            is_admitted: self.node.is_registered(&placement)
+                && placement.members.get(&me.name).is_some_and(has_my_addresses),
+        }
+    }
+}
+
 impl Call for Identify {
     const TAG: u8 = 0;
     type Reply = Identity;
+    type Server = IdentityServer;
 
-    async fn handle(self, server: &ControlServer, _: Caller<'_>) -> Option<Identity> {
+    async fn handle(self, server: &IdentityServer, _: Caller<'_>) -> Option<Identity> {
         Some(Identity::Running {
-            process: server.duplicates.process_identity(),
+            process: server.process_identity(),
             newest_protocol: *server.node.protocols.end(),
             members: server.addresses.members_for_peers(),
             is_caller_fenced: server.node.current_placement().is_fenced(self.caller_raft_id),

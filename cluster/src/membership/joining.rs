@@ -5,10 +5,11 @@
 //! cluster to join, and one of them [bootstraps](super::bootstrap) the cluster.
 
 use super::{
-    admission::{Join, JoinAccepted, JoinRejection},
+    admission::Join,
     bootstrap::{find_waiting_nodes, should_bootstrap, waiting_reason},
     call::call_address,
     identify::{Identity, WaitingNode, identify},
+    join_reply::{JoinAccepted, JoinRejection},
 };
 use crate::{
     base::limits::{JOIN_BACKOFF_MS, JOIN_LOG_INTERVAL_MS},

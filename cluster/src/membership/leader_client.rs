@@ -3,11 +3,11 @@
 //! Every request is idempotent, so it is retried until it gets a response or times out.
 
 use super::{
-    address_book::AddressBook,
-    call::{Call, call_member},
+    call::call_member,
+    leader_service::{LeaderCall, LeaderService},
     local_node::LocalNode,
-    placement_leader::PlacementLeader,
-    placement_writer::{PlacementResult, PlacementWriter, Propose},
+    placement_writer::PlacementResult,
+    propose::Propose,
 };
 use crate::{
     base::limits::{LEADER_REQUEST_TIMEOUT_MS, LEADER_RETRY_MS},
@@ -17,20 +17,6 @@ use crate::{
 use rollcall_presence::{NodeName, PlacementCommand, TimedAction};
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout, timeout_at};
-
-/// A call that only the placement leader decides.
-pub(super) trait LeaderCall: Call + Clone {
-    /// The reply of a node that leads the placement, as far as it knows.
-    fn decide(self, service: &LeaderService) -> impl Future<Output = Self::Reply> + Send;
-}
-
-/// The parts with which the placement leader decides.
-pub(super) struct LeaderService {
-    pub(super) node: Arc<LocalNode>,
-    pub(super) addresses: Arc<AddressBook>,
-    pub(super) writer: Arc<PlacementWriter>,
-    pub(super) leader: Arc<PlacementLeader>,
-}
 
 /// Why there is no response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -106,23 +92,12 @@ impl LeaderClient {
         deadline: Instant,
     ) -> Result<T, ProposeError> {
         if node == self.node.me() {
-            return self.decide_here(request.clone()).await;
+            return self.service.decide_here(request.clone()).await;
         }
         match call_member(self.node.link(), node, request, deadline.saturating_duration_since(Instant::now())).await {
             Ok(reply) => reply,
             Err(LinkError::Unreachable(_)) => Err(ProposeError::NotLeader { leader: None }),
             Err(LinkError::NoResponse(_)) => Err(ProposeError::Unknown),
         }
-    }
-
-    /// Decides a request if this node leads the placement.
-    pub(super) async fn decide_here<T>(
-        &self,
-        request: impl LeaderCall<Reply = Result<T, ProposeError>>,
-    ) -> Result<T, ProposeError> {
-        if !self.node.leads_placement() {
-            return Err(ProposeError::NotLeader { leader: self.node.placement_leader() });
-        }
-        request.decide(&self.service).await
     }
 }

@@ -3,10 +3,35 @@
 //! The caller supplies the time, in ms of any monotonic clock. A node is declared dead only after a full lease of silence. The lease counts
 //! from when this leader first knew of the node instance, and only while this leader was awake all the time. Broken links do not count.
 
-use super::{clock, heartbeat::Heartbeat};
+use super::clock;
 use crate::base::limits::{AWAKE_MAX_MS, CLOCK_SKEW_MAX_MS, CLOCKS_MIN, LEASE_MS};
-use rollcall_presence::{Member, MemberPhase, MemberState, NodeName, Placement, PlacementCommand};
+use rollcall_presence::{
+    Member, MemberPhase, MemberState, NodeName, Placement, PlacementCommand, UnixMs, message_codec,
+};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// A node instance, and what it is doing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Heartbeat {
+    pub name: NodeName,
+    pub raft_id: u64,
+    pub generation: u64,
+    /// Its wall clock.
+    pub unix_ms: UnixMs,
+    /// The partitions that it leads.
+    pub leads: Vec<u16>,
+}
+message_codec!(Heartbeat { name, raft_id, generation, unix_ms, leads });
+
+/// The response to a heartbeat, given once a quorum has confirmed that the responding node leads the placement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct HeartbeatResponse {
+    /// The epoch of its placement.
+    pub epoch: u64,
+    /// The median time of the clocks of a majority, if the leader knows that.
+    pub median_unix_ms: Option<UnixMs>,
+}
+message_codec!(HeartbeatResponse { epoch, median_unix_ms });
 
 #[derive(Debug, Clone)]
 struct LastHeartbeat {

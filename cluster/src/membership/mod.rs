@@ -6,8 +6,8 @@
 //! Each job is a struct that holds only the parts that it uses. [`control_plane`] connects them. From the bottom up:
 //!
 //! - Shared state: [`local_node`], [`quorum_contact`], [`removal`] and [`address_book`].
-//! - On the placement leader: [`placement_writer`], [`placement_leader`] and [`admission`].
-//! - Requests: [`call`], [`identify`], [`leader_client`], [`admin`], [`upgrade`], [`event_reports`], [`survivor`] and [`server`].
+//! - On the placement leader: [`placement_writer`], [`placement_leader`] and [`leader_service`].
+//! - Requests: [`call`], [`identify`], [`propose`], [`admission`], [`leader_client`], [`admin`], [`upgrade`], [`event_reports`], [`survivor`] and [`server`].
 //! - Tasks of every node: [`registration`], [`heartbeat`], [`local_replicas`], [`reconciler`], [`verification`] and the monitors.
 
 mod address_book;
@@ -23,19 +23,22 @@ pub(crate) mod extra_peers;
 mod fence;
 pub(crate) mod fenced_nodes;
 pub(crate) mod health_probes;
-pub(crate) mod heartbeat;
+mod heartbeat;
 pub(crate) mod identify;
+mod join_reply;
 mod joining;
 mod leader_choice;
 pub(crate) mod leader_client;
-mod leases;
+mod leader_service;
+pub(crate) mod leases;
 pub(crate) mod local_node;
 mod local_replicas;
 mod long_wait;
 mod next_step;
 mod placement_leader;
-pub(crate) mod placement_writer;
+mod placement_writer;
 pub(crate) mod pressure_reports;
+pub(crate) mod propose;
 mod quorum_contact;
 mod reachability;
 mod reconciler;

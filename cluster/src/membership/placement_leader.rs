@@ -4,8 +4,7 @@
 //! changes or a lease may have run out, and plans at most every 100 ms.
 
 use super::{
-    heartbeat::{Heartbeat, HeartbeatResponse},
-    leases::LeaseTable,
+    leases::{Heartbeat, HeartbeatResponse, LeaseTable},
     local_node::LocalNode,
     long_wait::LongWait,
     placement_writer::PlacementWriter,

@@ -1,13 +1,8 @@
-//! Commits changes to the placement group while this node leads it, and the call with which other members propose them.
+//! Commits changes to the placement group while this node leads it.
 
-use super::{
-    call::{Call, Caller},
-    leader_client::{LeaderCall, LeaderService},
-    local_node::LocalNode,
-    server::ControlServer,
-};
+use super::local_node::LocalNode;
 use crate::{base::limits::HEARTBEAT_TIMEOUT_MS, replicas::proposer::ProposeError};
-use rollcall_presence::{Applied, PlacementCommand, PlacementRejection, TimedAction, TimedEntry, message_codec};
+use rollcall_presence::{Applied, PlacementCommand, PlacementRejection, TimedAction, TimedEntry};
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::RwLock, time::timeout};
 
@@ -15,40 +10,6 @@ const NO_LEADER: ProposeError = ProposeError::NotLeader { leader: None };
 
 /// What a committed entry did to the placement.
 pub(crate) type PlacementResult = Result<Applied, PlacementRejection>;
-
-/// A change or a report that the placement leader should commit.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Propose {
-    pub action: TimedAction,
-}
-message_codec!(Propose { action });
-
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Decided {
-    pub result: PlacementResult,
-}
-message_codec!(Decided { result });
-
-impl Call for Propose {
-    const TAG: u8 = 3;
-    type Reply = Result<Decided, ProposeError>;
-
-    async fn handle(self, server: &ControlServer, caller: Caller<'_>) -> Option<Self::Reply> {
-        caller.member()?;
-        Some(server.limited(server.client.decide_here(self)).await)
-    }
-}
-
-impl LeaderCall for Propose {
-    async fn decide(self, LeaderService { writer, .. }: &LeaderService) -> Self::Reply {
-        let result = match self.action {
-            TimedAction::Command(PlacementCommand::RaiseProtocol { version }) => writer.finalize(version).await?,
-            TimedAction::Command(command) => writer.commit(command).await?,
-            report @ TimedAction::Report(_) => writer.propose(report).await?,
-        };
-        Ok(Decided { result })
-    }
-}
 
 /// Proposes entries to the placement group.
 pub(super) struct PlacementWriter {
@@ -79,7 +40,7 @@ impl PlacementWriter {
     }
 
     /// The leader's part of `rollcall finalize`. No node is admitted between its check and the commit.
-    async fn finalize(&self, version: u16) -> Result<PlacementResult, ProposeError> {
+    pub(super) async fn finalize(&self, version: u16) -> Result<PlacementResult, ProposeError> {
         let _guard = self.membership.write().await;
         self.confirm().await?;
         let oldest = self.node.current_placement().members.values().map(|member| member.release().protocol).min();
@@ -89,7 +50,7 @@ impl PlacementWriter {
         }
     }
 
-    async fn propose(&self, action: TimedAction) -> Result<PlacementResult, ProposeError> {
+    pub(super) async fn propose(&self, action: TimedAction) -> Result<PlacementResult, ProposeError> {
         let group = self.node.placement_group().ok_or(NO_LEADER)?;
         group.propose(TimedEntry { at: self.node.unix_ms(), action }).await
     }

@@ -5,7 +5,6 @@
 use super::{
     call::{Call, Caller, Received, call_member},
     local_node::LocalNode,
-    server::ControlServer,
 };
 use crate::base::{limits::PRESSURE_INTERVAL_MS, pressure::Pressure, time::ticks::aligned_interval};
 use futures::future::join_all;
@@ -22,9 +21,10 @@ message_codec!(PressureReport { pressure });
 impl Call for PressureReport {
     const TAG: u8 = 5;
     type Reply = Received;
+    type Server = LocalNode;
 
-    async fn handle(self, server: &ControlServer, caller: Caller<'_>) -> Option<Received> {
-        server.node.replica_set.context().capacity.record(&caller.member()?.name, self.pressure);
+    async fn handle(self, node: &LocalNode, caller: Caller<'_>) -> Option<Received> {
+        node.replica_set.context().capacity.record(&caller.member()?.name, self.pressure);
         Some(Received)
     }
 }

@@ -6,9 +6,10 @@
 use super::{
     address_book::AddressBook,
     admin::Admin,
-    admission::{Admission, Join, JoinRejection},
+    admission::{Admission, Join},
     call::call_address,
     duplicates::DuplicateMonitor,
+    join_reply::JoinRejection,
     leader_client::LeaderClient,
     local_node::LocalNode,
     placement_writer::PlacementWriter,

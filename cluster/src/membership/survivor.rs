@@ -3,7 +3,6 @@
 use super::{
     call::{Call, Caller},
     local_node::LocalNode,
-    server::ControlServer,
     survivor_report::{ReplicaState, SurvivorReport},
 };
 use crate::{
@@ -38,11 +37,11 @@ message_codec!(PlacementRestart { last_term, term, lost });
 impl Call for SurveyRequest {
     const TAG: u8 = 7;
     type Reply = SurvivorReport;
+    type Server = Survivor;
 
-    async fn handle(self, server: &ControlServer, caller: Caller<'_>) -> Option<SurvivorReport> {
+    async fn handle(self, survivor: &Survivor, caller: Caller<'_>) -> Option<SurvivorReport> {
         caller.member()?;
-        let _permit = server.request_permits.try_acquire().ok()?;
-        server.survivor.survey(self).await
+        survivor.survey(self).await
     }
 }
 

@@ -1,10 +1,6 @@
-//! The call with which a node asks a peer for the evidence that it needs to verify it.
+//! The request and the reply with which a node gets the evidence that it needs to verify a peer.
 
 use crate::{
-    membership::{
-        call::{Call, Caller},
-        server::ControlServer,
-    },
     protocol::{messages::SyncPosition, wire::StoredLogId},
     raft::{
         commit_point::{Agreement, CommitPoint},
@@ -31,16 +27,6 @@ pub(crate) struct Inquiry {
     pub(crate) commits: BTreeMap<PartitionId, CommitPoint>,
 }
 message_codec!(Inquiry { cluster_id, from, raft_id, to, seen, diverged, commits });
-
-impl Call for Inquiry {
-    const TAG: u8 = 6;
-    /// The error is the id of the responding node's cluster, if that is another one.
-    type Reply = Result<Evidence, String>;
-
-    async fn handle(self, server: &ControlServer, _: Caller<'_>) -> Option<Self::Reply> {
-        server.verifier.respond(self)
-    }
-}
 
 /// What a node knows of its own past, and of the past of the node that asks.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,6 +6,7 @@ use super::{
     local_copy::LocalCopy,
     message::{Evidence, Inquiry},
 };
+use crate::membership::call::{Call, Caller};
 use crate::{
     base::{
         group_ids::{PLACEMENT, name_of},
@@ -82,6 +83,17 @@ pub(crate) struct Verifier {
     /// The addresses in `cluster.join`.
     pub(in crate::membership) join: Vec<String>,
     pub(in crate::membership) on_fatal: OnFatal,
+}
+
+impl Call for Inquiry {
+    const TAG: u8 = 6;
+    /// The error is the id of the responding node's cluster, if that is another one.
+    type Reply = Result<Evidence, String>;
+    type Server = Verifier;
+
+    async fn handle(self, verifier: &Verifier, _: Caller<'_>) -> Option<Self::Reply> {
+        verifier.respond(self)
+    }
 }
 
 impl Verifier {
@@ -281,7 +293,7 @@ impl Verifier {
     }
 
     /// The response to a peer's inquiry.
-    pub(super) fn respond(&self, inquiry: Inquiry) -> Option<Result<Evidence, String>> {
+    fn respond(&self, inquiry: Inquiry) -> Option<Result<Evidence, String>> {
         // A copy from before the first join knows no peer that could have fenced it, and has committed entries on its own.
         if self.copy.is_behind_for(&inquiry) && self.has_had_no_peer() {
             self.copy.gate.state().records.diverged.insert(self.copy.identity.raft_id);
