@@ -2,21 +2,18 @@
 
 use super::reference::{Reference, directory};
 use crate::comparison::pace::Changer;
+use bytes::{BufMut as _, Bytes};
 use futures::future::try_join_all;
+use h2::client::SendRequest;
+use prost::Message as _;
 use rollcall_tests::{eventually, free_address};
 use std::{
+    error::Error,
     hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, RandomState},
     io,
     time::Duration,
 };
-use tokio::time::Instant;
-use tonic::{
-    Request,
-    client::Grpc,
-    codegen::http::uri::PathAndQuery,
-    transport::{Channel, Endpoint},
-};
-use tonic_prost::ProstCodec;
+use tokio::{net::TcpStream, time::Instant};
 
 /// A member's name, and its addresses for clients and for other members.
 struct Member {
@@ -105,13 +102,10 @@ struct Put {
     value: Vec<u8>,
 }
 
-/// etcd's `PutResponse`, of which nothing is read.
-#[derive(Clone, PartialEq, prost::Message)]
-struct Written {}
-
 /// A connection that puts values under random keys.
 pub(crate) struct Putter {
-    grpc: Grpc<Channel>,
+    requests: SendRequest<Bytes>,
+    uri: http::Uri,
     keys: u64,
     random: RandomState,
     number: u64,
@@ -119,9 +113,12 @@ pub(crate) struct Putter {
 
 impl Putter {
     async fn connect(url: &str, keys: usize) -> io::Result<Self> {
-        let endpoint = Endpoint::from_shared(url.to_owned()).map_err(io::Error::other)?;
-        let channel = endpoint.tcp_nodelay(true).connect().await.map_err(io::Error::other)?;
-        Ok(Self { grpc: Grpc::new(channel), keys: keys as u64, random: RandomState::new(), number: 0 })
+        let stream = TcpStream::connect(url.trim_start_matches("http://")).await?;
+        stream.set_nodelay(true)?;
+        let (requests, connection) = h2::client::handshake(stream).await.map_err(io::Error::other)?;
+        tokio::spawn(connection);
+        let uri = format!("{url}/etcdserverpb.KV/Put").parse().map_err(io::Error::other)?;
+        Ok(Self { requests, uri, keys: keys as u64, random: RandomState::new(), number: 0 })
     }
 
     async fn put(&mut self, index: u64) -> io::Result<()> {
@@ -130,11 +127,27 @@ impl Putter {
         let key = format!("{:016x}{index:09}", BuildHasherDefault::<DefaultHasher>::default().hash_one(index));
         // What `rollcall bench` sends for a change of status.
         let value = format!(r#"{{"status":"away","text":"{}:{key}"}}"#, self.number).into_bytes();
-        let put = Put { key: key.into_bytes(), value };
-        self.grpc.ready().await.map_err(io::Error::other)?;
-        let path = PathAndQuery::from_static("/etcdserverpb.KV/Put");
-        let codec = ProstCodec::<Put, Written>::default();
-        self.grpc.unary(Request::new(put), path, codec).await.map(drop).map_err(io::Error::other)
+        self.call(&Put { key: key.into_bytes(), value }).await.map_err(io::Error::other)
+    }
+
+    /// A unary gRPC call. tonic would turn on HTTP/2 in hyper, and so compile the server a second time for the tests.
+    async fn call(&self, put: &Put) -> Result<(), Box<dyn Error + Send + Sync>> {
+        let mut body = vec![0]; // not compressed
+        body.put_u32(put.encoded_len().try_into()?);
+        put.encode(&mut body)?;
+        let request =
+            http::Request::post(&self.uri).header("content-type", "application/grpc").header("te", "trailers");
+        let (response, mut stream) = self.requests.clone().ready().await?.send_request(request.body(())?, false)?;
+        stream.send_data(body.into(), true)?;
+        let (head, mut body) = response.await?.into_parts();
+        while let Some(data) = body.data().await {
+            body.flow_control().release_capacity(data?.len())?;
+        }
+        let trailers = body.trailers().await?.unwrap_or(head.headers);
+        match trailers.get("grpc-status") {
+            Some(status) if status == "0" => Ok(()),
+            _ => Err(format!("the put failed: {trailers:?}").into()),
+        }
     }
 }
 
