@@ -21,7 +21,7 @@ fn the_version_is_that_of_the_package() {
     let commit = Some(env!("BUILD_COMMIT")).filter(|commit| !commit.is_empty()).unwrap_or("unknown");
     assert_eq!(
         printed(&output).trim(),
-        format!("rollcall {} (commit {commit}, protocol 10)", env!("CARGO_PKG_VERSION"))
+        format!("rollcall {} (commit {commit}, protocol 11)", env!("CARGO_PKG_VERSION"))
     );
 }
 

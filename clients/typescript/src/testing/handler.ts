@@ -5,7 +5,7 @@ import { groupChange, roomChange } from './changes.js';
 import type { Store, Subscriber } from './store.js';
 import { checkObject, invalid, Rejection } from './validation.js';
 
-const PROTOCOL = 10;
+const PROTOCOL = 11;
 const PING_MIN_MS = 20_000;
 const PING_MAX_MS = 300_000;
 const STATE_MAX_BYTES = 1_024;

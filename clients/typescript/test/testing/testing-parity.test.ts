@@ -392,7 +392,7 @@ describe.each(['in-memory', 'real'])('the %s server', (kind) => {
     test('the welcome has the time and the version', async () => {
       const before = Date.now();
       const { welcome } = await start().socket();
-      expect(welcome.protocol).toBe(10);
+      expect(welcome.protocol).toBe(11);
       expect(welcome.now).toBeGreaterThanOrEqual(before);
     });
 
