@@ -13,3 +13,4 @@ mod partitions;
 pub(crate) mod rates;
 mod retry_schedule;
 pub mod unclaimed;
+pub(crate) mod uploads;

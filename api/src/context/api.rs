@@ -6,6 +6,7 @@ use crate::{
         bulk::BulkQueue,
         handshakes::Admission,
         rates::{Cost, RateLimits},
+        uploads::UploadBudget,
     },
     auth::{keys::Keys, synced_claims::SyncedClaims, token::Identity, token_check::TokenChecker},
     http::{certificates::Certificates, cors::Cors, problem::Problem},
@@ -97,6 +98,7 @@ pub struct Api(Arc<Shared>);
 struct Shared {
     options: ApiOptions,
     bulk: BulkQueue,
+    uploads: UploadBudget,
     cors: Cors,
     streams: Streams,
     socket_writers: SocketWriters,
@@ -125,6 +127,7 @@ impl Api {
         let trusted_proxies = options.http.trusted_proxies.iter().filter_map(|text| network(text)).collect();
         Self(Arc::new(Shared {
             bulk: BulkQueue::new(options.limits.bulk_work_per_core),
+            uploads: UploadBudget::default(),
             slow_requests: SlowRequestLog::new(options.slow_request_ms),
             options,
             cors,
@@ -168,6 +171,11 @@ impl Api {
     /// Limits the bulk work in flight.
     pub(crate) fn bulk(&self) -> &BulkQueue {
         &self.0.bulk
+    }
+
+    /// Limits the bytes of large requests and frames in flight.
+    pub(crate) fn uploads(&self) -> &UploadBudget {
+        &self.0.uploads
     }
 
     /// The counters of the heaviest callers.

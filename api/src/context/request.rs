@@ -2,11 +2,15 @@
 //!
 //! Handlers read the parts of a request through the methods of [`Call`]. Each rejection is a [`Problem`] that names the field.
 
-use super::api::Api;
+use super::{
+ api::Api,
+ body::{PendingBody, ReceivedBody, drain},
+};
 use crate::{
     admission::{
         bulk::Work,
         rates::{Cost, ServiceLimitExemption},
+ uploads::Uploader,
     },
     auth::{self, token::Identity, token_check::caller_of},
     http::{
@@ -23,26 +27,18 @@ use axum::{
     extract::Request,
     response::{IntoResponse, Response},
 };
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use http::{HeaderValue, StatusCode, header, request::Parts};
-use http_body_util::BodyExt;
 use hyper::body::Body as _;
 use percent_encoding::percent_decode_str;
 use rollcall_presence::{GroupId, InvalidId, RequestKey, RoomId, ScheduledStatusId, SessionId, UserId, Viewer, limits};
 use serde::Serialize;
-use std::{borrow::Cow, sync::Arc, time::Duration};
+use std::{borrow::Cow, sync::Arc};
 
-/// The largest body, bytes.
-pub(crate) const BODY_MAX_BYTES: usize = 256 * 1_024;
 /// Initial capacity of a response body, bytes: enough for a presence and a manual status with a short text.
 const RESPONSE_CAPACITY_BYTES: usize = 384;
 /// The media type of backups.
 pub(crate) const BYTES: &str = "application/octet-stream";
-/// How much of a body that is too large is still read. The client can read the rejection only after it has finished
-/// sending.
-const DRAIN_MAX_BYTES: usize = 2 * 1_024 * 1_024;
-/// How long a rejected client may continue to send.
-const DRAIN_MAX: Duration = Duration::from_secs(1);
 /// The longest session id in a path, bytes.
 const SESSION_MAX_BYTES: usize = limits::SESSION_ID_MAX_BYTES;
 
@@ -77,7 +73,7 @@ pub(crate) struct Call {
     parts: Parts,
     identity: Arc<Identity>,
     caller: Caller,
-    body: Bytes,
+    body: ReceivedBody,
 }
 
 impl Call {
@@ -89,13 +85,13 @@ impl Call {
         let (parts, _) = request.into_parts();
         let caller = caller_of(&parts.extensions)?;
         let identity = admit(&api, &parts, &caller, permission, None).await?;
-        Ok(Self { api, parts, identity, caller, body: Bytes::new() })
+        Ok(Self { api, parts, identity, caller, body: ReceivedBody::default() })
     }
 
     /// Reads a call that has a body or changes something.
     ///
     /// # Errors
-    /// 401, 403, 415, 413, and 408 for a body that does not arrive in time.
+    /// 401, 403, 415, 413, 408 for a body that does not arrive in time, and 503 for one that finds no room.
     pub(crate) async fn write(api: Api, request: Request, permission: Permission) -> Result<Self, Problem> {
         Self::write_typed(api, request, permission, typed).await
     }
@@ -121,8 +117,11 @@ impl Call {
                 return Err(problem);
             }
         };
-        let within = Duration::from_millis(api.options().http.body_timeout_ms);
-        let body = if body.is_end_stream() { Bytes::new() } else { receive_body(&parts, body, within).await? };
+        let body = if body.is_end_stream() {
+            ReceivedBody::default()
+        } else {
+            PendingBody::begin(&api, &parts, body).await?.finish(uploader_of(&identity)).await?
+        };
         Ok(Self { api, parts, identity, caller, body })
     }
 
@@ -133,7 +132,7 @@ impl Call {
 
     /// The body as received.
     pub(crate) fn body(&self) -> &Bytes {
-        &self.body
+        &self.body.bytes
     }
 
     pub(crate) fn api(&self) -> &Api {
@@ -275,7 +274,7 @@ impl Call {
     /// The members of the body. An absent body has none.
     pub(crate) fn members(&self) -> Result<ObjectMembers<'_>, Problem> {
         self.query(&[])?;
-        if self.body.is_empty() { Ok(ObjectMembers::default()) } else { ObjectMembers::parse(&self.body, "body") }
+        if self.body().is_empty() { Ok(ObjectMembers::default()) } else { ObjectMembers::parse(self.body(), "body") }
     }
 
     /// Rejects query parameters and members of the body.
@@ -285,7 +284,7 @@ impl Call {
 
     /// The idempotency key, if there is one.
     pub(crate) fn key(&self) -> Result<Option<RequestKey>, Problem> {
-        idempotency::key_of(&self.parts.headers, &self.parts.method, self.parts.uri.path(), &self.body)
+        idempotency::key_of(&self.parts.headers, &self.parts.method, self.parts.uri.path(), self.body())
     }
 }
 
@@ -321,6 +320,11 @@ fn authorize(parts: &Parts, identity: &Identity, permission: Permission) -> Resu
         Permission::Admin => "insufficient scope: this call requires `admin`",
     };
     if is_allowed { Ok(()) } else { Err(Problem::new(Code::Forbidden, detail)) }
+}
+
+/// Whose share of the upload budget the requests and frames of `identity` count against.
+pub(crate) fn uploader_of(identity: &Identity) -> Uploader {
+    if identity.service { Uploader::Service(identity.user.clone()) } else { Uploader::User(identity.user.clone()) }
 }
 
 /// Rejects a token that may not act as its user: it has only `monitor`, or its key denies all its scopes.
@@ -411,67 +415,6 @@ fn typed(parts: &Parts) -> Result<(), Problem> {
             Code::UnsupportedMediaType,
             "the body must be application/json in UTF-8, without a Content-Encoding",
         ))
-    }
-}
-
-fn too_large() -> Problem {
-    Problem::new(Code::PayloadTooLarge, format!("the body must be at most {BODY_MAX_BYTES} bytes"))
-}
-
-/// Reads and drops what a rejected client is still sending, within limits. If the server closed at once, the client
-/// might not receive the reason.
-async fn drain(parts: &Parts, mut body: Body) {
-    let mut left = DRAIN_MAX_BYTES;
-    let reading = async {
-        while let Some(Ok(frame)) = body.frame().await {
-            match left.checked_sub(frame.data_ref().map_or(0, Bytes::len)) {
-                Some(rest) => left = rest,
-                None => break,
-            }
-        }
-    };
-    if !parts.headers.contains_key(header::EXPECT) {
-        let _ = tokio::time::timeout(DRAIN_MAX, reading).await;
-    }
-}
-
-pub(crate) async fn receive_body(parts: &Parts, body: Body, within: Duration) -> Result<Bytes, Problem> {
-    if body.size_hint().lower() > BODY_MAX_BYTES as u64 {
-        // `Content-Length` is already too large, so the body's content does not matter.
-        drain(parts, body).await;
-        return Err(too_large());
-    }
-    let late = |_| Problem::new(Code::RequestTimeout, format!("body: not received within {} ms", within.as_millis()));
-    tokio::time::timeout(within, collect_body(body)).await.map_err(late)?
-}
-
-async fn collect_body(mut body: Body) -> Result<Bytes, Problem> {
-    let mut first = Bytes::new();
-    let mut all = BytesMut::new();
-    let mut count = 0;
-    while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|_| Problem::invalid("body", "is incomplete"))?;
-        let Ok(bytes) = frame.into_data() else { continue };
-        count += bytes.len();
-        if count > BODY_MAX_BYTES + DRAIN_MAX_BYTES {
-            return Err(too_large());
-        }
-        if count > BODY_MAX_BYTES {
-            continue;
-        }
-        if first.is_empty() {
-            first = bytes;
-        } else {
-            if all.is_empty() {
-                all.extend_from_slice(&first);
-            }
-            all.extend_from_slice(&bytes);
-        }
-    }
-    match count {
-        0..=BODY_MAX_BYTES if all.is_empty() => Ok(first),
-        0..=BODY_MAX_BYTES => Ok(all.freeze()),
-        _ => Err(too_large()),
     }
 }
 

@@ -71,6 +71,7 @@ pub fn cursor(bytes: &[u8]) {
 
 /// Decodes the body of a poll or a send.
 pub fn poll_request(bytes: &[u8]) {
+    let _ = websocket::polling::connection_in(bytes);
     let _ = websocket::polling::parse_receive(bytes);
     if let Ok((_, sent)) = websocket::polling::parse_send(bytes) {
         assert!(sent.frames.len() <= websocket::polling::FRAMES_MAX);

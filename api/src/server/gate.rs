@@ -7,10 +7,12 @@
 //!
 //! The gate knows where a head starts: at the start of the stream and after a body of known length. After a chunked body or an
 //! upgrade it checks nothing more, so the connection ends there. It holds at most one head, and the bytes that arrived behind a
-//! request in the same read.
+//! request in the same read. A large head needs a reservation in the node's [upload budget](crate::admission::uploads).
 
 use super::request_head::{self, HeadVerdict, PLACEHOLDER_REQUEST, ParsedHead};
+use crate::admission::uploads::{Reservation, UploadBudget, Uploader};
 use bytes::{Buf, BytesMut};
+use futures::{FutureExt as _, future::{BoxFuture, MaybeDone, maybe_done}};
 use std::{
     io,
     pin::Pin,
@@ -22,12 +24,16 @@ use std::{
     time::Duration,
 };
 use tokio::{
-    io::{AsyncRead, AsyncWrite, ReadBuf},
+    io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf},
     time::{Sleep, sleep},
 };
 
 /// The largest head of a request, bytes: a query with 500 ids of 128 bytes each, and a token.
 pub(crate) const HEAD_MAX_BYTES: usize = 80 * 1_024;
+/// More of a head than this needs a reservation, bytes. It has room for a long token and for cookies, like the limit of most proxies.
+const HEAD_UNCOUNTED_MAX_BYTES: usize = 16 * 1_024;
+/// The longest read, bytes. If one fills hyper's buffer of 8 KiB, hyper doubles that for the rest of the connection.
+const READ_MAX_BYTES: u64 = 8 * 1_024 - 1;
 /// How much of a head that is too large is still read. The client can read the rejection only after it has finished sending.
 const DISCARD_MAX_BYTES: usize = 4 * 1_024 * 1_024;
 /// How long a rejected client may take to close its side. If the server closed first, the client might not receive the reason.
@@ -73,7 +79,6 @@ enum Mode {
 }
 
 /// A stream whose request heads are checked.
-#[derive(Debug)]
 pub(crate) struct Gate<S> {
     inner: S,
     verdicts: VerdictSlot,
@@ -87,13 +92,16 @@ pub(crate) struct Gate<S> {
     header_timeout: Duration,
     /// Set while a head is incomplete or a rejected client may still read. It is boxed because it is rarely needed.
     timer: Option<Pin<Box<Sleep>>>,
+    budget: UploadBudget,
+    /// The reservation of a large head, from the wait for it until the response.
+    reservation: Option<Box<MaybeDone<BoxFuture<'static, Reservation>>>>,
 }
 
 impl<S> Gate<S> {
     /// Wraps `inner` and writes notes to `verdicts`. An incomplete head times out after `header_timeout`.
-    pub(crate) fn new(inner: S, header_timeout: Duration, verdicts: VerdictSlot) -> Self {
+    pub(crate) fn new(inner: S, header_timeout: Duration, verdicts: VerdictSlot, budget: UploadBudget) -> Self {
         let (buffered, mode) = (BytesMut::new(), Mode::Buffering);
-        Self { inner, verdicts, buffered, pass: 0, mode, dropped_bytes: 0, header_timeout, timer: None }
+        Self { inner, verdicts, buffered, pass: 0, mode, dropped_bytes: 0, header_timeout, timer: None, budget, reservation: None }
     }
 
     fn passed(&mut self, count: usize) {
@@ -108,7 +116,9 @@ impl<S> Gate<S> {
 
     /// Lets a complete head of `len` bytes and its `body` through.
     fn admit(&mut self, len: usize, body: Option<u64>) {
-        self.verdicts.put(if body.is_some() { HeadVerdict::Valid } else { HeadVerdict::Last });
+        // hyper's buffer would stay as large as the head.
+        let is_reusable = body.is_some() && len <= HEAD_UNCOUNTED_MAX_BYTES;
+        self.verdicts.put(if is_reusable { HeadVerdict::Valid } else { HeadVerdict::Last });
         self.pass = body.map_or(u64::MAX, |body| body.saturating_add(len as u64));
         (self.timer, self.mode, self.dropped_bytes) = (None, Mode::Buffering, 0);
     }
@@ -118,6 +128,23 @@ impl<S> Gate<S> {
         self.buffered = BytesMut::from(replacement);
         self.pass = replacement.len() as u64;
         (self.timer, self.mode) = (None, Mode::Rejected);
+    }
+
+    /// Ready if more of the current head may be read.
+    fn poll_reservation(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if self.buffered.len() < HEAD_UNCOUNTED_MAX_BYTES {
+            return Poll::Ready(());
+        }
+        // The head is copied into hyper's buffer.
+        let reserving = || self.budget.clone().reserve(Uploader::Unknown, 2 * HEAD_MAX_BYTES).boxed();
+        self.reservation.get_or_insert_with(|| Box::new(maybe_done(reserving()))).poll_unpin(cx)
+    }
+
+    /// Called when a response is written, which may also be that of the request before an incomplete head.
+    fn release_head(&mut self) {
+        if self.buffered.is_empty() && self.timer.is_none() {
+            self.reservation = None;
+        }
     }
 
     /// Adds a piece of an incomplete head.
@@ -190,6 +217,10 @@ impl<S> Gate<S> {
 }
 
 impl<S: AsyncRead + Unpin> Gate<S> {
+    fn poll_inner(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut (&mut self.inner).take(READ_MAX_BYTES)).poll_read(cx, buf)
+    }
+
     /// Passes on the bytes of the current request.
     fn poll_pass(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if !self.buffered.is_empty() {
@@ -203,7 +234,7 @@ impl<S: AsyncRead + Unpin> Gate<S> {
             return Poll::Ready(Ok(()));
         }
         let before = buf.filled().len();
-        ready!(Pin::new(&mut self.inner).poll_read(cx, buf))?;
+        ready!(self.poll_inner(cx, buf))?;
         self.buffer_excess(buf, before);
         Poll::Ready(Ok(()))
     }
@@ -226,7 +257,7 @@ impl<S: AsyncRead + Unpin> Gate<S> {
         }
         while self.pass == 0 {
             let before = buf.filled().len();
-            if Pin::new(&mut self.inner).poll_read(cx, buf)?.is_pending() {
+            if self.poll_reservation(cx).is_pending() || self.poll_inner(cx, buf)?.is_pending() {
                 return self.poll_timeout(cx).map(Ok);
             }
             let fresh = &buf.filled()[before..];
@@ -298,6 +329,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Gate<S> {
 
 impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Gate<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        self.release_head();
         Pin::new(&mut self.inner).poll_write(cx, buf)
     }
 
@@ -306,6 +338,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Gate<S> {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        self.release_head();
         Pin::new(&mut self.inner).poll_write_vectored(cx, bufs)
     }
 

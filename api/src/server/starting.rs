@@ -3,6 +3,7 @@
 
 use super::envelope::WEBSOCKET_PATHS;
 use crate::{
+    admission::uploads::UploadBudget,
     auth,
     http::{
         certificates::Certificates,
@@ -78,7 +79,8 @@ async fn serve_connection(stream: TcpStream, certificates: Option<&Certificates>
     }
     let upgrade = upgrade.lock().take();
     if let Some(upgrade) = upgrade {
-        websocket::reject(upgrade, starting_problem(), None).await;
+        // These connections are too few to need a common budget.
+        websocket::reject(UploadBudget::default(), upgrade, starting_problem(), None).await;
     }
 }
 

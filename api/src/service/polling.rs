@@ -70,6 +70,9 @@ pub trait PollService: Send + Sync {
     /// `Unavailable` or `LimitExceeded`.
     fn open(&self, user: &UserId) -> Result<Box<dyn Mailbox>, ServiceError>;
 
+    /// The user who has opened a mailbox.
+    fn owner<'a>(&'a self, id: &'a str) -> ServiceFuture<'a, Option<UserId>>;
+
     /// Acknowledges the frames up to the number `after`, and waits for later ones.
     fn receive<'a>(&'a self, id: &'a str, after: u64, wait: Duration) -> ServiceFuture<'a, Option<PolledFrames>>;
 

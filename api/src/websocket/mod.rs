@@ -11,6 +11,7 @@ mod group_frames;
 mod handler;
 pub(crate) mod handshake;
 mod inbound;
+mod metered;
 mod opening;
 pub(crate) mod outbound;
 mod polled;
@@ -24,7 +25,7 @@ mod timers;
 mod transport;
 
 use crate::{
-    admission::rates::RATE_LIMITED_DELAY,
+    admission::{rates::RATE_LIMITED_DELAY, uploads::{UploadBudget, Uploader}},
     auth::{
         self,
         token::{Identity, TokenError},
@@ -127,7 +128,7 @@ where
             }
             api.metrics().count_rejection(problem.code);
             response.extensions_mut().insert(RejectedInFrame(problem.clone()));
-            tokio::spawn(reject(upgrade, problem, slot));
+            tokio::spawn(reject(api.uploads().clone(), upgrade, problem, slot));
             Ok(response)
         }
         (Err(problem), _) => Err(problem),
@@ -182,14 +183,15 @@ async fn check_handshake(
 /// Serves an upgraded connection until it ends.
 async fn serve_socket(api: Api, upgrade: OnUpgrade, admitted: Option<Admitted>, slot: Option<ConnectionPermit>) {
     let Ok(upgraded) = upgrade.await else { return };
-    let serving = opening::serve(&api, Transport::WebSocket(ServedSocket::new(upgraded).await), admitted);
+    let uploader = admitted.as_ref().map_or(Uploader::Unknown, Admitted::uploader);
+    let serving = opening::serve(&api, Transport::WebSocket(ServedSocket::new(upgraded, api.uploads(), uploader).await), admitted);
     serving.await;
     drop(slot);
 }
 
 /// Sends a browser the reason for a rejection in a frame, because it cannot read an HTTP rejection.
-pub(crate) async fn reject(upgrade: OnUpgrade, problem: Problem, slot: Option<ConnectionPermit>) {
+pub(crate) async fn reject(budget: UploadBudget, upgrade: OnUpgrade, problem: Problem, slot: Option<ConnectionPermit>) {
     let Ok(upgraded) = upgrade.await else { return };
-    opening::reject(Transport::WebSocket(ServedSocket::new(upgraded).await), &problem).await;
+    opening::reject(Transport::WebSocket(ServedSocket::new(upgraded, &budget, Uploader::Unknown).await), &problem).await;
     drop(slot);
 }

@@ -5,9 +5,9 @@ use super::{
     transport::Transport,
 };
 use crate::{
-    admission::{rates::Cost, unclaimed::Unclaimed},
+    admission::{rates::Cost, unclaimed::Unclaimed, uploads::Uploader},
     auth::token::Identity,
-    context::api::Api,
+    context::{api::Api, request::uploader_of},
     http::{problem::Problem, query::Query},
     service::{Caller, ConnectRequest, GoodbyeReason, NewSession, ServiceError},
 };
@@ -36,6 +36,12 @@ pub(super) struct Requested {
 
 /// A connection that the service has accepted.
 pub(super) struct Admitted(Requested, Unclaimed);
+
+impl Admitted {
+    pub(super) fn uploader(&self) -> Uploader {
+        uploader_of(&self.0.identity)
+    }
+}
 
 fn is_proposable(resume: &str) -> bool {
     let is_url_safe = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');

@@ -12,10 +12,12 @@ use crate::{
         gate::retry_after,
         handshakes::{Load, Outcome},
         rates::Cost,
+ uploads::Uploader,
     },
     context::{
         api::Api,
-        request::{Call, HandlerResult, Permission, json, json_bytes, receive_body},
+body::{PendingBody, ReceivedBody},
+        request::{Call, HandlerResult, Permission, json, json_bytes},
     },
     http::{
         cors::origin_not_allowed,
@@ -27,10 +29,10 @@ use crate::{
     service::{Caller, Mailbox, PollService, PolledFrames, SentFrames},
 };
 use axum::extract::{Request, State};
-use bytes::Bytes;
 use http::{HeaderValue, StatusCode, header};
-use serde::Serialize;
+use serde::{Deserializer as _, Serialize, de::{IgnoredAny, MapAccess, Visitor}};
 use std::{
+fmt,
     future::{pending, poll_fn},
     ops::RangeInclusive,
     time::Duration,
@@ -170,10 +172,45 @@ async fn admit(
 
 /// Any content type is accepted: with `text/plain`, a browser needs no preflight request. The secret is in the body, so no other page can
 /// forge one.
-async fn body_of(api: &Api, request: Request) -> Result<Bytes, Problem> {
+async fn body_of(api: &Api, polls: &dyn PollService, request: Request) -> Result<ReceivedBody, Problem> {
     let (parts, body) = request.into_parts();
-    let body = receive_body(&parts, body, Duration::from_millis(api.options().http.body_timeout_ms)).await?;
+    let pending = PendingBody::begin(api, &parts, body).await?;
+    let uploader = match pending.start_if_large().and_then(connection_in) {
+        Some(connection) => polls.owner(&connection).await.map(|owner| owner.map(Uploader::User)),
+        None => Ok(Some(Uploader::Unknown)),
+    };
+    let Ok(Some(uploader)) = uploader else {
+        pending.discard().await;
+        return Err(uploader.err().map_or_else(ended, Problem::from));
+    };
+    let body = pending.finish(uploader).await?;
     Query::parse(parts.uri.query(), &[]).map(|_| body)
+}
+
+/// The member `connection`, if it is in the `start` of a body.
+pub(crate) fn connection_in(start: &[u8]) -> Option<String> {
+    struct Search<'a>(&'a mut Option<String>);
+    impl<'de> Visitor<'de> for Search<'_> {
+        type Value = ();
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("an object")
+        }
+
+        fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<(), A::Error> {
+            while let Some(name) = members.next_key::<String>()? {
+                if name == "connection" {
+                    return members.next_value().map(|connection| *self.0 = connection);
+                }
+                members.next_value::<IgnoredAny>()?;
+            }
+            Ok(())
+        }
+    }
+    let mut connection = None;
+    // It fails at the latest where the start ends.
+    let _ = serde_json::Deserializer::from_slice(start).deserialize_map(Search(&mut connection));
+    connection
 }
 
 /// Parses the connection and the number that both kinds of requests have.
@@ -200,7 +237,7 @@ pub(crate) fn parse_send(body: &[u8]) -> Result<(String, SentFrames), Problem> {
 /// `POST /v1/poll/receive`
 pub(crate) async fn receive(State(api): State<Api>, request: Request) -> HandlerResult {
     let polls = service(&api)?;
-    let (connection, after, wait_ms) = parse_receive(&body_of(&api, request).await?)?;
+    let (connection, after, wait_ms) = parse_receive(&body_of(&api, polls, request).await?.bytes)?;
     // The next poll is the response to a ping.
     let wait_ms = wait_ms.clamp(*WAIT_MS.start(), *WAIT_MS.end()).min(api.options().presence.ping_interval_ms);
     let polled = polls.receive(&connection, after, Duration::from_millis(wait_ms)).await?;
@@ -212,7 +249,9 @@ pub(crate) async fn receive(State(api): State<Api>, request: Request) -> Handler
 /// `POST /v1/poll/send`
 pub(crate) async fn send(State(api): State<Api>, request: Request) -> HandlerResult {
     let polls = service(&api)?;
-    let (connection, sent) = parse_send(&body_of(&api, request).await?)?;
+    let ReceivedBody { bytes, reservation: _reservation } = body_of(&api, polls, request).await?;
+    let (connection, sent) = parse_send(&bytes)?;
+    drop(bytes);
     let accepted = polls.send(&connection, sent, SEND_WAIT).await?.ok_or_else(ended)?;
     json(StatusCode::OK, &PollAccepted { accepted })
 }

@@ -2,11 +2,13 @@
 //! stream below it.
 //!
 //! tungstenite's write buffer never shrinks: every idle connection would keep a buffer as large as its first snapshot.
-//! Data frames therefore bypass it, after tungstenite has flushed its own frames.
+//! Data frames therefore bypass it, after tungstenite has flushed its own frames. Nor does its read buffer, so tungstenite is replaced
+//! after a large message.
 
-use super::outbound::Frame;
+use super::{metered::{MeteredStream, Payer}, outbound::Frame};
+use crate::admission::uploads::{UploadBudget, Uploader};
 use bytes::Buf as _;
-use futures::{Sink as _, SinkExt, Stream, StreamExt};
+use futures::{FutureExt as _, Sink as _, SinkExt, Stream, StreamExt};
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use std::{
@@ -37,20 +39,24 @@ const WRITE_BUFFER_MAX_BYTES: usize = 4 * 1_024;
 const LINGER_MAX: Duration = Duration::from_secs(2);
 
 /// An upgraded connection.
-#[derive(Debug)]
 pub(crate) struct ServedSocket {
-    frames: WebSocketStream<TokioIo<Upgraded>>,
+    frames: WebSocketStream<MeteredStream<TokioIo<Upgraded>>>,
     /// Whether tungstenite may have something to send: the response to a ping or a close, or the rest of a ping.
     has_unsent: bool,
+    /// Whether the last message was large, so that it still has its buffer and its reservation.
+    is_enlarged: bool,
 }
 
 impl ServedSocket {
-    pub(crate) async fn new(upgraded: Upgraded) -> Self {
-        Self::with_limits(upgraded, CLIENT_FRAME_MAX_BYTES, READ_BUFFER_BYTES, WRITE_BUFFER_MAX_BYTES).await
+    /// The socket of a client, whose large messages count against the share of `uploader`.
+    pub(crate) async fn new(upgraded: Upgraded, budget: &UploadBudget, uploader: Uploader) -> Self {
+        let payer = Payer { budget: budget.clone(), uploader, message_max_bytes: CLIENT_FRAME_MAX_BYTES };
+        Self::with_limits(upgraded, Some(payer), CLIENT_FRAME_MAX_BYTES, READ_BUFFER_BYTES, WRITE_BUFFER_MAX_BYTES).await
     }
 
     pub(super) async fn with_limits(
         upgraded: Upgraded,
+        payer: Option<Payer>,
         frame_max_bytes: usize,
         read_buffer_bytes: usize,
         write_buffer_max_bytes: usize,
@@ -61,15 +67,33 @@ impl ServedSocket {
             .max_write_buffer_size(write_buffer_max_bytes)
             .max_message_size(Some(frame_max_bytes))
             .max_frame_size(Some(frame_max_bytes));
-        let frames = WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Server, Some(config)).await;
-        Self { frames, has_unsent: false }
+        let stream = MeteredStream::new(TokioIo::new(upgraded), payer);
+        let frames = WebSocketStream::from_raw_socket(stream, Role::Server, Some(config)).await;
+        Self { frames, has_unsent: false, is_enlarged: false }
     }
 
     /// Polls for the client's next message; `None` once the client has closed the connection.
     pub(crate) fn poll_message(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Message, Error>>> {
+        if self.is_enlarged {
+            ready!(self.poll_shrink(cx))?;
+        }
         let message = Pin::new(&mut self.frames).poll_next(cx);
+        self.is_enlarged = matches!(message, Poll::Ready(Some(Ok(Message::Text(_) | Message::Binary(_)))))
+            && self.frames.get_ref().has_reservation();
         self.has_unsent |= matches!(message, Poll::Ready(Some(Ok(Message::Ping(_) | Message::Close(_)))));
         message
+    }
+
+    /// Frees the buffer and the reservation of a large message. tungstenite has read nothing behind it.
+    fn poll_shrink(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
+        if self.has_unsent {
+            ready!(self.frames.poll_flush_unpin(cx))?;
+        }
+        let (config, stream) = (*self.frames.get_config(), self.frames.get_mut().renew());
+        // Without a handshake, there is nothing to wait for.
+        let frames = WebSocketStream::from_raw_socket(stream, Role::Server, Some(config)).now_or_never();
+        *self = Self { frames: frames.ok_or(Error::AlreadyClosed)?, has_unsent: false, is_enlarged: false };
+        Poll::Ready(Ok(()))
     }
 
     /// Sends the unsent part of `frame`. Another task may continue the write.

@@ -382,7 +382,10 @@ pub const CLIENT_PROBE_MS: u64 = 200;
 /// How long a stall of that runtime holds the timers of this node's homes, ms. Their users on other nodes must not become ghosts.
 pub const CLIENT_STALL_MAX_MS: u64 = 30_000;
 
-/// What a polling connection may have unacknowledged, or unread, before the other side waits, bytes. It equals a socket's send buffer.
+/// What a polling client's frames may take while they wait to be read, bytes. Further ones stay in their request, where the upload budget
+/// counts them.
+pub(crate) const MAILBOX_UNREAD_MAX_BYTES: usize = 16 * 1_024;
+/// What a polling client may leave unacknowledged before its connection waits, bytes. It equals a socket's send buffer.
 pub(crate) const MAILBOX_WINDOW_BYTES: usize = 64 * 1_024;
 /// The polls, and the sends, that one mailbox wakes. A client has one of each, and a proxy may repeat it.
 pub(crate) const MAILBOX_WAITERS_MAX: usize = 4;

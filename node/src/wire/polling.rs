@@ -1,6 +1,6 @@
 //! The requests of polling clients, as a node forwards them to the node of their mailbox.
 
-use rollcall_presence::message_codec;
+use rollcall_presence::{UserId, message_codec};
 
 /// One visit to a mailbox. It never waits: the lane allows only so many requests in flight.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,10 +21,13 @@ pub enum MailboxOperation {
     Receive { after: u64 },
     /// The frames that follow the number `after`, and then a close.
     Send { after: u64, frames: Vec<String>, close: Option<u16> },
+    /// Changes nothing.
+    Owner,
 }
 message_codec!(enum MailboxOperation {
     0 => Receive { after },
     1 => Send { after, frames, close },
+    2 => Owner,
 });
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,6 +42,8 @@ pub enum MailboxReply {
     Accepted(u64),
     /// The sender is woken when it should try again. It has the number of the last accepted frame.
     Wait(u64),
+    /// To `Owner`: the user who has opened the mailbox.
+    Owner(UserId),
 }
 message_codec!(enum MailboxReply {
     0 => Unknown,
@@ -46,4 +51,5 @@ message_codec!(enum MailboxReply {
     2 => Frames(frames, close),
     3 => Accepted(number),
     4 => Wait(number),
+    5 => Owner(user),
 });

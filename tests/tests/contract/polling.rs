@@ -36,6 +36,29 @@ async fn a_polling_client_is_online_sees_changes_and_ends_its_session() {
 }
 
 #[tokio::test]
+async fn a_close_before_the_welcome_accepts_no_frames() {
+    let [alice] = server().people(["alice"]);
+    let poller = Poller::create(&alice, "", json!({})).await;
+    let last = json!({"after": 0, "frames": [{"type": "status", "status": "invisible"}], "close": 1001});
+    assert_eq!(poller.request("send", last).await.must(200), json!({"accepted": 0}));
+}
+
+#[tokio::test]
+async fn a_send_of_the_largest_size_is_read_whole_and_in_order() {
+    let [alice] = server().people(["alice"]);
+    let (mut poller, _) = Poller::connect(&alice, "watch=none", json!({})).await;
+    let users = Vec::from_iter((0..90).map(|number| format!("{number:x<128}")));
+    let frames = Vec::from_iter((0..20).map(|id| json!({"type": "unwatch", "id": id, "users": users})));
+    while let Some(rest) = frames.get(poller.sent as usize..).filter(|rest| !rest.is_empty()) {
+        let sent = poller.request("send", json!({"after": poller.sent, "frames": rest})).await.must(200);
+        poller.sent = sent["accepted"].as_u64().filter(|accepted| *accepted > poller.sent).expect("progress");
+    }
+    for id in 0..20 {
+        assert_eq!(poller.until(|frame| frame["type"] == "ok").await["id"], id);
+    }
+}
+
+#[tokio::test]
 async fn a_repeated_request_loses_nothing_and_repeats_nothing() {
     let [alice] = server().people(["alice"]);
     let _repeated = Poller::create(&alice, "watch=none", json!({})).await;

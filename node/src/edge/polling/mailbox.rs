@@ -1,11 +1,11 @@
 //! The numbered frames of one polling connection, in both directions. It is pure.
 
 use crate::{
-    base::limits::{MAILBOX_REPEATS_MAX, MAILBOX_WAITERS_MAX, MAILBOX_WINDOW_BYTES},
+    base::limits::{MAILBOX_REPEATS_MAX, MAILBOX_UNREAD_MAX_BYTES, MAILBOX_WAITERS_MAX},
     wire::polling::{MailboxOperation, MailboxReply},
 };
 use rollcall_api::service::Incoming;
-use rollcall_presence::NodeName;
+use rollcall_presence::{NodeName, UserId};
 use std::collections::VecDeque;
 
 /// About what a queued frame takes beside its bytes.
@@ -23,6 +23,7 @@ pub(super) struct Woken {
 
 #[derive(Debug, Default)]
 pub(super) struct MailboxState {
+    owner: Option<UserId>,
     /// The frames after the number `acknowledged`.
     outgoing: VecDeque<Vec<u8>>,
     outgoing_bytes: usize,
@@ -32,6 +33,8 @@ pub(super) struct MailboxState {
     /// What the connection has not read yet.
     incoming: VecDeque<Incoming>,
     incoming_bytes: usize,
+    /// Whether the connection waits for the client's next frame.
+    is_reading: bool,
     accepted: u64,
     pub(super) was_polled: bool,
     pub(super) is_pinged: bool,
@@ -53,6 +56,10 @@ fn enqueue(waiters: &mut Vec<Waiter>, waiter: Waiter) {
 }
 
 impl MailboxState {
+    pub(super) fn new(owner: UserId) -> Self {
+        Self { owner: Some(owner), ..Self::default() }
+    }
+
     /// Serves a client's request. After [`MailboxReply::Wait`], `waiter` is woken by the next change.
     pub(super) fn serve(&mut self, operation: MailboxOperation, is_new: bool, waiter: Waiter) -> MailboxReply {
         if is_new && std::mem::take(&mut self.is_pinged) && self.incoming.front() != Some(&Incoming::Pong) {
@@ -63,6 +70,7 @@ impl MailboxState {
         let reply = match operation {
             MailboxOperation::Receive { after } => self.receive(after, waiter),
             MailboxOperation::Send { after, frames, close } => self.send(after, frames, close, waiter),
+            MailboxOperation::Owner => return self.owner.clone().map_or(MailboxReply::Unknown, MailboxReply::Owner),
         };
         if before != (self.acknowledged, self.accepted, self.is_closed_by_client) {
             self.repeats = 0;
@@ -99,18 +107,12 @@ impl MailboxState {
     fn send(&mut self, after: u64, frames: Vec<String>, close: Option<u16>, waiter: Waiter) -> MailboxReply {
         let Some(known) = self.accepted.checked_sub(after) else { return MailboxReply::OutOfStep };
         let last = after + frames.len() as u64;
-        // Nothing reads before the first frame has been sent. A close comes only once, so its frames always fit.
-        let is_open = self.acknowledged > 0 || !self.outgoing.is_empty();
-        let fits = (is_open && self.incoming_bytes < MAILBOX_WINDOW_BYTES) || close.is_some();
-        if self.is_closed_by_client || self.server_close.is_some() {
-            self.accepted = self.accepted.max(last); // nothing reads them
-        } else if fits {
-            for frame in frames.into_iter().skip(known.try_into().unwrap_or(usize::MAX)) {
-                self.incoming_bytes += frame.len() + FRAME_OVERHEAD_BYTES;
-                self.incoming.push_back(Incoming::Frame(frame));
+        if !self.is_closed_by_client && self.server_close.is_none() {
+            // Nothing reads before the first frame has been sent, so the client keeps its frames even if it closes.
+            if self.acknowledged > 0 || !self.outgoing.is_empty() {
+                self.accept(frames.into_iter().skip(known.try_into().unwrap_or(usize::MAX)), close.is_some());
             }
             self.incoming.extend(close.map(Incoming::Close));
-            self.accepted = self.accepted.max(last);
         }
         self.is_closed_by_client |= close.is_some();
         self.woken.connection = true;
@@ -121,8 +123,22 @@ impl MailboxState {
         MailboxReply::Wait(self.accepted)
     }
 
+    /// Queues the frames that fit. A close comes only once, so with `is_last` all do.
+    fn accept(&mut self, frames: impl Iterator<Item = String>, is_last: bool) {
+        for frame in frames {
+            let bytes = self.incoming_bytes + frame.len() + FRAME_OVERHEAD_BYTES;
+            let is_read_at_once = self.incoming.is_empty() && self.is_reading && !self.is_blocked;
+            if bytes > MAILBOX_UNREAD_MAX_BYTES && !is_read_at_once && !is_last {
+                return;
+            }
+            (self.incoming_bytes, self.accepted) = (bytes, self.accepted + 1);
+            self.incoming.push_back(Incoming::Frame(frame));
+        }
+    }
+
     pub(super) fn take_incoming(&mut self) -> Option<Incoming> {
         let incoming = self.incoming.pop_front();
+        self.is_reading = incoming.is_none();
         if let Some(Incoming::Frame(frame)) = &incoming {
             self.incoming_bytes -= frame.len() + FRAME_OVERHEAD_BYTES;
         }

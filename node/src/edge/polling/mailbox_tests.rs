@@ -41,10 +41,12 @@ fn a_client_that_does_not_acknowledge_blocks_the_connection() {
 #[test]
 fn a_connection_that_does_not_read_blocks_the_client_but_not_its_close() {
     assert_eq!(send(&mut MailboxState::default(), 0, &["early"], None), MailboxReply::Wait(0));
-    let (mut state, large) = (opened(), "x".repeat(MAILBOX_WINDOW_BYTES));
-    assert_eq!(send(&mut state, 0, &[&large], None), MailboxReply::Accepted(1));
-    assert_eq!(send(&mut state, 1, &[&large], None), MailboxReply::Wait(1));
-    assert!(state.take_incoming().is_some() && state.woken.waiters == [waiter(1)]);
+    let (mut state, large) = (opened(), "x".repeat(MAILBOX_UNREAD_MAX_BYTES));
+    assert_eq!(state.take_incoming(), None);
+    assert_eq!(send(&mut state, 0, &[&large, &large], None), MailboxReply::Wait(1));
+    assert!(state.take_incoming().is_some() && state.woken.waiters.contains(&waiter(0)));
+    assert_eq!(send(&mut state, 1, &[&large], None), MailboxReply::Wait(1), "the connection is busy with the first");
+    assert!(state.take_incoming().is_none() && state.woken.waiters.contains(&waiter(1)));
     assert_eq!(send(&mut state, 1, &[&large], None), MailboxReply::Accepted(2));
     for _ in 0..2 {
         assert_eq!(send(&mut state, 2, &["last"], Some(1000)), MailboxReply::Wait(3));
@@ -52,6 +54,18 @@ fn a_connection_that_does_not_read_blocks_the_client_but_not_its_close() {
     let rest = Vec::from_iter(std::iter::from_fn(|| state.take_incoming()));
     assert_eq!(rest[1..], [Incoming::Frame("last".into()), Incoming::Close(1000)]);
     assert!((0..10).all(|_| state.push(b"unread", WINDOW)) && state.outgoing.is_empty());
+}
+
+#[test]
+fn frames_that_nothing_will_read_are_not_accepted() {
+    let mut early = MailboxState::default();
+    for _ in 0..2 {
+        assert_eq!(send(&mut early, 0, &["invisible"], Some(1000)), MailboxReply::Wait(0));
+    }
+    assert_eq!((early.take_incoming(), early.take_incoming()), (Some(Incoming::Close(1000)), None));
+    let mut late = opened();
+    late.close(1001);
+    assert_eq!(send(&mut late, 0, &["invisible"], None), MailboxReply::Wait(0));
 }
 
 #[test]

@@ -56,7 +56,8 @@ impl Polls {
     }
 
     pub(crate) fn open(self: &Arc<Self>, user: &UserId) -> Result<Box<dyn Mailbox>, ServiceError> {
-        let (key, shared) = (token::generate().map_err(|_| ServiceError::Internal)?.resume, Shared::default());
+        let key = token::generate().map_err(|_| ServiceError::Internal)?.resume;
+        let shared = Arc::new(Mutex::new((MailboxState::new(user.clone()), None)));
         let mut table = self.table.lock();
         if table.by_key.len() >= self.connections_max.saturating_mul(MAILBOXES_PER_CONNECTION) as usize {
             let why = "this node has too many polling connections; retry later, or use another node";

@@ -28,13 +28,22 @@ impl PollService for NodeService {
         self.node.polls.open(user)
     }
 
+    fn owner<'a>(&'a self, id: &'a str) -> ServiceFuture<'a, Option<UserId>> {
+        Box::pin(async move {
+            match self.node.polls.exchange(id, MailboxOperation::Owner, Duration::ZERO).await? {
+                MailboxReply::Owner(user) => Ok(Some(user)),
+                _ => Ok(None),
+            }
+        })
+    }
+
     fn receive<'a>(&'a self, id: &'a str, after: u64, wait: Duration) -> ServiceFuture<'a, Option<PolledFrames>> {
         Box::pin(async move {
             match self.node.polls.exchange(id, MailboxOperation::Receive { after }, wait).await? {
                 MailboxReply::Unknown => Ok(None),
                 MailboxReply::Frames(frames, close) => Ok(Some(PolledFrames { frames, close })),
                 MailboxReply::Wait(_) => Ok(Some(PolledFrames::default())),
-                MailboxReply::OutOfStep | MailboxReply::Accepted(_) => Err(out_of_step()),
+                MailboxReply::OutOfStep | MailboxReply::Accepted(_) | MailboxReply::Owner(_) => Err(out_of_step()),
             }
         })
     }
@@ -45,7 +54,7 @@ impl PollService for NodeService {
             match self.node.polls.exchange(id, MailboxOperation::Send { after, frames, close }, wait).await? {
                 MailboxReply::Unknown => Ok(None),
                 MailboxReply::Accepted(accepted) | MailboxReply::Wait(accepted) => Ok(Some(accepted)),
-                MailboxReply::OutOfStep | MailboxReply::Frames(..) => Err(out_of_step()),
+                MailboxReply::OutOfStep | MailboxReply::Frames(..) | MailboxReply::Owner(_) => Err(out_of_step()),
             }
         })
     }

@@ -7,6 +7,7 @@ mod disk;
 mod flood;
 mod memory;
 mod merges;
+mod uploads;
 
 use rollcall_tests::{Client, Server, Socket, StatusAnswer, befriend, eventually};
 use serde_json::json;
