@@ -31,10 +31,7 @@ pub enum Constraint {
         example: &'static str,
     },
     /// True or false.
-    Flag {
-        /// The value that new installations should choose, if that is not the default.
-        recommended: Option<bool>,
-    },
+    Flag,
     OneOfIntegers(&'static [u64]),
     /// One of these words.
     OneOf(&'static [&'static str]),
@@ -95,7 +92,7 @@ impl Constraint {
     pub(crate) fn is_text(&self) -> bool {
         !matches!(
             self,
-            Self::Integer { .. } | Self::OptionalInteger { .. } | Self::OneOfIntegers(_) | Self::Flag { .. }
+            Self::Integer { .. } | Self::OptionalInteger { .. } | Self::OneOfIntegers(_) | Self::Flag
         ) && !self.is_list()
             && *self != Self::SubjectRates
     }
@@ -133,7 +130,7 @@ impl Constraint {
             Self::Integer { min, max, unit } | Self::OptionalInteger { min, max, unit, .. } => {
                 format!("{min} to {max} {unit}")
             }
-            Self::Flag { .. } => "true or false".into(),
+            Self::Flag => "true or false".into(),
             Self::OneOfIntegers(allowed) => one_of(allowed.iter().map(ToString::to_string)),
             Self::OneOf(allowed) => one_of(allowed.iter().map(|a| format!("\"{a}\""))),
             Self::Text | Self::OptionalText { .. } => "a non-empty string".into(),
@@ -166,7 +163,7 @@ impl Constraint {
         match self {
             Self::Integer { min, max, .. } => integer().is_some_and(|i| (*min..=*max).contains(&i)),
             Self::OptionalInteger { min, max, .. } => absent || integer().is_some_and(|i| (*min..=*max).contains(&i)),
-            Self::Flag { .. } => value.to_bool().is_some(),
+            Self::Flag => value.to_bool().is_some(),
             Self::OneOfIntegers(allowed) => integer().is_some_and(|i| allowed.contains(&i)),
             Self::OneOf(allowed) => value.as_str().is_some_and(|v| allowed.contains(&v)),
             Self::Text | Self::Path => text(|t| !t.is_empty()),

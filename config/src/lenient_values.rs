@@ -31,7 +31,7 @@ pub(crate) fn normalize(constraint: &Constraint, given: Value) -> Value {
             parse_quantity(text, unit).map(Value::from)
         }
         Constraint::OneOfIntegers(_) => parse_quantity(text, "").map(Value::from),
-        Constraint::Flag { .. } => parse_flag(text).map(Value::from),
+        Constraint::Flag => parse_flag(text).map(Value::from),
         Constraint::OneOf(words) => {
             words.iter().find(|word| word.eq_ignore_ascii_case(text)).map(|word| Value::from(*word))
         }
@@ -75,7 +75,7 @@ fn normalize_key(given: Value) -> Value {
         *value = match (name.as_str(), given) {
             ("algorithm", given) => normalize(&ALGORITHMS, given),
             ("default" | "groups_escape" | "groups_from_keys" | "profile_remove_missing", given) => {
-                normalize(&Constraint::Flag { recommended: None }, given)
+                normalize(&Constraint::Flag, given)
             }
             ("groups_mode", given) => normalize(&Constraint::OneOf(&["all", "active"]), given),
             ("groups_keep_s", given) => normalize(&Constraint::Integer { min: 0, max: u64::MAX, unit: "s" }, given),
@@ -187,7 +187,7 @@ mod tests {
         assert_eq!(both.as_array().map(<[Value]>::len), Some(2));
         let origin = normalize(&Constraint::Origins, Value::from(vec!["https://a.example/"]));
         assert_eq!(origin, Value::from(vec!["https://a.example"]));
-        assert_eq!(normalize(&Constraint::Flag { recommended: None }, Value::from("Yes")).to_bool(), Some(true));
+        assert_eq!(normalize(&Constraint::Flag, Value::from("Yes")).to_bool(), Some(true));
         assert_eq!(normalize(&Constraint::Text, Value::from(" as it is ")).as_str(), Some(" as it is "));
     }
 }

@@ -447,7 +447,7 @@ impl Layer {
                         value.to_u128().is_some() || value.to_i128().is_some_and(|number| number >= 0)
                     }
                     Constraint::OneOf(words) => value.as_str().is_some_and(|value| words.contains(&value)),
-                    Constraint::Flag { .. } => value.to_bool().is_some(),
+                    Constraint::Flag => value.to_bool().is_some(),
                     Constraint::SubjectRates => value.as_dict().is_some(),
                     _ if row.constraint.is_list() => value.as_array().is_some(),
                     _ => value.as_str().is_some() || matches!(value, Value::Empty(..)),

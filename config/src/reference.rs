@@ -40,7 +40,8 @@ const KEYS: &str = "\
 #   scopes     The scopes that this key's tokens can be granted: user (the default), service, admin, monitor.
 #   default    Whether this key verifies tokens without a `kid`. At most one key can be the default.
 #   groups_claim, rooms  Like `auth.groups_claim` and `auth.rooms`, for this key.
-#   require, reject, rooms_claim and the other groups_ fields  As for a provider, below.
+#   rooms_claim  The claim that grants rooms: rooms by default. If it is empty, no claim does.
+#   require, reject and the other groups_ fields  As for a provider, below.
 #
 # [[auth.keys]]
 # kid = \"2026-11\"
@@ -67,7 +68,7 @@ const PROVIDERS: &str = "\
 #   groups_from_keys  Whether the groups claim may be an object, whose keys are the groups: false by default.
 #   groups_mode     all (the default) if the claim lists all groups, or active if it names only those in use.
 #   groups_keep_s   In the mode active, how long a group is kept after a token last named it: a day by default.
-#   rooms_claim     The claim that grants rooms: rooms by default. If it is empty, no claim does.
+#   rooms_claim     Optional. The claim that grants rooms. The prefix does not apply to it.
 #   name_claim      Optional. The claim that sets the name in the user's profile.
 #   profile_claims  Optional. The claims that are copied into the meta of the user's profile.
 #   profile_remove_missing  If true, a name or profile claim that is missing or null removes the value.
@@ -122,7 +123,7 @@ pub fn page() -> String {
 }
 
 /// The text of `config/rollcall.example.toml`, with every setting at its default. Settings without a default are
-/// commented out, and so are recommended values that differ from the default.
+/// commented out.
 #[must_use]
 pub fn example() -> String {
     let mut file = "# Rollcall configuration with every setting at its default. This file is generated.\n# Reference: \
@@ -149,12 +150,9 @@ pub fn example() -> String {
         }
         let name = row.key.trim_start_matches(section).trim_start_matches('.');
         let _ = writeln!(file, "# {}\n# {}.\n# Must be {}.", row.what.trim(), row.reason, row.constraint.rule());
-        let _ = match (row.constraint, row.constraint.example()) {
-            (Constraint::Flag { recommended: Some(choice) }, _) => {
-                writeln!(file, "# Recommended:\n# {name} = {choice}")
-            }
-            (_, Some(example)) => writeln!(file, "# {name} = {example:?}"),
-            (_, None) => writeln!(file, "{name} = {}", default_of(row)),
+        let _ = match row.constraint.example() {
+            Some(example) => writeln!(file, "# {name} = {example:?}"),
+            None => writeln!(file, "{name} = {}", default_of(row)),
         };
     }
     file

@@ -11,7 +11,7 @@ const GROUPS_KEEP_S: u64 = 86_400;
 
 /// Declares a struct with its own fields and the common ones. With `#[serde(flatten)]`, errors would lose the names of the fields.
 macro_rules! with_token_rules {
-    ($(#[$attribute:meta])* pub struct $name:ident { $($own:tt)* }) => {
+    (rooms_claim = $rooms_claim:literal; $(#[$attribute:meta])* pub struct $name:ident { $($own:tt)* }) => {
         $(#[$attribute])*
         pub struct $name {
             $($own)*
@@ -39,7 +39,7 @@ macro_rules! with_token_rules {
             /// The rooms that all its users may join.
             #[serde(default)]
             pub rooms: Vec<String>,
-            /// The claim that grants rooms. Defaults to `rooms`; no claim does if it is empty.
+            /// The claim that grants rooms. No claim does if it is empty. Defaults to `rooms` for a key, and to none for a provider.
             pub rooms_claim: Option<String>,
             /// The claim that sets the name in the user's profile.
             pub name_claim: Option<String>,
@@ -64,7 +64,7 @@ macro_rules! with_token_rules {
                     groups_mode: self.groups_mode,
                     groups_keep_s: self.groups_keep_s,
                     rooms: self.rooms.clone(),
-                    rooms_claim: self.rooms_claim.clone(),
+                    rooms_claim: self.rooms_claim.clone().or_else(|| Some($rooms_claim.to_owned())),
                     name_claim: self.name_claim.clone(),
                     profile_claims: self.profile_claims.clone(),
                     profile_remove_missing: self.profile_remove_missing,
@@ -76,6 +76,7 @@ macro_rules! with_token_rules {
 pub(crate) use with_token_rules;
 
 with_token_rules! {
+    rooms_claim = "rooms";
     /// The rules for the tokens of one key or provider.
     #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
     pub struct TokenRules {}

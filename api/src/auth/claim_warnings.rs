@@ -31,7 +31,7 @@ impl ClaimWarnings {
         let detail = match ignored {
             IgnoredGroups::ListedElsewhere => format!(
                 "tokens of {source} say that their groups are listed elsewhere (_claim_names or hasgroups), so they change no \
-                 membership: have the issuer send fewer groups, or manage these users' groups with service calls"
+                 membership and grant nothing through groups: have the issuer send fewer groups"
             ),
             IgnoredGroups::LongNames => format!(
                 "skipping groups in tokens of {source} whose names are too long; an id has at most 128 bytes, including the \

@@ -16,6 +16,8 @@ use std::{collections::BTreeMap, fmt};
 
 /// The largest difference between clocks that is tolerated, seconds.
 const LEEWAY_S: u64 = 10;
+/// How far ahead a token's `iat` may be, seconds. A revocation misses the tokens that are dated after it.
+const ISSUED_AHEAD_MAX_S: u64 = 300;
 /// How long a token is accepted after its `exp`, seconds: the leeway, and the whole last second.
 pub(crate) const VALID_AFTER_EXP_S: u64 = LEEWAY_S + 1;
 /// The member of `events` that marks a logout token (OpenID Connect Back-Channel Logout 1.0, section 2.4).
@@ -54,8 +56,6 @@ pub(crate) struct ValidClaims {
     pub(crate) scope: Vec<String>,
     /// The first ms at which the token is expired, leeway included.
     pub(crate) until: UnixMs,
-    /// True if the token names an audience but `auth.audience` is not set, so that the audience is not checked.
-    pub(crate) has_unchecked_audience: bool,
 }
 
 impl<'a> ClaimMap<'a> {
@@ -155,13 +155,18 @@ impl<'a> ClaimMap<'a> {
         if self.time("nbf")?.is_some_and(|from| from > now / 1_000 + LEEWAY_S) {
             return reject("nbf", "the token is not valid yet; check the clocks of the issuer and this node");
         }
+        // An `iat` that is not a number counts as missing.
+        let is_dated = self.non_null("iat").is_ok_and(|time| time.is_some_and(|time| time.is_number()));
+        if is_dated && self.issued_at()?.is_some_and(|issued| issued > now / 1_000 + ISSUED_AHEAD_MAX_S) {
+            return reject("iat", "is more than 300 s in the future; check the clocks of the issuer and this node");
+        }
         let Some(until) = self.time("exp")?.map(expiry_ms) else {
             return reject("exp", "is missing; a token must have an expiration time");
         };
         if now >= until {
             return reject("exp", "the token has expired; get a new one");
         }
-        Ok(ValidClaims { user, scope, until, has_unchecked_audience: false })
+        Ok(ValidClaims { user, scope, until })
     }
 
     /// The rooms that `claim` lets the user join. `rooms_limit` is `limits.rooms`.
@@ -221,8 +226,7 @@ impl ClaimRules {
         let user = claims.user("sub", "")?;
         self.check_issuer(claims)?;
         self.check_audience(claims)?;
-        let has_unchecked_audience = self.audience.is_none() && claims.has("aud");
-        Ok(ValidClaims { has_unchecked_audience, ..claims.validate_for(user, "scope", now)? })
+        claims.validate_for(user, "scope", now)
     }
 
     fn check_issuer(&self, claims: &ClaimMap<'_>) -> Result<(), ClaimError> {
@@ -237,7 +241,7 @@ impl ClaimRules {
     fn check_audience(&self, claims: &ClaimMap<'_>) -> Result<(), ClaimError> {
         let Some(audience) = &self.audience else {
             if self.refuse_unconfigured_audience && claims.has("aud") {
-                let rule = "the token has an audience, but auth.audience is not set";
+                let rule = "the token has an audience, but auth.audience is not set; set it if the token is meant for Rollcall";
                 return reject("aud", rule);
             }
             return Ok(());
@@ -335,6 +339,8 @@ mod tests {
             (json!({ "exp": EXP * 1_000_000_000 }), "exp: is in nanoseconds"),
             (json!({ "exp": EXP - 600 }), "exp: the token has expired"),
             (json!({ "exp": -1 }), "exp: the token has expired"),
+            (json!({ "iat": NOW / 1_000 + 301 }), "iat: is more than 300 s in the future"),
+            (json!({ "iat": NOW }), "iat: is in milliseconds"),
             (json!({ "nbf": EXP }), "nbf: the token is not valid yet"),
             (json!({ "nbf": "now" }), "nbf: must be a number"),
             (json!({ "nbf": NOW }), "nbf: is in milliseconds"),
@@ -388,8 +394,8 @@ mod tests {
     }
 
     #[test]
-    fn an_unconfigured_audience_is_rejected_only_if_the_option_is_set() {
-        let rejecting = ClaimRules { refuse_unconfigured_audience: true, ..ClaimRules::default() };
+    fn an_unconfigured_audience_is_rejected_unless_the_option_is_off() {
+        let rejecting = ClaimRules::new(&Auth::default());
         for aud in [json!("billing"), json!(["rollcall"]), json!([])] {
             assert!(validated(&ClaimRules::default(), json!({ "aud": aud })).is_ok());
             let rejected = validated(&rejecting, json!({ "aud": aud })).unwrap_err();
@@ -407,7 +413,7 @@ mod tests {
         assert_eq!(good(json!(second - 10)), Ok(NOW + 1_000));
         assert!(good(json!(second - 11)).is_err());
         assert_eq!(good(json!(second as f64 + 0.5)), good(json!(second + 1)));
-        assert!(validated(&ClaimRules::default(), json!({ "nbf": second + 10 })).is_ok());
+        assert!(validated(&ClaimRules::default(), json!({ "nbf": second + 10, "iat": second + 300 })).is_ok());
         assert!(validated(&ClaimRules::default(), json!({ "nbf": second + 11 })).is_err());
     }
 

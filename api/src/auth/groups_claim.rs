@@ -88,13 +88,14 @@ impl GroupRules {
     ) -> Result<TokenGroups, ClaimError> {
         let Some(claim) = &self.claim else { return Ok(TokenGroups::default()) };
         let scope = |groups| if self.keep_s.is_some() { GroupScope::Only(groups) } else { GroupScope::All };
-        let unchanged = |ignored| Ok(TokenGroups { claimed: None, scope: scope(Arc::default()), ignored });
         let mut names = match claims.non_null(claim)? {
             value if is_listed_elsewhere(claims, claim, value.is_some()) => {
-                return unchanged(Some(IgnoredGroups::ListedElsewhere));
+                // The stored groups may include some that the user has left since.
+                let (scope, ignored) = (GroupScope::Only(Arc::default()), Some(IgnoredGroups::ListedElsewhere));
+                return Ok(TokenGroups { claimed: None, scope, ignored });
             }
             // Providers omit an empty list. A backend omits the claim in tokens that are not about groups.
-            None if prefix.is_none() => return unchanged(None),
+            None if prefix.is_none() => return Ok(TokenGroups { scope: scope(Arc::default()), ..TokenGroups::default() }),
             None => Vec::new(),
             Some(value) => self.names(value).or_else(|rule| reject(claim, rule))?,
         };
@@ -220,9 +221,9 @@ mod tests {
     }
 
     #[test]
-    fn only_a_pointer_for_the_groups_claim_leaves_the_groups_alone() {
+    fn only_a_pointer_for_the_groups_claim_leaves_the_groups_alone_and_grants_none() {
         for pointer in [json!({"_claim_names": {"g": "src1"}}), json!({"hasgroups": "true"})] {
-            let found = read(json!({"groups_mode": "active"}), pointer);
+            let found = read(json!({}), pointer);
             assert_eq!((found.claimed, found.scope), (None, GroupScope::Only(Arc::default())));
         }
         assert_eq!(ids(&read(json!({}), json!({"g": "a", "hasgroups": true}))), ["p-a"]);

@@ -7,7 +7,7 @@ use rollcall_config::{Algorithm, Auth, AuthProvider, Scope, text_file, token_rul
 use std::{
     collections::HashMap,
     path::{Path, PathBuf},
-    sync::{Arc, OnceLock},
+    sync::Arc,
 };
 
 /// The shortest HMAC secret, bytes: the length of the hash.
@@ -118,8 +118,6 @@ pub(crate) struct KeySet {
     pub(crate) claim_rules: ClaimRules,
     /// The settings that the set was loaded from.
     pub(super) auth: Auth,
-    /// Set once the warning about unchecked audiences was logged.
-    audience_warned: OnceLock<()>,
 }
 
 impl KeySet {
@@ -131,16 +129,6 @@ impl KeySet {
     /// The provider with exactly this issuer.
     pub(super) fn provider(&self, issuer: &str) -> Option<&Provider> {
         self.providers.iter().find(|provider| provider.keys.issuer == issuer)
-    }
-
-    /// Logs a warning, once for each set, that tokens name an audience that is not checked.
-    pub(crate) fn warn_unchecked_audience(&self) {
-        self.audience_warned.get_or_init(|| {
-            tracing::warn!(
-                "tokens have an aud claim that is not checked: set auth.audience, or tokens for other services \
-                 will be accepted"
-            );
-        });
     }
 
     /// `previous` are the providers that are in use.

@@ -88,7 +88,7 @@ impl PermittedRooms {
                 format!("the token does not permit the room {room}, because its rooms claim is ignored: {error}")
             }
             Self::Disabled => format!(
-                "the token does not permit the room {room}: its key or provider has an empty rooms_claim, so add the room to `rooms` there"
+                "the token does not permit the room {room}: its key or provider has no rooms_claim, so set one, or add the room to `rooms` there"
             ),
             Self::Absent | Self::Patterns(_) => format!(
                 "the token does not permit the room {room}: add it to the token's rooms claim, such as \

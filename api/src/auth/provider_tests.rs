@@ -207,7 +207,7 @@ fn an_identity_names_the_group_that_a_room_requires() {
 }
 
 #[test]
-fn a_providers_monitor_token_is_a_users_only_if_the_provider_does_not_grant_monitor() {
+fn a_providers_monitor_token_is_never_a_users() {
     let got = |scope: &str, grants: &[Scope]| {
         let keys = Keys::load(&settings(|provider| provider.scopes = grants.to_vec()), SECRET).unwrap();
         keys.replace_key_set(&keys.remote_key_sets()[0], key_set(&[1]));
@@ -218,7 +218,7 @@ fn a_providers_monitor_token_is_a_users_only_if_the_provider_does_not_grant_moni
         assert_eq!(identity.issuer(), Some(ISSUER));
         (identity.own, identity.monitor)
     };
-    assert_eq!(got("openid monitor", &[Scope::User]), (true, false));
+    assert_eq!(got("openid monitor", &[Scope::User]), (false, false));
     assert_eq!(got("openid monitor", &[Scope::User, Scope::Monitor]), (false, true));
     assert_eq!(got("openid", &[Scope::Monitor]), (false, false));
 }
@@ -230,10 +230,10 @@ async fn a_reload_that_restricts_tokens_applies_to_open_connections() {
     for (field, value, is_trusted) in [
         ("require", json!({"scp": true}), false),
         ("reject", json!({"sub": true}), false),
-        ("rooms_claim", json!(""), false),
+        ("rooms_claim", json!("rooms"), false),
         ("groups_allow", json!(["ws-*"]), false),
         ("groups_mode", json!("active"), false),
-        ("rooms_claim", json!("rooms"), true),
+        ("rooms_claim", json!(""), true),
     ] {
         let changed = serde_json::from_value(json!({"issuer": ISSUER, "audience": ["app"], field: value})).unwrap();
         keys.reload(&settings(|provider| *provider = changed), SECRET).unwrap();

@@ -289,20 +289,18 @@ pub(super) fn verify(
         signatures.insert(digest, claimed.until, now);
     }
     policy.conditions.check(&claims).map_err(TokenError::Claim)?;
-    if claimed.has_unchecked_audience {
-        keys.warn_unchecked_audience();
-    }
     let requested: Vec<&str> = claimed.scope.iter().map(String::as_str).collect();
     let mut scopes = granted(&requested, &policy.grants);
-    // A provider's scope words are often meant for other services, so they never lock a user out.
-    scopes.user |= policy.provider.is_some() && !scopes.monitor && Scope::User.is_granted_by(&policy.grants);
+    // A provider's `service` and `admin` are often meant for other services, so they do not lock a user out.
+    let is_for_monitoring = scopes.monitor || requested.contains(&Scope::Monitor.name());
+    scopes.user |= policy.provider.is_some() && !is_for_monitoring && Scope::User.is_granted_by(&policy.grants);
     let GrantedScopes { user: own, service, admin, monitor } = scopes;
     let prefix = policy.provider.as_ref().map(|provider| provider.prefix.as_str());
     let groups =
         if own && !service { policy.groups.read(&claims, prefix, limits.groups) } else { Ok(TokenGroups::default()) };
     let TokenGroups { claimed: groups, scope: group_scope, ignored: ignored_groups } =
         groups.map_err(TokenError::Claim)?;
-    let dropped_scopes = dropped(&requested, scopes, policy.provider.is_some());
+    let dropped_scopes = dropped(&requested, scopes);
     let rooms = policy.rooms_claim.as_ref().map_or(PermittedRooms::Disabled, |claim| claims.rooms(claim, limits.rooms));
     let profile = (own && !service).then(|| policy.profile.read(&claims)).flatten().map(Arc::new);
     let (until, policy) = (claimed.until, policy.clone());
@@ -337,22 +335,19 @@ fn granted(requested: &[&str], grants: &[Scope]) -> GrantedScopes {
     let gets = |scope: Scope| requests(scope) && scope.is_granted_by(grants);
     let admin = gets(Scope::Admin);
     let service = admin || gets(Scope::Service);
-    // Unless the key grants it, `monitor` is ignored like any unknown word.
     let monitor = admin || gets(Scope::Monitor);
-    let none = !monitor && ![Scope::User, Scope::Service, Scope::Admin].into_iter().any(requests);
+    let none = !Scope::ALL.into_iter().any(requests);
     let user = service || (none || requests(Scope::User)) && Scope::User.is_granted_by(grants);
     GrantedScopes { user, service, admin, monitor }
 }
 
 /// The scopes that a token would have if its key granted all of them, but does not have. A scope that is only implied by a dropped
-/// one is not listed. Nor is `monitor` in a provider's token, where the word is probably meant for another service.
-fn dropped(requested: &[&str], scopes: GrantedScopes, is_from_provider: bool) -> Vec<&'static str> {
-    let all = [("user", scopes.user), ("service", scopes.service), ("admin", scopes.admin)];
-    let names_none = !scopes.monitor && !all.iter().any(|(name, _)| requested.contains(name));
+/// one is not listed.
+fn dropped(requested: &[&str], scopes: GrantedScopes) -> Vec<&'static str> {
+    let all = [("user", scopes.user), ("service", scopes.service), ("admin", scopes.admin), ("monitor", scopes.monitor)];
+    let names_none = !all.iter().any(|(name, _)| requested.contains(name));
     let is_requested = |name: &str| requested.contains(&name) || names_none && name == "user";
-    let monitor = (!is_from_provider).then_some(("monitor", scopes.monitor));
     all.into_iter()
-        .chain(monitor)
         .filter(|(name, is_granted)| is_requested(name) && !is_granted)
         .map(|(name, _)| name)
         .collect()
@@ -435,7 +430,7 @@ mod tests {
     #[test]
     fn dropped_scopes_are_those_requested_and_not_granted() {
         let lost =
-            |requested: &[&str], grants: &[Scope]| dropped(requested, granted(requested, grants), false).join(" ");
+            |requested: &[&str], grants: &[Scope]| dropped(requested, granted(requested, grants)).join(" ");
         assert_eq!(lost(&["openid"], &[Scope::User]), "");
         assert_eq!(lost(&["user", "service"], &[Scope::Admin]), "");
         assert_eq!(lost(&["user", "service", "admin"], &[Scope::User]), "service admin");
@@ -444,17 +439,16 @@ mod tests {
     }
 
     #[test]
-    fn monitor_counts_only_if_the_key_lists_it_and_then_implies_no_other_scope() {
+    fn monitor_counts_only_if_the_key_lists_it_and_never_implies_another_scope() {
         let got = |requested: &[&str], grants: &[Scope]| {
             let scopes = granted(requested, grants);
-            (scopes.user, scopes.monitor, dropped(requested, scopes, false).join(" "))
+            (scopes.user, scopes.monitor, dropped(requested, scopes).join(" "))
         };
         assert_eq!(got(&["monitor"], &Scope::ALL), (false, true, String::new()));
         assert_eq!(got(&["monitor", "user"], &Scope::ALL), (true, true, String::new()));
-        assert_eq!(got(&["monitor"], &[Scope::User]), (true, false, "monitor".into()));
-        assert_eq!(got(&["monitor"], &[Scope::Admin]), (true, false, "monitor".into()));
+        assert_eq!(got(&["monitor"], &[Scope::User]), (false, false, "monitor".into()));
+        assert_eq!(got(&["monitor"], &[Scope::Admin]), (false, false, "monitor".into()));
         assert_eq!(got(&["monitor", "admin"], &[Scope::Admin]), (true, true, String::new()));
-        assert_eq!(dropped(&["monitor"], granted(&["monitor"], &[Scope::User]), true).join(" "), "", "from a provider");
         assert_eq!(got(&[], &[Scope::Monitor]), (false, false, "user".into()));
         assert_eq!(got(&["monitor", "user"], &[Scope::Monitor]), (false, true, "user".into()));
     }

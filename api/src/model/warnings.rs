@@ -45,8 +45,6 @@ pub enum WarningCode {
     KeySetUnavailable,
     /// Tokens have group names that are not valid ids, or a pointer instead of their groups.
     TokenGroupsIgnored,
-    /// A provider has a `prefix`, but its tokens can grant every room.
-    RoomsClaimUnset,
     /// A node has rejected or delayed resumes.
     Overloaded,
     /// A node uses most of `limits.memory_bytes`.
@@ -91,7 +89,6 @@ impl WarningCode {
         Self::ReplicaLagging,
         Self::KeySetUnavailable,
         Self::TokenGroupsIgnored,
-        Self::RoomsClaimUnset,
         Self::Overloaded,
         Self::MemoryNearlyFull,
         Self::DiskFull,
@@ -124,7 +121,6 @@ impl WarningCode {
             Self::ReplicaLagging => "replica_lagging",
             Self::KeySetUnavailable => "key_set_unavailable",
             Self::TokenGroupsIgnored => "token_groups_ignored",
-            Self::RoomsClaimUnset => "rooms_claim_unset",
             Self::Overloaded => "overloaded",
             Self::MemoryNearlyFull => "memory_nearly_full",
             Self::DiskFull => "disk_full",

@@ -14,13 +14,12 @@ section! {
         /// Required `iss` claim. Not checked if unset.
         issuer: Option<String> = None, Constraint::OptionalText { example: "https://login.example.net" },
             "Rejects tokens that another issuer signed with the same key";
-        /// Required `aud` claim. Not checked if unset.
+        /// Required `aud` claim. If unset, tokens must have none.
         audience: Option<String> = None, Constraint::OptionalText { example: "rollcall" },
             "Rejects tokens intended for another service";
         /// Whether to reject tokens that have an `aud` claim while `auth.audience` is unset.
-        refuse_unconfigured_audience: bool = false, Constraint::Flag { recommended: Some(true) },
-            "Such a token may be intended for another service. Off by default because configurations without \
-             `auth.audience` rely on accepting it";
+        refuse_unconfigured_audience: bool = true, Constraint::Flag,
+            "Such a token may be intended for another service";
         /// Keys that verify tokens. Without any key, the node generates `auth.key` in the data directory (`kid` `local`, all scopes).
         keys: Vec<AuthKey> = Vec::new(), Constraint::Keys,
             "Each `kid` must be unique. At most one key is the default for tokens without a `kid`";
@@ -42,6 +41,7 @@ section! {
 }
 
 with_token_rules! {
+    rooms_claim = "rooms";
     /// A key that verifies tokens.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     #[serde(deny_unknown_fields)]
@@ -89,6 +89,8 @@ impl AuthKey {
 }
 
 with_token_rules! {
+    // A provider's tokens serve other applications too, and its `prefix` does not apply to rooms.
+    rooms_claim = "";
     /// An identity provider that publishes its keys as a JSON Web Key Set.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     #[serde(deny_unknown_fields)]

@@ -43,11 +43,11 @@ section! {
             "Applies to peer round trips and disk syncs. Smaller differences are not worth a leadership transfer";
         /// Whether the cluster advances to a new protocol version as soon as all nodes are upgraded. If it is `false` on any node, the
         /// cluster waits for `rollcall finalize`.
-        auto_finalize: bool = true, Constraint::Flag { recommended: None },
+        auto_finalize: bool = true, Constraint::Flag,
             "Nodes can go back to the previous release only until the upgrade is finalized";
         /// Whether a new cluster rejects clients until `rollcall restore` has restored a whole backup. An existing cluster ignores
         /// this setting.
-        await_restore: bool = false, Constraint::Flag { recommended: None },
+        await_restore: bool = false, Constraint::Flag,
             "A user who connects before the restore would be skipped, and lose their contacts, blocks and invisibility";
         /// Deadline for removing a user's data from all Raft logs after `DELETE /v1/users/{user}`, in seconds.
         erase_within_s: u64 = 3_600, Constraint::Integer { min: 1, max: 86_400, unit: "s" },

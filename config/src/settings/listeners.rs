@@ -27,7 +27,7 @@ section! {
         allowed_origins: Vec<String> = Vec::new(), Constraint::Origins,
             "The default allows no cross-origin requests";
         /// Whether clients may use long polling where WebSockets are blocked.
-        polling: bool = true, Constraint::Flag { recommended: None },
+        polling: bool = true, Constraint::Flag,
             "Without it, users behind a proxy that blocks WebSockets are shown offline";
         /// Timeout for receiving the request headers, in milliseconds.
         header_timeout_ms: u64 = 10_000, Constraint::Integer { min: 10, max: 600_000, unit: "ms" },

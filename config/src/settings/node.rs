@@ -17,7 +17,7 @@ section! {
         data_dir: PathBuf = "rollcall-data".into(), Constraint::Path,
             "Only one process can use it at a time";
         /// Whether a change of the configuration file reloads it. If `false`, only SIGHUP does. Keys and certificates are always watched.
-        watch_config: bool = true, Constraint::Flag { recommended: None },
+        watch_config: bool = true, Constraint::Flag,
             "Turn it off if a tool writes the file in several steps";
     }
 }

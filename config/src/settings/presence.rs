@@ -29,13 +29,13 @@ section! {
         visibility: Visibility = Visibility::Contacts, Constraint::OneOf(&["contacts", "everyone"]),
             "The default keeps a presence private until the user has contacts";
         /// Whether users can edit their own contacts. If `false`, that requires the scope `service`. Users can always block.
-        users_edit_contacts: bool = true, Constraint::Flag { recommended: None },
+        users_edit_contacts: bool = true, Constraint::Flag,
             "Turn it off when groups decide visibility, so that users cannot show themselves to outsiders";
         /// Whether users can edit their own profiles. If `false`, only services and the claims of tokens set them.
-        users_edit_profiles: bool = true, Constraint::Flag { recommended: None },
+        users_edit_profiles: bool = true, Constraint::Flag,
             "Turn it off when names come from tokens, so that users cannot pose as someone else";
         /// Whether a user who may join a room can read the names and pictures of its listed members.
-        room_profiles: bool = false, Constraint::Flag { recommended: None },
+        room_profiles: bool = false, Constraint::Flag,
             "Turn it on when strangers meet in rooms. It also shows a name to users whom the member has blocked";
     }
 }

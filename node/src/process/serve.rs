@@ -10,7 +10,6 @@ pub use node_core::{Instruments, NodeCore};
 use super::{
     clock_warnings, data_dir, key_sets,
     keys::{
-        auth_warnings,
         certificates::{self, CertificatesInUse},
         cluster_key::{self, ClusterSecrets},
         key_file,
@@ -100,7 +99,6 @@ pub fn check_files(settings: &Settings) -> Result<Vec<String>, Vec<ServeError>> 
     let warnings = cluster_keys.as_ref().map(|keys| keys.as_ref().map(|keys| cluster_key::weaknesses(settings, keys)));
     let mut warnings = warnings.ok().flatten().unwrap_or_default();
     warnings.extend(secret_files::no_privileged_key(&settings.auth).map(str::to_owned));
-    warnings.extend(auth_warnings::rooms_claim_unset(&settings.auth));
     note(cluster_keys.map(drop).map_err(ServeError::from));
     note(trust_store::check(settings).map_err(ServeError::from));
     note(webhooks::check(&settings.webhooks).map_err(ServeError::from));

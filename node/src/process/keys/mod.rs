@@ -1,6 +1,5 @@
 //! The keys, certificates and secret files of a node.
 
-pub(crate) mod auth_warnings;
 pub(crate) mod certificate_validity;
 pub(crate) mod certificates;
 pub mod cluster_key;

@@ -13,7 +13,6 @@ pub(crate) use stamps::FileStamps;
 
 use super::{
     keys::{
-        auth_warnings::rooms_claim_unset,
         certificates::{self, CertificatesInUse, Loaded},
         cluster_key::ClusterSecrets,
         key_file,
@@ -250,10 +249,6 @@ impl Reloader {
     }
 
     fn update_auth_warnings(&self) {
-        match rooms_claim_unset(&self.in_effect.auth) {
-            Some(detail) => self.warnings.raise(WarningCode::RoomsClaimUnset, "auth.providers", detail),
-            None => self.warnings.clear(WarningCode::RoomsClaimUnset, "auth.providers"),
-        }
         match no_privileged_key(&self.in_effect.auth) {
             Some(detail) => self.warnings.raise(WarningCode::NoPrivilegedKey, "auth.keys", detail),
             None => self.warnings.clear(WarningCode::NoPrivilegedKey, "auth.keys"),

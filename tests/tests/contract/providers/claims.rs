@@ -139,9 +139,10 @@ async fn a_key_can_require_a_claim_and_take_rooms_from_another_one() {
 }
 
 #[tokio::test]
-async fn a_provider_with_a_prefix_raises_a_warning_unless_it_sets_rooms_claim() {
-    let detail = super::warnings_with("rooms_claim_unset", &mock::issuer("main")).await;
-    assert!(!detail.contains("auth0.com"), "{detail}");
+async fn a_providers_rooms_claim_counts_only_if_it_is_configured() {
+    let mut socket = holder(key().sign(claims("named", "xena").with("rooms", json!(["*"])))).connect("watch=none").await;
+    let rejected = socket.ask(json!({"type": "join", "room": "a"})).await;
+    assert!(rejected["code"] == "forbidden" && rejected.to_string().contains("rooms_claim"), "{rejected}");
 }
 
 #[tokio::test]

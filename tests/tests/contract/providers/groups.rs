@@ -144,10 +144,15 @@ async fn a_token_from_a_clock_that_is_ahead_restores_no_group_but_adds_others() 
 }
 
 #[tokio::test]
-async fn a_token_whose_groups_are_listed_elsewhere_changes_nothing_and_raises_a_warning() {
+async fn a_token_whose_groups_are_listed_elsewhere_changes_and_grants_nothing_and_raises_a_warning() {
     assert_eq!(groups_after(&member("vera", json!(["acme"]), now_s() - 100)).await, ["main-acme"]);
     for (claim, pointer) in [("_claim_names", json!({"org": "src1"})), ("hasgroups", json!(true))] {
-        assert_eq!(groups_after(&holder(key().sign(claims("main", "vera").with(claim, pointer)))).await, ["main-acme"]);
+        let vera = holder(key().sign(claims("main", "vera").with(claim, pointer)));
+        assert_eq!(groups_after(&vera).await, ["main-acme"]);
+        let mut socket = vera.connect("watch=none").await;
+        for frame in [json!({"type": "join", "room": "main-acme:open:1"}), json!({"type": "follow", "group": "main-acme"})] {
+            assert_eq!(socket.ask(frame).await["type"], "error");
+        }
     }
     warnings_with("token_groups_ignored", "listed elsewhere").await;
 }

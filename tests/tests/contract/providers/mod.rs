@@ -45,7 +45,7 @@ fn stage() -> &'static Stage {
         mock::set("oversized", Behavior::Keys(vec![key().jwk(), json!("x".repeat(300_000))]));
         mock::set("redirecting", Behavior::Redirects);
         mock::set("impostor", Behavior::OtherIssuer);
-        let main = json!({"groups_claim": "org.ids", "rooms": ["lobby", "{group}:open:*"]});
+        let main = json!({"groups_claim": "org.ids", "rooms": ["lobby", "{group}:open:*"], "rooms_claim": "rooms"});
         let mapped = json!({
             "audience": ["web", "mobile"], "audience_claim": "azp", "user_claim": "https://example.com/id",
             "scope_claim": "access.roles", "scopes": ["service"], "groups_claim": "https://example.com/groups",

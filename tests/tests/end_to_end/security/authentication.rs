@@ -103,21 +103,16 @@ async fn a_401_names_the_claim_that_is_wrong_and_never_its_value() {
 }
 
 #[tokio::test]
-async fn an_unconfigured_audience_is_warned_about_once_or_rejected() {
-    let mut open = Server::launch().start();
-    let foreign = |server: &Server| Claims::of("alice").with("aud", "billing").sign(server.secret());
-    for number in 0..3 {
-        let token = Claims::of("alice").with("aud", "billing").with("jti", number).sign(open.secret());
-        assert!(accepts(&open, token).await);
+async fn a_token_for_another_service_or_from_the_future_is_rejected_by_default() {
+    let server = Server::launch().start();
+    let foreign = Claims::of("alice").with("aud", "billing");
+    for (claims, named) in [(&foreign, "auth.audience"), (&Claims::of("alice").with("iat", now_s() + 3_600), "iat: ")] {
+        let rejected = Client::new(&server.address, "alice", claims.sign(server.secret())).get("/v1/users/me/presence").await;
+        assert!(rejected.problem(401, "unauthenticated").contains(named), "{rejected:?}");
     }
-    let output = open.output().clone();
-    assert!(open.terminate().success() && output.ended());
-    let printed = output.to_string();
-    assert_eq!(printed.matches("auth.audience").count(), 1, "{printed}");
-    let strict = Server::launch().set("auth.refuse_unconfigured_audience", true).start();
-    let refused = Client::new(&strict.address, "alice", foreign(&strict)).get("/v1/users/me/presence").await;
-    assert!(refused.problem(401, "unauthenticated").starts_with("aud: "), "{refused:?}");
-    assert!(accepts(&strict, Claims::of("alice").sign(strict.secret())).await, "one that names none");
+    assert!(accepts(&server, Claims::of("alice").sign(server.secret())).await);
+    let open = Server::launch().set("auth.refuse_unconfigured_audience", false).start();
+    assert!(accepts(&open, foreign.sign(open.secret())).await);
 }
 
 #[tokio::test]

@@ -62,7 +62,7 @@ async fn only_a_key_that_lists_monitor_grants_it() {
     let server = Server::launch().arg("--config").arg(&config).start();
 
     for (kid, scope, expected) in
-        [("app", "monitor", [200, 403]), ("ops", "monitor", [403, 200]), ("ops", "", [403, 403])]
+        [("app", "monitor", [403, 403]), ("ops", "monitor", [403, 200]), ("ops", "", [403, 403])]
     {
         let token = Claims::of("alice").with("scope", scope).kid(Some(kid)).sign(&secret(kid));
         let client = Client::new(&server.address, "alice", token);
