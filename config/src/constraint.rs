@@ -90,10 +90,8 @@ pub enum Constraint {
 impl Constraint {
     /// Whether the value is plain text, even if it looks like a number or a list.
     pub(crate) fn is_text(&self) -> bool {
-        !matches!(
-            self,
-            Self::Integer { .. } | Self::OptionalInteger { .. } | Self::OneOfIntegers(_) | Self::Flag
-        ) && !self.is_list()
+        !matches!(self, Self::Integer { .. } | Self::OptionalInteger { .. } | Self::OneOfIntegers(_) | Self::Flag)
+            && !self.is_list()
             && *self != Self::SubjectRates
     }
 

@@ -95,7 +95,9 @@ impl GroupRules {
                 return Ok(TokenGroups { claimed: None, scope, ignored });
             }
             // Providers omit an empty list. A backend omits the claim in tokens that are not about groups.
-            None if prefix.is_none() => return Ok(TokenGroups { scope: scope(Arc::default()), ..TokenGroups::default() }),
+            None if prefix.is_none() => {
+                return Ok(TokenGroups { scope: scope(Arc::default()), ..TokenGroups::default() });
+            }
             None => Vec::new(),
             Some(value) => self.names(value).or_else(|rule| reject(claim, rule))?,
         };

@@ -344,13 +344,11 @@ fn granted(requested: &[&str], grants: &[Scope]) -> GrantedScopes {
 /// The scopes that a token would have if its key granted all of them, but does not have. A scope that is only implied by a dropped
 /// one is not listed.
 fn dropped(requested: &[&str], scopes: GrantedScopes) -> Vec<&'static str> {
-    let all = [("user", scopes.user), ("service", scopes.service), ("admin", scopes.admin), ("monitor", scopes.monitor)];
+    let all =
+        [("user", scopes.user), ("service", scopes.service), ("admin", scopes.admin), ("monitor", scopes.monitor)];
     let names_none = !all.iter().any(|(name, _)| requested.contains(name));
     let is_requested = |name: &str| requested.contains(&name) || names_none && name == "user";
-    all.into_iter()
-        .filter(|(name, is_granted)| is_requested(name) && !is_granted)
-        .map(|(name, _)| name)
-        .collect()
+    all.into_iter().filter(|(name, is_granted)| is_requested(name) && !is_granted).map(|(name, _)| name).collect()
 }
 
 /// Why a token could not be minted.
@@ -429,8 +427,7 @@ mod tests {
 
     #[test]
     fn dropped_scopes_are_those_requested_and_not_granted() {
-        let lost =
-            |requested: &[&str], grants: &[Scope]| dropped(requested, granted(requested, grants)).join(" ");
+        let lost = |requested: &[&str], grants: &[Scope]| dropped(requested, granted(requested, grants)).join(" ");
         assert_eq!(lost(&["openid"], &[Scope::User]), "");
         assert_eq!(lost(&["user", "service"], &[Scope::Admin]), "");
         assert_eq!(lost(&["user", "service", "admin"], &[Scope::User]), "service admin");

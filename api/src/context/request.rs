@@ -3,14 +3,14 @@
 //! Handlers read the parts of a request through the methods of [`Call`]. Each rejection is a [`Problem`] that names the field.
 
 use super::{
- api::Api,
- body::{PendingBody, ReceivedBody, drain},
+    api::Api,
+    body::{PendingBody, ReceivedBody, drain},
 };
 use crate::{
     admission::{
         bulk::Work,
         rates::{Cost, ServiceLimitExemption},
- uploads::Uploader,
+        uploads::Uploader,
     },
     auth::{self, token::Identity, token_check::caller_of},
     http::{

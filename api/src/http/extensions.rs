@@ -15,6 +15,10 @@ pub(crate) struct Remote {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Queued(pub(crate) Duration);
 
+/// A request extension: it has arrived on `http.ops_listen`, which only operators can reach.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct FromOpsListener;
+
 /// Why a browser was rejected, for the log. The response itself says only that the protocols are switched.
 #[derive(Debug, Clone)]
 pub(crate) struct RejectedInFrame(pub(crate) Problem);

@@ -165,7 +165,7 @@ pub(crate) fn query_profiles() -> RouteDescription {
 }
 
 pub(crate) fn put_profile() -> RouteDescription {
-    call(Own, "settings", "putProfile", "Set a user's profile").body("ProfileWish", false).idempotent().responses(
+    call(Own, "settings", "putProfile", "Set a user's profile").text("A user's own token can set `meta.picture` only to a `data:` URL, the stored value, or a URL from `presence.picture_origins`.").body("ProfileWish", false).idempotent().responses(
         200,
         "The new profile.",
         Json("Profile"),
@@ -548,7 +548,9 @@ pub(crate) fn readiness() -> RouteDescription {
 }
 
 pub(crate) fn metrics() -> RouteDescription {
-    page("metrics", "Get Prometheus metrics").responses(200, "The metrics in text format 0.0.4.", Other("text/plain"))
+    call(Monitor, "pages", "metrics", "Get Prometheus metrics")
+        .text("On `http.ops_listen`, it needs no token.")
+        .responses(200, "The metrics in text format 0.0.4.", Other("text/plain"))
 }
 
 pub(crate) fn document() -> RouteDescription {

@@ -1,15 +1,30 @@
 //! Serves the metrics of the node to Prometheus.
 
 use crate::{
+    auth,
     context::{api::Api, request::HandlerResult},
-    http::problem::{Code, Problem},
+    http::{
+        extensions::FromOpsListener,
+        problem::{Code, Problem},
+    },
 };
-use axum::{extract::State, response::IntoResponse};
+use axum::{
+    extract::{Request, State},
+    response::IntoResponse,
+};
 use http::{HeaderValue, header};
 
 /// `GET /metrics`
-pub(crate) async fn metrics(State(api): State<Api>) -> HandlerResult {
+pub(crate) async fn metrics(State(api): State<Api>, request: Request) -> HandlerResult {
     const TEXT: HeaderValue = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
+    const DETAIL: &str = "insufficient scope: /metrics requires `monitor` or `admin`, except on http.ops_listen";
+    let (parts, _) = request.into_parts();
+    // The numbers of sessions and connections include invisible users.
+    if parts.extensions.get::<FromOpsListener>().is_none()
+        && !auth::authenticate(&api.options().keys, &parts.headers).await?.monitor
+    {
+        return Err(Problem::new(Code::Forbidden, DETAIL));
+    }
     let mut stats = api.service().stats().await;
     stats.admission_waiting += api.admission().waiting();
     stats.admission_rejections += api.admission().deferred();

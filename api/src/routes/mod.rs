@@ -11,6 +11,7 @@ pub(crate) mod health;
 pub(crate) mod lists;
 pub(crate) mod metrics;
 pub(crate) mod pages;
+mod picture;
 pub(crate) mod presence;
 pub(crate) mod privacy;
 pub(crate) mod profile;

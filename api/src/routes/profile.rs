@@ -1,6 +1,6 @@
 //! Reads and sets a user's profile: durable metadata that is separate from the presence.
 
-use super::{presence::queried_users, visibility::acting_viewer};
+use super::{picture, presence::queried_users, visibility::acting_viewer};
 use crate::{
     admission::bulk::Work,
     context::{
@@ -116,6 +116,18 @@ async fn admit_write(api: Api, request: Request) -> Result<Call, Problem> {
     Call::write(api, request, permission).await
 }
 
+/// Rejects a picture that the caller may not choose, unless the profile has it already.
+async fn check_picture(call: &Call, user: &UserId, wanted: &Profile) -> Result<(), Problem> {
+    let origins = &call.api().options().presence.picture_origins;
+    if call.identity().service || picture::is_permitted(&wanted.meta, origins) {
+        return Ok(());
+    }
+    let users = std::slice::from_ref(user);
+    let stored = call.service().profiles(call.caller(), &call.viewer(), call.group_scope(), users).await?.pop();
+    let picture_of = |profile: Profile| profile.shown_in_rooms().meta;
+    if stored.map(picture_of) == Some(picture_of(wanted.clone())) { Ok(()) } else { Err(picture::not_permitted()) }
+}
+
 /// `PUT /v1/users/{user}/profile`
 pub(crate) async fn put(State(api): State<Api>, request: Request) -> HandlerResult {
     let call = admit_write(api, request).await?;
@@ -128,6 +140,7 @@ pub(crate) async fn put(State(api): State<Api>, request: Request) -> HandlerResu
     body.finish()?;
     let key = call.key()?;
     call.charge_write(0)?;
+    check_picture(&call, &user, &profile).await?;
     // An import of profiles consists of these calls.
     let work = if call.identity().service { Work::write(0) } else { Work::INTERACTIVE };
     match call.bulk(work, call.service().write(call.caller(), &user, Intent::PutProfile(profile), key)).await? {

@@ -12,7 +12,10 @@
 use super::request_head::{self, HeadVerdict, PLACEHOLDER_REQUEST, ParsedHead};
 use crate::admission::uploads::{Reservation, UploadBudget, Uploader};
 use bytes::{Buf, BytesMut};
-use futures::{FutureExt as _, future::{BoxFuture, MaybeDone, maybe_done}};
+use futures::{
+    FutureExt as _,
+    future::{BoxFuture, MaybeDone, maybe_done},
+};
 use std::{
     io,
     pin::Pin,
@@ -101,7 +104,18 @@ impl<S> Gate<S> {
     /// Wraps `inner` and writes notes to `verdicts`. An incomplete head times out after `header_timeout`.
     pub(crate) fn new(inner: S, header_timeout: Duration, verdicts: VerdictSlot, budget: UploadBudget) -> Self {
         let (buffered, mode) = (BytesMut::new(), Mode::Buffering);
-        Self { inner, verdicts, buffered, pass: 0, mode, dropped_bytes: 0, header_timeout, timer: None, budget, reservation: None }
+        Self {
+            inner,
+            verdicts,
+            buffered,
+            pass: 0,
+            mode,
+            dropped_bytes: 0,
+            header_timeout,
+            timer: None,
+            budget,
+            reservation: None,
+        }
     }
 
     fn passed(&mut self, count: usize) {

@@ -252,7 +252,10 @@ impl ConnectionContext {
             // hyper measures from the last response. The gate measures from the first byte of a head.
             .header_read_timeout(idle_timeout + IDLE_SLACK)
             .max_buf_size(BUFFER_MAX_BYTES)
-            .serve_connection(TokioIo::new(Gate::new(stream, header_timeout, verdicts.clone(), self.api.uploads().clone())), service)
+            .serve_connection(
+                TokioIo::new(Gate::new(stream, header_timeout, verdicts.clone(), self.api.uploads().clone())),
+                service,
+            )
             .with_upgrades();
         let mut served = pin!(served);
         let mut is_evicted = false;

@@ -4,7 +4,10 @@
 use crate::{
     admission::rates::ServiceLimitExemption,
     context::{api::Api, request::Permission},
-    http::problem::{Code, Problem},
+    http::{
+        extensions::FromOpsListener,
+        problem::{Code, Problem},
+    },
     openapi::{self, RouteDescription, descriptions},
     routes::{
         activity, bans, cluster, dnd, export, groups, health, lists, metrics, pages, presence, privacy, profile,
@@ -16,7 +19,7 @@ use crate::{
     websocket::{self, polling},
 };
 use axum::{
-    Router,
+    Extension, Router,
     extract::{Request, State},
     handler::Handler,
     response::{IntoResponse, Response},
@@ -264,7 +267,7 @@ pub(crate) fn client_router(api: &Api) -> Router {
 
 /// The router for the separate address: health and metrics for operators' tools.
 pub(crate) fn ops_only(api: &Api) -> Router {
-    build(api, |route| route.ops)
+    build(api, |route| route.ops).layer(Extension(FromOpsListener))
 }
 
 fn build(api: &Api, include: impl Fn(&Route) -> bool) -> Router {

@@ -30,7 +30,10 @@ pub(crate) struct Payer {
 enum LargeMessage {
     Waiting(BoxFuture<'static, Reservation>),
     /// It is abandoned if the future becomes ready while bytes are missing.
-    Reserved { _reservation: Reservation, contended: BoxFuture<'static, ()> },
+    Reserved {
+        _reservation: Reservation,
+        contended: BoxFuture<'static, ()>,
+    },
 }
 
 /// Where the stream is within the client's frames.
@@ -207,7 +210,8 @@ mod tests {
         let mut bytes = Vec::new();
         for (at, size) in sizes.iter().enumerate() {
             let opcode = OpCode::Data(if at == 0 { Data::Text } else { Data::Continue });
-            for mut frame in [Frame::ping(Vec::new()), Frame::message(vec![b'x'; *size], opcode, at + 1 == sizes.len())] {
+            for mut frame in [Frame::ping(Vec::new()), Frame::message(vec![b'x'; *size], opcode, at + 1 == sizes.len())]
+            {
                 frame.header_mut().mask = Some([1, 2, 3, 4]);
                 frame.format(&mut bytes).unwrap();
             }

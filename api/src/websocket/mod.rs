@@ -25,7 +25,10 @@ mod timers;
 mod transport;
 
 use crate::{
-    admission::{rates::RATE_LIMITED_DELAY, uploads::{UploadBudget, Uploader}},
+    admission::{
+        rates::RATE_LIMITED_DELAY,
+        uploads::{UploadBudget, Uploader},
+    },
     auth::{
         self,
         token::{Identity, TokenError},
@@ -184,7 +187,11 @@ async fn check_handshake(
 async fn serve_socket(api: Api, upgrade: OnUpgrade, admitted: Option<Admitted>, slot: Option<ConnectionPermit>) {
     let Ok(upgraded) = upgrade.await else { return };
     let uploader = admitted.as_ref().map_or(Uploader::Unknown, Admitted::uploader);
-    let serving = opening::serve(&api, Transport::WebSocket(ServedSocket::new(upgraded, api.uploads(), uploader).await), admitted);
+    let serving = opening::serve(
+        &api,
+        Transport::WebSocket(ServedSocket::new(upgraded, api.uploads(), uploader).await),
+        admitted,
+    );
     serving.await;
     drop(slot);
 }
@@ -192,6 +199,7 @@ async fn serve_socket(api: Api, upgrade: OnUpgrade, admitted: Option<Admitted>, 
 /// Sends a browser the reason for a rejection in a frame, because it cannot read an HTTP rejection.
 pub(crate) async fn reject(budget: UploadBudget, upgrade: OnUpgrade, problem: Problem, slot: Option<ConnectionPermit>) {
     let Ok(upgraded) = upgrade.await else { return };
-    opening::reject(Transport::WebSocket(ServedSocket::new(upgraded, &budget, Uploader::Unknown).await), &problem).await;
+    opening::reject(Transport::WebSocket(ServedSocket::new(upgraded, &budget, Uploader::Unknown).await), &problem)
+        .await;
     drop(slot);
 }

@@ -12,11 +12,11 @@ use crate::{
         gate::retry_after,
         handshakes::{Load, Outcome},
         rates::Cost,
- uploads::Uploader,
+        uploads::Uploader,
     },
     context::{
         api::Api,
-body::{PendingBody, ReceivedBody},
+        body::{PendingBody, ReceivedBody},
         request::{Call, HandlerResult, Permission, json, json_bytes},
     },
     http::{
@@ -30,9 +30,12 @@ body::{PendingBody, ReceivedBody},
 };
 use axum::extract::{Request, State};
 use http::{HeaderValue, StatusCode, header};
-use serde::{Deserializer as _, Serialize, de::{IgnoredAny, MapAccess, Visitor}};
+use serde::{
+    Deserializer as _, Serialize,
+    de::{IgnoredAny, MapAccess, Visitor},
+};
 use std::{
-fmt,
+    fmt,
     future::{pending, poll_fn},
     ops::RangeInclusive,
     time::Duration,

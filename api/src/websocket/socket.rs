@@ -5,7 +5,10 @@
 //! Data frames therefore bypass it, after tungstenite has flushed its own frames. Nor does its read buffer, so tungstenite is replaced
 //! after a large message.
 
-use super::{metered::{MeteredStream, Payer}, outbound::Frame};
+use super::{
+    metered::{MeteredStream, Payer},
+    outbound::Frame,
+};
 use crate::admission::uploads::{UploadBudget, Uploader};
 use bytes::Buf as _;
 use futures::{FutureExt as _, Sink as _, SinkExt, Stream, StreamExt};
@@ -51,7 +54,8 @@ impl ServedSocket {
     /// The socket of a client, whose large messages count against the share of `uploader`.
     pub(crate) async fn new(upgraded: Upgraded, budget: &UploadBudget, uploader: Uploader) -> Self {
         let payer = Payer { budget: budget.clone(), uploader, message_max_bytes: CLIENT_FRAME_MAX_BYTES };
-        Self::with_limits(upgraded, Some(payer), CLIENT_FRAME_MAX_BYTES, READ_BUFFER_BYTES, WRITE_BUFFER_MAX_BYTES).await
+        Self::with_limits(upgraded, Some(payer), CLIENT_FRAME_MAX_BYTES, READ_BUFFER_BYTES, WRITE_BUFFER_MAX_BYTES)
+            .await
     }
 
     pub(super) async fn with_limits(

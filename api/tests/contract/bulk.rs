@@ -7,7 +7,7 @@ use serde_json::json;
 use tokio::time::timeout;
 
 async fn waiting(stage: &Stage) -> usize {
-    let metrics = stage.call(Method::GET, "/metrics").send().await.unwrap().text().await.unwrap();
+    let metrics = stage.by("ops@admin", Method::GET, "/metrics").send().await.unwrap().text().await.unwrap();
     metrics.lines().find_map(|line| line.strip_prefix("rollcall_admission_bulk_waiting ")).unwrap().parse().unwrap()
 }
 

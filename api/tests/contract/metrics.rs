@@ -5,7 +5,7 @@ use reqwest::Method;
 use rollcall_api::{service::ServiceError, stats::RequestStats};
 
 async fn metrics(stage: &Stage) -> String {
-    stage.call(Method::GET, "/metrics").send().await.unwrap().text().await.unwrap()
+    stage.by("ops@admin", Method::GET, "/metrics").send().await.unwrap().text().await.unwrap()
 }
 
 /// The value of a series, which is given in the form that `/metrics` writes.

@@ -133,11 +133,11 @@ async fn a_handshake_on_a_reused_connection_waits_behind_a_backlog() {
 }
 
 async fn until_metric(stage: &Stage, sample: &str) {
-    let mut metrics = String::new();
+    let (mut metrics, headers) = (String::new(), format!("{HEADER}{}\r\nConnection: close\r\n", token("ops@admin")));
     let scraping = async {
         while !metrics.lines().any(|line| line == sample) {
             metrics.clear();
-            let mut scrape = tokio::net::TcpStream::from_std(send(stage, "/metrics", "Connection: close\r\n")).unwrap();
+            let mut scrape = tokio::net::TcpStream::from_std(send(stage, "/metrics", &headers)).unwrap();
             scrape.read_to_string(&mut metrics).await.unwrap();
             assert_eq!(held(stage), 1);
         }

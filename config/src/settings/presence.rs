@@ -34,6 +34,9 @@ section! {
         /// Whether users can edit their own profiles. If `false`, only services and the claims of tokens set them.
         users_edit_profiles: bool = true, Constraint::Flag,
             "Turn it off when names come from tokens, so that users cannot pose as someone else";
+        /// Origins from which users may choose their profile's `meta.picture`. Services and the claims of tokens can set any.
+        picture_origins: Vec<String> = Vec::new(), Constraint::Origins,
+            "A picture's host learns when each viewer is there, even an invisible one. List only hosts that users do not control";
         /// Whether a user who may join a room can read the names and pictures of its listed members.
         room_profiles: bool = false, Constraint::Flag,
             "Turn it on when strangers meet in rooms. It also shows a name to users whom the member has blocked";

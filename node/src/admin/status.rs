@@ -104,7 +104,7 @@ impl ClusterView {
         }
     }
 
-    /// Reports that are newer than this call. `/metrics` needs no token, so concurrent calls share one set of requests to the peers.
+    /// Reports that are newer than this call. Concurrent scrapes share one set of requests to the peers.
     async fn shared_reports(&self) -> Reports {
         let called_at = Instant::now();
         let mut scraped = self.scraped.lock().await;

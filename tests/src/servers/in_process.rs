@@ -167,12 +167,7 @@ impl HttpCluster {
     /// # Panics
     /// If the node does not answer.
     pub async fn frames_sent(&self, home: usize) -> Vec<u64> {
-        let asked = reqwest::get(format!("http://{}/metrics", self.nodes[home].http())).await;
-        let metrics = match asked {
-            Ok(answer) => answer.text().await,
-            Err(error) => Err(error),
-        };
-        let metrics = metrics.unwrap_or_else(|e| panic!("no metrics: {e}"));
+        let metrics = self.holder(home, &Claims::of("ops").with("scope", "monitor")).get("/metrics").await.body;
         let to = |name: &String| {
             let series = format!("rollcall_frames_sent_total{{node=\"{name}\"}} ");
             metrics.lines().find_map(|line| line.strip_prefix(&series)?.parse().ok()).unwrap_or(0)

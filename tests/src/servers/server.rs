@@ -391,7 +391,7 @@ impl Server {
     /// # Panics
     /// If there is none.
     pub async fn metric(&self, series: &str) -> u64 {
-        let metrics = self.service().get("/metrics").await.body;
+        let metrics = self.admin().get("/metrics").await.body;
         let value = metrics.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok());
         value.unwrap_or_else(|| panic!("{series} is not in:\n{metrics}"))
     }

@@ -76,7 +76,8 @@ pub(super) async fn serve(
     let ConnectedGateway { gateway, name, resumed, resume, node, kept, unsynced_for, lease, streams: service } =
         connected;
     // Gateways are few, and a wait for the upload budget would hold up all their users.
-    let socket = ServedSocket::with_limits(upgraded, None, FRAME_MAX_BYTES, READ_BUFFER_BYTES, 2 * FRAME_MAX_BYTES).await;
+    let socket =
+        ServedSocket::with_limits(upgraded, None, FRAME_MAX_BYTES, READ_BUFFER_BYTES, 2 * FRAME_MAX_BYTES).await;
     let ping_ms = api.options().presence.ping_interval_ms;
     let timers =
         ConnectionTimers::new(Duration::from_millis(ping_ms), Duration::ZERO, identity.until, &api.options().keys);

@@ -140,7 +140,8 @@ async fn a_key_can_require_a_claim_and_take_rooms_from_another_one() {
 
 #[tokio::test]
 async fn a_providers_rooms_claim_counts_only_if_it_is_configured() {
-    let mut socket = holder(key().sign(claims("named", "xena").with("rooms", json!(["*"])))).connect("watch=none").await;
+    let mut socket =
+        holder(key().sign(claims("named", "xena").with("rooms", json!(["*"])))).connect("watch=none").await;
     let rejected = socket.ask(json!({"type": "join", "room": "a"})).await;
     assert!(rejected["code"] == "forbidden" && rejected.to_string().contains("rooms_claim"), "{rejected}");
 }

@@ -150,7 +150,9 @@ async fn a_token_whose_groups_are_listed_elsewhere_changes_and_grants_nothing_an
         let vera = holder(key().sign(claims("main", "vera").with(claim, pointer)));
         assert_eq!(groups_after(&vera).await, ["main-acme"]);
         let mut socket = vera.connect("watch=none").await;
-        for frame in [json!({"type": "join", "room": "main-acme:open:1"}), json!({"type": "follow", "group": "main-acme"})] {
+        for frame in
+            [json!({"type": "join", "room": "main-acme:open:1"}), json!({"type": "follow", "group": "main-acme"})]
+        {
             assert_eq!(socket.ask(frame).await["type"], "error");
         }
     }

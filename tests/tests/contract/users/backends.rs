@@ -159,7 +159,7 @@ async fn a_room_shows_names_and_pictures_of_listed_members_to_those_who_may_join
         let mut sockets = Vec::new();
         for user in [&listed, &counted, &invisible] {
             let profile = json!({"name": "Name", "meta": {"email": "secret", "picture": "a.png"}});
-            let _ = user.put("/v1/users/me/profile", profile).await.must(200);
+            let _ = stage.service().put(&format!("/v1/users/{}/profile", user.id), profile).await.must(200);
             let mut socket = permitted(&user.id).connect("watch=none").await;
             socket.join(&room, json!({"listed": user.id != counted.id})).await;
             sockets.push(socket);

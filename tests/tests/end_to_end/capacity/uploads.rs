@@ -24,7 +24,8 @@ fn start() -> Server {
     let open_files = rustix::process::getrlimit(rustix::process::Resource::Nofile);
     let raised = rustix::process::Rlimit { current: open_files.maximum, ..open_files };
     rustix::process::setrlimit(rustix::process::Resource::Nofile, raised).expect("the hard limit is allowed");
-    let (within, env) = (vec!["prlimit".into(), format!("--data={LIMIT_BYTES}")], vec![("TOKIO_WORKER_THREADS".into(), "2".into())]);
+    let (within, env) =
+        (vec!["prlimit".into(), format!("--data={LIMIT_BYTES}")], vec![("TOKIO_WORKER_THREADS".into(), "2".into())]);
     let launch = Server::launch().on(NodeHost { within, env, ..NodeHost::here() });
     launch.set("presence.ping_interval_ms", 3_600_000).set("limits.connections_per_user", CONNECTIONS).start()
 }
@@ -36,13 +37,16 @@ fn users(node: &Server) -> Vec<Client> {
 /// A request whose body lacks the last `missing` bytes of the largest size.
 fn request(line: &str, token: Option<&str>, body: &str, missing: usize) -> Arc<[u8]> {
     let authorization = token.map_or(String::new(), |token| format!("Authorization: Bearer {token}\r\n"));
-    let head = format!("{line} HTTP/1.1\r\nHost: x\r\n{authorization}Content-Type: application/json\r\nContent-Length: {BODY_BYTES}");
+    let head = format!(
+        "{line} HTTP/1.1\r\nHost: x\r\n{authorization}Content-Type: application/json\r\nContent-Length: {BODY_BYTES}"
+    );
     format!("{head}\r\n\r\n{body}{}", " ".repeat(BODY_BYTES - missing - body.len())).into_bytes().into()
 }
 
 /// A `ping` frame of the largest size, with a mask of zeros.
 fn large_ping(is_final: bool) -> Vec<u8> {
-    let mut frame = [&[if is_final { 0x81 } else { 0x01 }, 0xff][..], &(FRAME_BYTES as u64).to_be_bytes(), &[0; 4]].concat();
+    let mut frame =
+        [&[if is_final { 0x81 } else { 0x01 }, 0xff][..], &(FRAME_BYTES as u64).to_be_bytes(), &[0; 4]].concat();
     let end = frame.len() + FRAME_BYTES;
     frame.extend(br#"{"type":"ping"}"#);
     frame.resize(end, b' ');
@@ -141,7 +145,8 @@ async fn a_socket_keeps_nothing_of_a_large_frame() {
     });
     exchanges.await;
     let kept_max = (CONNECTIONS * FRAME_BYTES / 2) as u64;
-    eventually("the buffers are free", async || (node.metric("rollcall_memory_bytes").await < kept_max).then_some(())).await;
+    eventually("the buffers are free", async || (node.metric("rollcall_memory_bytes").await < kept_max).then_some(()))
+        .await;
     sockets[0].write_all(&ping).await.expect("an open socket");
     read_until(&mut sockets[0], "pong").await;
 }

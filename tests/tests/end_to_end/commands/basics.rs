@@ -373,9 +373,10 @@ async fn the_ops_address_may_equal_the_client_address() {
     let node = Piped::start(folder.path(), &args, &[("ROLLCALL_HTTP__OPS_LISTEN", &address)]);
     node.output.line("an address", |l| l.contains("http://"));
     let client = Client::new(&address, "alice", String::new());
-    for path in ["/healthz", "/metrics", "/rollcall.js"] {
+    for path in ["/healthz", "/rollcall.js"] {
         assert_eq!(client.get(path).await.status, 200, "{path}");
     }
+    client.get("/metrics").await.problem(401, "unauthenticated");
 }
 
 #[tokio::test]

@@ -371,8 +371,7 @@ async fn compare_names(build: &str) {
         assert!(settings.split_whitespace().any(|word| word == setting), "{setting} is not in:\n{settings}");
     }
     let server = Server::launch().start();
-    let metrics = reqwest::get(format!("http://{}/metrics", server.address)).await.expect("a response");
-    let metrics = metrics.text().await.expect("text");
+    let metrics = server.admin().get("/metrics").await.body;
     for declaration in text(build, "metrics.txt").lines() {
         assert!(metrics.lines().any(|line| line == declaration), "{declaration}");
     }

@@ -39,7 +39,7 @@ async fn readiness(cluster: &ProcessCluster, at: usize) -> u16 {
 }
 
 async fn backup_gauge(cluster: &ProcessCluster, at: usize) -> u64 {
-    let metrics = exchange(&cluster.node(at).address, "GET /metrics HTTP/1.1", b"").await.body;
+    let metrics = cluster.admin(at).get("/metrics").await.body;
     let value = metrics.lines().find_map(|line| line.strip_prefix("rollcall_last_backup_timestamp_seconds "));
     value.expect("the gauge").parse().expect("an integer")
 }

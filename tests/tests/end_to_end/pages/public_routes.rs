@@ -1,4 +1,4 @@
-//! What a node serves without a token, apart from the API: metrics, the OpenAPI document and the web pages.
+//! What a node serves apart from the API: metrics, the OpenAPI document and the web pages.
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
@@ -23,7 +23,7 @@ async fn page(path: &str) -> String {
 
 #[tokio::test]
 async fn the_metrics_reference_lists_exactly_the_exported_metrics() {
-    let answered = page("/metrics").await;
+    let answered = server().admin().get("/metrics").await.body;
     let told: BTreeSet<(&str, &str)> =
         answered.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' ')).collect();
     let mut named = BTreeSet::new();
@@ -34,6 +34,16 @@ async fn the_metrics_reference_lists_exactly_the_exported_metrics() {
         named.insert((cells[1].trim_matches('`'), cells[2]));
     }
     assert_eq!(told, named);
+}
+
+#[tokio::test]
+async fn metrics_on_the_client_port_need_the_scope_monitor() {
+    for path in ["/metrics", "/%6detrics"] {
+        get(&server().address, path).await.problem(401, "unauthenticated");
+    }
+    for (scope, status) in [("user", 403), ("service", 403), ("monitor", 200), ("admin", 200)] {
+        assert_eq!(server().client("scraper", scope).get("/metrics").await.status, status, "{scope}");
+    }
 }
 
 #[tokio::test]

@@ -62,7 +62,7 @@ async fn an_overloaded_node_pauses_sessions_and_room_members_on_all_nodes() {
     let (user, address) = (cluster.person(0, "crowd"), &cluster.node(0).address);
     let crowd = async |query: &str| join_all((0..4).map(|_| Socket::try_connect(address, &user.token, query))).await;
     eventually("a rejection", async || crowd("resume=unknown").await.iter().any(Result::is_err).then_some(())).await;
-    assert!(cluster.service(0).get("/metrics").await.body.contains("rollcall_overloaded 0"), "those are new sessions");
+    assert!(cluster.admin(0).get("/metrics").await.body.contains("rollcall_overloaded 0"), "those are new sessions");
     let (_, resume) = handle(&cluster.elsewhere(&user, 1).connect("watch=none").await);
     let overload = async || {
         crowd(&resume).await;

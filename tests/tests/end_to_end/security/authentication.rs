@@ -107,7 +107,8 @@ async fn a_token_for_another_service_or_from_the_future_is_rejected_by_default()
     let server = Server::launch().start();
     let foreign = Claims::of("alice").with("aud", "billing");
     for (claims, named) in [(&foreign, "auth.audience"), (&Claims::of("alice").with("iat", now_s() + 3_600), "iat: ")] {
-        let rejected = Client::new(&server.address, "alice", claims.sign(server.secret())).get("/v1/users/me/presence").await;
+        let rejected =
+            Client::new(&server.address, "alice", claims.sign(server.secret())).get("/v1/users/me/presence").await;
         assert!(rejected.problem(401, "unauthenticated").contains(named), "{rejected:?}");
     }
     assert!(accepts(&server, Claims::of("alice").sign(server.secret())).await);

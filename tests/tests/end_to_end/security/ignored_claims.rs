@@ -2,7 +2,7 @@
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
-use rollcall_tests::{Claims, Client, Piped, Server, eventually, exchange};
+use rollcall_tests::{Claims, Client, NodeHost, Piped, Server, eventually, exchange};
 use serde_json::json;
 use std::fs;
 
@@ -18,12 +18,14 @@ async fn a_key_without_scopes_raises_a_warning_and_dropped_scopes_are_logged() {
     let mut check = Piped::start(folder.path(), &["config", "--check", "--config", "rollcall.toml"], &[]);
     assert!(check.finish().success() && check.output.err().contains("no key grants"), "{}", check.output);
 
-    let mut server = Server::launch().arg("--config").arg(config.display().to_string()).start();
-    let is_warning = async |server: &Server| {
-        let metrics = exchange(&server.address, "GET /metrics HTTP/1.1", b"").await.body;
+    let ops = NodeHost::here().http;
+    let mut server =
+        Server::launch().set("http.ops_listen", &ops).arg("--config").arg(config.display().to_string()).start();
+    let is_warning = async || {
+        let metrics = exchange(&ops, "GET /metrics HTTP/1.1", b"").await.body;
         metrics.contains(r#"rollcall_warnings{code="no_privileged_key"} 1"#)
     };
-    eventually("the warning", async || is_warning(&server).await.then_some(())).await;
+    eventually("the warning", async || is_warning().await.then_some(())).await;
     let token =
         |n: u32| Claims::of("backend").with("scope", "user service").with("jti", n).kid(Some("rotated")).sign(SECRET);
     let tokens: Vec<String> = (0..100).map(token).collect();
@@ -35,7 +37,7 @@ async fn a_key_without_scopes_raises_a_warning_and_dropped_scopes_are_logged() {
 
     fs::write(&config, format!("{settings}scopes = [\"service\"]\n")).expect("a configuration");
     server.hang_up();
-    eventually("the warning is cleared", async || (!is_warning(&server).await).then_some(())).await;
+    eventually("the warning is cleared", async || (!is_warning().await).then_some(())).await;
     let _ = backend.get("/v1/users/bob/status").await.must(200);
 
     let output = server.output().clone();

@@ -6,6 +6,7 @@ mod bans;
 pub(crate) mod certificates;
 mod ignored_claims;
 mod monitor_scope;
+mod pictures;
 mod private_files;
 mod secrets;
 mod tls;

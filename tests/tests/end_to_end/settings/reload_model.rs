@@ -168,7 +168,7 @@ impl Node {
     }
 
     async fn call(&self, method: Method, path: &str, subject: &str, key: usize) -> Response {
-        let token = Claims::of(subject).with("scope", "service").sign(&secret(key));
+        let token = Claims::of(subject).with("scope", "service monitor").sign(&secret(key));
         let mut request = self.client.request(method.clone(), format!("{}{path}", self.url));
         if method == Method::POST {
             request = request.header("content-type", "application/json").body("{}");

@@ -147,7 +147,7 @@ async fn a_failed_delivery_is_retried_under_the_same_id() {
 
 /// How long the receiver has not taken some change, as the metrics say.
 pub(crate) async fn behind_s(server: &Server) -> u64 {
-    let metrics = server.service().get("/metrics").await.body;
+    let metrics = server.admin().get("/metrics").await.body;
     let line = metrics.lines().find_map(|line| line.strip_prefix("rollcall_webhook_behind_seconds{webhook=\"crm\"} "));
     line.and_then(|value| value.parse().ok()).unwrap_or_else(|| panic!("no figure in {metrics}"))
 }

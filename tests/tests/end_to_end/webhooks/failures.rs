@@ -188,7 +188,7 @@ async fn a_node_that_lacks_the_webhook_shows_the_lag_and_loses_nothing() {
     cluster.restart(0);
     cluster.await_formed(PATIENCE).await;
     let shows_lag = async |cluster: &ProcessCluster| {
-        let metrics = cluster.service(1).get("/metrics").await.body;
+        let metrics = cluster.admin(1).get("/metrics").await.body;
         let lag =
             metrics.lines().find_map(|line| line.strip_prefix("rollcall_webhook_behind_seconds{webhook=\"crm\"} "));
         lag.map(|seconds| seconds != "0")

@@ -77,7 +77,7 @@ struct Totals {
 /// A cluster with connected users.
 struct Target {
     cluster: ProcessCluster,
-    services: Vec<Client>,
+    admins: Vec<Client>,
     sockets: Vec<Socket>,
     meter: Meter,
 }
@@ -103,15 +103,15 @@ impl Target {
                     .await,
             );
         }
-        let services = (0..cluster.len()).map(|at| cluster.service(at)).collect();
+        let admins = (0..cluster.len()).map(|at| cluster.admin(at)).collect();
         let meter = Meter::of((0..cluster.len()).map(|at| cluster.node(at).process()).collect()).await;
-        Self { cluster, services, sockets, meter }
+        Self { cluster, admins, sockets, meter }
     }
 
     async fn proposals(&self) -> u64 {
         let mut sum = 0;
-        for service in &self.services {
-            sum += counter(&service.get("/metrics").await.body, "rollcall_proposals_total ");
+        for admin in &self.admins {
+            sum += counter(&admin.get("/metrics").await.body, "rollcall_proposals_total ");
         }
         sum
     }

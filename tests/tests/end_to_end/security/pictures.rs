@@ -1,0 +1,26 @@
+//! A user cannot make viewers load a picture from a host of the user's choice.
+
+use rollcall_tests::{Client, Server};
+use serde_json::json;
+
+async fn set_picture(client: &Client, name: &str, picture: &str) -> u16 {
+    client.put("/v1/users/mallory/profile", json!({"name": name, "meta": {"picture": picture}})).await.status
+}
+
+#[tokio::test]
+async fn a_user_sets_only_an_inline_picture_the_stored_one_or_one_from_a_listed_origin() {
+    const OWN_HOST: &str = "https://mallory.example/me.png";
+    let server = Server::launch().start();
+    let mallory = server.client("mallory", "user");
+    assert_eq!(set_picture(&mallory, "Mallory", OWN_HOST).await, 403);
+    assert_eq!(mallory.get("/v1/users/me/profile").await.must(200), json!({"name": null, "meta": {}}));
+    assert_eq!(set_picture(&server.service(), "Mallory", OWN_HOST).await, 200);
+    assert_eq!(set_picture(&mallory, "Renamed", OWN_HOST).await, 200);
+    assert_eq!(set_picture(&mallory, "Mallory", &format!("{OWN_HOST}?2")).await, 403);
+    assert_eq!(set_picture(&mallory, "Mallory", "data:image/png;base64,AA==").await, 200);
+
+    let server = Server::launch().set("presence.picture_origins", "https://CDN.example:443/").start();
+    let mallory = server.client("mallory", "user");
+    assert_eq!(set_picture(&mallory, "Mallory", "https://cdn.example/me.png").await, 200);
+    assert_eq!(set_picture(&mallory, "Mallory", OWN_HOST).await, 403);
+}
