@@ -74,7 +74,7 @@ pub(crate) fn offered_token(headers: &HeaderMap) -> Option<&str> {
     offered_subprotocols(headers).find_map(|p| p.strip_prefix(BEARER))
 }
 
-/// The resume token that a WebSocket handshake proposes for its session. Older nodes would reject a query parameter.
+/// The resume token that a WebSocket handshake proposes for its session.
 pub(crate) fn proposed_resume(headers: &HeaderMap) -> Option<&str> {
     offered_subprotocols(headers).find_map(|p| p.strip_prefix(RESUME))
 }

@@ -99,7 +99,7 @@ pub(crate) fn status_fields() -> [(&'static str, Shape); 6] {
             "dismiss",
             one_of(
                 "The IDs of the running scheduled statuses to dismiss. `text` wins over the texts of the others. If \
-                 omitted, all are dismissed. Requires protocol version 10.",
+                 omitted, all are dismissed.",
                 [
                     list_of_at_most(limits::SCHEDULED_STATUSES_MAX as usize, named("ScheduledStatusId")),
                     super::schema::null(),
