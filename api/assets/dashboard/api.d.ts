@@ -64,7 +64,7 @@ export interface Point {
   requests?: number | null;
   errors?: number | null;
   request_p99_ms?: number | null;
-  by_status?: { online: number; away: number; dnd: number };
+  by_status: { online: number; away: number; dnd: number };
 }
 
 export interface ClusterMetrics {

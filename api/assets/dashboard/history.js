@@ -93,9 +93,9 @@ function sampleAt(at, every, members) {
 function combine(at, points, seconds, hasAllLeaders) {
   const flat = points.map(({ by_status: users, ...rest }) => ({
     ...rest,
-    shownOnline: users?.online,
-    shownAway: users?.away,
-    shownDnd: users?.dnd,
+    shownOnline: users.online,
+    shownAway: users.away,
+    shownDnd: users.dnd,
   }));
   /** @typedef {keyof (typeof flat)[number]} Field */
   const known = (/** @type {Field} */ field) => flat.flatMap((point) => point[field] ?? []);

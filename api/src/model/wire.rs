@@ -338,10 +338,7 @@ pub struct FigurePoint {
     pub errors: Option<u64>,
     /// The p99 latency of those responses, in milliseconds.
     pub request_p99_ms: Option<f64>,
-    /// Absent until the cluster runs protocol version 10.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub by_status: Option<StatusCounts>,
+    pub by_status: StatusCounts,
 }
 
 /// The users in the partitions that a node leads, by the status that viewers see.

@@ -244,6 +244,7 @@ impl ConnectionContext {
             Err(error) => return tracing::debug!(%error, "TLS handshake failed"),
         };
         let verdicts = VerdictSlot::default();
+        let gate = Gate::new(stream, header_timeout, verdicts.clone(), self.api.uploads().clone());
         // The note is taken when hyper calls the service, not when the response future is first polled.
         let service =
             service_fn(|request: hyper::Request<Incoming>| self.respond(request, verdicts.take(), held.lock().take()));
@@ -252,10 +253,7 @@ impl ConnectionContext {
             // hyper measures from the last response. The gate measures from the first byte of a head.
             .header_read_timeout(idle_timeout + IDLE_SLACK)
             .max_buf_size(BUFFER_MAX_BYTES)
-            .serve_connection(
-                TokioIo::new(Gate::new(stream, header_timeout, verdicts.clone(), self.api.uploads().clone())),
-                service,
-            )
+            .serve_connection(TokioIo::new(gate), service)
             .with_upgrades();
         let mut served = pin!(served);
         let mut is_evicted = false;

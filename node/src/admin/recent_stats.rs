@@ -149,7 +149,7 @@ fn to_wire(point: &HistoryPoint) -> FigurePoint {
         requests: point.requests,
         errors: point.errors,
         request_p99_ms: ms(point.request_p99_us),
-        by_status: Some(StatusCounts { online, away, dnd }),
+        by_status: StatusCounts { online, away, dnd },
     }
 }
 
