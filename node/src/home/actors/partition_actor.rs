@@ -116,7 +116,7 @@ impl PartitionState {
         let result = catch_unwind(AssertUnwindSafe(|| work(self)));
         self.home.ticks.set_due(self.leader.as_ref().map_or(ALWAYS, Leader::due_at));
         *self.home.users_by_status.lock() = self.leader.as_ref().map(Leader::users_by_status).unwrap_or_default();
-        result.unwrap_or_else(|panic| Err(panic_text(&*panic).to_string())).map_err(|reason| {
+        result.unwrap_or_else(|panic| Err(panic_text(&*panic))).map_err(|reason| {
             self.end_term();
             reason.into()
         })
