@@ -33,8 +33,8 @@ use tokio::{
 
 /// The largest head of a request, bytes: a query with 500 ids of 128 bytes each, and a token.
 pub(crate) const HEAD_MAX_BYTES: usize = 80 * 1_024;
-/// More of a head than this needs a reservation, bytes. It has room for a long token and for cookies, like the limit of most proxies.
-const HEAD_UNCOUNTED_MAX_BYTES: usize = 16 * 1_024;
+/// More of a head than this needs a reservation, bytes. It has room for a long token and for cookies, and two full reads reach it.
+const HEAD_UNCOUNTED_MAX_BYTES: usize = 16_000;
 /// The longest read, bytes. If one fills hyper's buffer of 8 KiB, hyper doubles that for the rest of the connection.
 const READ_MAX_BYTES: u64 = 8 * 1_024 - 1;
 /// How much of a head that is too large is still read. The client can read the rejection only after it has finished sending.

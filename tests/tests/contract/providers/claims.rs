@@ -40,7 +40,7 @@ async fn the_issuer_must_match_exactly_and_the_audience_must_be_listed() {
 #[tokio::test]
 async fn a_configured_key_comes_first_and_any_other_token_goes_to_its_provider() {
     let bob = || claims("main", "bob");
-    assert_eq!(user_of(&holder(bob().sign(stage().secret()))).await, "bob");
+    assert_eq!(user_of(&holder(bob().without("aud").sign(stage().secret()))).await, "bob");
     assert_eq!(user_of(&holder(Signer::ed(2).named("local").sign(bob()))).await, "main-bob");
     assert_eq!(user_of(&holder(bob().kid(None).sign_by(Algorithm::EdDSA, &key().key))).await, "main-bob");
 }

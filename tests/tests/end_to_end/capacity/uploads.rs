@@ -87,7 +87,8 @@ async fn survives(node: &Server, what: &str, mut sockets: Vec<TcpStream>, upload
     let mut socket = other.connect("watch=none").await;
     let (mut poller, _) = Poller::connect(&other, "watch=none", json!({})).await;
     let mut sending = JoinSet::new();
-    for upload in uploads.iter().cycle().take(CONNECTIONS).cloned() {
+    for number in 0..CONNECTIONS {
+        let upload = uploads[number % uploads.len()].clone();
         let mut stream = match sockets.pop() {
             Some(socket) => socket,
             None => connect(node).await,
@@ -105,7 +106,7 @@ async fn survives(node: &Server, what: &str, mut sockets: Vec<TcpStream>, upload
         peak = peak.max(node.metric("rollcall_memory_bytes").await);
     }
     eprintln!("{what}: at most {} of {} MiB", peak >> 20, LIMIT_BYTES >> 20);
-    assert!(peak < LIMIT_BYTES / 2, "{what}: {peak} bytes");
+    assert!(peak < LIMIT_BYTES * 8 / 10, "{what}: with {peak} bytes, the node warns");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -67,7 +67,7 @@ fn issued() -> Claims {
 
 #[tokio::test]
 async fn issuer_and_audience_are_checked_when_configured() {
-    assert!(accepts(server(), issued().sign(server().secret())).await, "not where they are not");
+    assert!(accepts(server(), issued().without("aud").sign(server().secret())).await, "any issuer without the setting");
     let sign = |claims: Claims| claims.kid(Some("old")).sign(OLD_SECRET);
     assert!(accepts(configured(), sign(issued())).await);
     assert!(accepts(configured(), sign(issued().with("aud", json!(["other", "rollcall"])))).await);

@@ -2,7 +2,7 @@
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
-use rollcall_tests::{Claims, Client, NodeHost, Piped, Server, eventually, exchange};
+use rollcall_tests::{Claims, Client, Piped, Server, eventually};
 use serde_json::json;
 use std::fs;
 
@@ -12,17 +12,17 @@ const SECRET: &str = "a-rotated-secret-of-more-than-32-bytes";
 async fn a_key_without_scopes_raises_a_warning_and_dropped_scopes_are_logged() {
     let folder = tempfile::tempdir().expect("a directory");
     let (key, config) = (folder.path().join("rotated.key"), folder.path().join("rollcall.toml"));
-    let settings = format!("[[auth.keys]]\nkid = \"rotated\"\nalgorithm = \"HS256\"\nfile = {key:?}\n");
+    let entry = |kid: &str| format!("[[auth.keys]]\nkid = {kid:?}\nalgorithm = \"HS256\"\nfile = {key:?}\n");
+    let settings = format!("{}scopes = [\"monitor\"]\n{}", entry("metrics"), entry("rotated"));
+    let monitor = Claims::of("prometheus").with("scope", "monitor").kid(Some("metrics")).sign(SECRET);
     fs::write(&key, SECRET).expect("a key file");
     fs::write(&config, &settings).expect("a configuration");
     let mut check = Piped::start(folder.path(), &["config", "--check", "--config", "rollcall.toml"], &[]);
     assert!(check.finish().success() && check.output.err().contains("no key grants"), "{}", check.output);
 
-    let ops = NodeHost::here().http;
-    let mut server =
-        Server::launch().set("http.ops_listen", &ops).arg("--config").arg(config.display().to_string()).start();
+    let mut server = Server::launch().arg("--config").arg(config.display().to_string()).start();
     let is_warning = async || {
-        let metrics = exchange(&ops, "GET /metrics HTTP/1.1", b"").await.body;
+        let metrics = Client::new(&server.address, "prometheus", monitor.clone()).get("/metrics").await.body;
         metrics.contains(r#"rollcall_warnings{code="no_privileged_key"} 1"#)
     };
     eventually("the warning", async || is_warning().await.then_some(())).await;

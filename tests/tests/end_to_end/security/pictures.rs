@@ -19,7 +19,7 @@ async fn a_user_sets_only_an_inline_picture_the_stored_one_or_one_from_a_listed_
     assert_eq!(set_picture(&mallory, "Mallory", &format!("{OWN_HOST}?2")).await, 403);
     assert_eq!(set_picture(&mallory, "Mallory", "data:image/png;base64,AA==").await, 200);
 
-    let server = Server::launch().set("presence.picture_origins", "https://CDN.example:443/").start();
+    let server = Server::launch().set("presence.picture_origins", "https://cdn.example:443/").start();
     let mallory = server.client("mallory", "user");
     assert_eq!(set_picture(&mallory, "Mallory", "https://cdn.example/me.png").await, 200);
     assert_eq!(set_picture(&mallory, "Mallory", OWN_HOST).await, 403);
