@@ -2,6 +2,7 @@
 //!
 //! Owns the three health states: healthy, degraded, down. A value that the server does not know is `None`.
 
+use rollcall_presence::OLDEST_PEER_PROTOCOL;
 use serde::Deserialize;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -189,6 +190,14 @@ impl ClusterHealth {
                  with --url"
             )];
         }
+        if self.awaits_upgrade() {
+            // The usual advice would suggest a repair, although the other nodes may be serving.
+            let names = Vec::from_iter(self.missing().map(|node| node.name.as_str())).join(", ");
+            return vec![format!(
+                "the upgrade is not complete: this node waits for a quorum that runs its release (unreachable: {names}); see \
+                 docs/operations/upgrade.md"
+            )];
+        }
         let mut problems = Vec::new();
         let unavailable_partitions = self.unavailable_partitions();
         if self.nodes_up.is_none() {
@@ -243,6 +252,18 @@ impl ClusterHealth {
             problems.push(format!("partitions with a replica that is catching up: {lagging_partitions}"));
         }
         problems
+    }
+
+    /// Whether the responding node runs a release before 0.7.0, to which upgraded nodes look lost.
+    pub(crate) fn is_earlier_release(&self) -> bool {
+        let minor = self.version.strip_prefix("0.").and_then(|rest| rest.split('.').next()?.parse::<u32>().ok());
+        minor.is_some_and(|minor| minor < 7)
+    }
+
+    /// Whether the responding node is upgraded, and has not met a quorum of such nodes yet.
+    fn awaits_upgrade(&self) -> bool {
+        let is_old = self.protocol.is_some_and(|protocol| protocol < OLDEST_PEER_PROTOCOL);
+        is_old && !self.is_earlier_release() && self.nodes_up.is_none()
     }
 
     /// Whether a group has no quorum without the missing nodes. `rollcall remove` cannot finish then.
@@ -452,6 +473,20 @@ pub(crate) mod tests {
             drained.problems().iter().any(|problem| problem.contains("rollcall undrain"))
         };
         assert_eq!([json!(3), Value::Null].map(advises_undrain), [true, false]);
+    }
+
+    #[test]
+    fn a_node_that_awaits_the_upgrade_advises_no_repair() {
+        let waiting = |version: &str| {
+            cluster(|status| {
+                (status["version"], status["protocol"], status["nodes_up"]) = (json!(version), json!(10), Value::Null);
+                [1, 2].iter().for_each(|at| status["nodes"][at]["state"] = "unreachable".into());
+            })
+        };
+        let problems = waiting("0.7.0").problems().concat();
+        assert!(problems.starts_with("the upgrade is not complete") && !problems.contains("repair"), "{problems}");
+        let is_earlier = ["0.6.0", "0.7.0", "0.10.1", "1.0.0"].map(|version| waiting(version).is_earlier_release());
+        assert_eq!(is_earlier, [true, false, false, false]);
     }
 
     #[test]

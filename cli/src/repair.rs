@@ -7,6 +7,7 @@ use super::{
     client::{self, Credentials, WithHint as _},
     command_line::RepairOptions,
     failure::Failure,
+    health::ClusterHealth,
     retry::{RetryingClient, is_transient},
     stop,
     terminal::note,
@@ -50,14 +51,15 @@ pub(crate) async fn run(options: &RepairOptions) -> Result<(), Failure> {
         RetryingClient::new(client::server(&options.client)?, Credentials::of(&options.client)?.admin_tokens())?;
     let lost: Vec<&str> = options.lost.iter().map(|node| node.as_str()).collect();
     let names = lost.join(", ");
-    let plan: Plan = match client.post(PATH, &json!({"lost": lost, "dry_run": true})).await {
-        Err(ClientError::Refused { status: 404, .. }) => {
-            return Err(Failure::failed(
-                "this node runs an older version; a repair requires protocol version 5 on every survivor, so upgrade them first",
-            ));
-        }
-        response => client.read(&response?)?,
-    };
+    let cluster: ClusterHealth = client.read(&client.get("/v1/cluster/status").await?)?;
+    if cluster.is_earlier_release() {
+        return Err(Failure::failed(format!(
+            "this node runs Rollcall {}, and cannot tell upgraded nodes from lost ones. Upgrade the survivors first; see \
+             docs/operations/upgrade.md",
+            cluster.version
+        )));
+    }
+    let plan: Plan = client.read(&client.post(PATH, &json!({"lost": lost, "dry_run": true})).await?)?;
     if plan.state == "done" {
         return print(&format!("Nothing to repair: every group has a quorum. Already fenced and removed: {names}.\n"));
     }

@@ -251,7 +251,11 @@ impl ControlPlane {
             spawn_critical("the fence monitor", &on_fatal, fence_monitor.run()),
             spawn_critical("the peer verifier", &on_fatal, self.verifier().clone().run()),
             spawn_critical("the registration task", &on_fatal, registration.run()),
-            spawn_critical("the upgrade task", &on_fatal, self.upgrader.clone().raise_old_cluster()),
+            spawn_critical(
+                "the upgrade task",
+                &on_fatal,
+                self.upgrader.clone().raise_old_cluster(self.removal.subscribe()),
+            ),
             spawn_critical("the placement leader task", &on_fatal, self.leader.clone().run()),
             spawn_critical("the placement reconciler", &on_fatal, self.reconciler.clone().run()),
         ]

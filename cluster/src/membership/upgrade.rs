@@ -15,7 +15,10 @@ use crate::base::limits::{LEADER_REQUEST_TIMEOUT_MS, PLAN_EVERY_MS, STARTUP_PROB
 use futures::future::join_all;
 use rollcall_presence::{NodeName, Placement, PlacementCommand};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
-use tokio::time::{sleep, timeout};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
 
 /// The newest protocol version of each member that responds.
 type RunningProtocols = BTreeMap<NodeName, u16>;
@@ -29,11 +32,11 @@ pub(crate) struct Upgrader {
 }
 
 impl Upgrader {
-    /// Brings a cluster that an old release has stored to the oldest supported version.
-    pub(super) async fn raise_old_cluster(self: Arc<Self>) {
+    /// Brings a cluster that an old release has stored to the oldest supported version, unless this node is removed first.
+    pub(super) async fn raise_old_cluster(self: Arc<Self>, is_removed: watch::Receiver<bool>) {
         let _ = self.node.placement().wait_for(|placement| placement.is_bootstrapped()).await;
         let (version, mut wait) = (*self.node.protocols.start(), LongWait::begin());
-        while self.node.current_placement().protocol_version < version {
+        while self.node.current_placement().protocol_version < version && !*is_removed.borrow() {
             // Earlier releases reject the directory once the entry is in its log, so a leader that has lost its quorum must not append it.
             if self.writer.confirm().await.is_ok() {
                 tracing::info!(
@@ -60,9 +63,9 @@ impl Upgrader {
         tracing::warn!(
             waited_s,
             absent = absent.map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(","),
-            "this node serves no clients until a quorum runs this release, and raises the cluster to protocol version {version}. Stop \
-             the absent members, upgrade them and start them again. If they are lost, run `rollcall repair`. If none is absent, check the \
-             network; see docs/operations/upgrade.md"
+            "this node serves no clients until a quorum runs this release, and raises the cluster to protocol version {version}, which \
+             cannot be undone. Take a backup, stop the absent members, upgrade them and start them again. If they are lost, run \
+             `rollcall repair` here. If none is absent, check the network; see docs/operations/upgrade.md"
         );
     }
 

@@ -63,7 +63,7 @@ impl LinkContext {
     async fn accept(&self, stream: TcpStream, from: SocketAddr, evicted: oneshot::Receiver<()>) {
         let is_local = stream.local_addr().is_ok_and(|to| is_same_machine(from.ip(), to.ip()));
         let admitted = tokio::select! {
-            admitted = timeout(Duration::from_millis(HANDSHAKE_MAX_MS), self.admit(stream)) => admitted,
+            admitted = timeout(Duration::from_millis(HANDSHAKE_MAX_MS), self.admit(stream, from)) => admitted,
             _ = evicted => return,
         };
         match admitted {
@@ -78,7 +78,7 @@ impl LinkContext {
         }
     }
 
-    async fn admit(&self, stream: TcpStream) -> Result<(Connection, Hello), HandshakeError> {
+    async fn admit(&self, stream: TcpStream, from: SocketAddr) -> Result<(Connection, Hello), HandshakeError> {
         let (stream, session) = self.tls.accept(stream).await?;
         let mut connection = Connection::new(stream, PRESENCE_QUEUE_MAX_MESSAGES);
         let hello: Hello = handshake::receive(&mut connection).await?;
@@ -91,7 +91,7 @@ impl LinkContext {
         let (Peer { name, raft_id, .. }, failure) = (hello.from, HandshakeError::Rejected(reason.clone()));
         // If a transient rejection persists, the dialing node logs it.
         if !reason.is_transient() && self.incoming_failures.is_new(name.as_str(), &failure) {
-            tracing::warn!(peer = %name, raft_id, "rejected a peer connection; error sent to the peer: {reason}");
+            tracing::warn!(peer = %name, raft_id, address = %from, "rejected a peer connection; error sent to the peer: {reason}");
         }
         connection.close().await;
         Err(failure)

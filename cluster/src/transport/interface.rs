@@ -75,7 +75,8 @@ pub enum JoinFailure {
 
 /// What an operator must do about a node of an earlier release.
 pub const UPGRADE_ADVICE: &str = "this release cannot run together with it. Stop all nodes that still run it, upgrade them and start \
-    them again; see docs/operations/upgrade.md";
+    them again, and never run `rollcall repair` on them. Take a backup first: once a quorum is upgraded, you cannot go back, whatever \
+    cluster.auto_finalize says; see docs/operations/upgrade.md";
 
 /// The links to other nodes, as this node uses them.
 pub trait PeerLink: Send + Sync + 'static {

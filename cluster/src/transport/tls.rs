@@ -92,14 +92,15 @@ pub(super) fn crypto_provider() -> Arc<CryptoProvider> {
 fn endpoints(pem: Option<&TlsPem>) -> Result<(TlsConnector, TlsAcceptor), PeersError> {
     let (mut client, mut server) = configs(pem).map_err(|error| PeersError::Certificates(error.to_string()))?;
     client.alpn_protocols = vec![PROTOCOL.to_vec(), HTTP2.to_vec()];
-    server.alpn_protocols.clone_from(&client.alpn_protocols);
+    // Browsers and curl offer both versions of HTTP, and must not be taken for an earlier release, which offers only HTTP/2.
+    server.alpn_protocols = vec![PROTOCOL.to_vec(), b"http/1.1".to_vec(), HTTP2.to_vec()];
     // Connections last long, and a resumed session would skip the check of a certificate.
     client.resumption = Resumption::disabled();
     server.send_tls13_tickets = 0;
     Ok((Arc::new(client).into(), Arc::new(server).into()))
 }
 
-fn configs(pem: Option<&TlsPem>) -> Result<(ClientConfig, ServerConfig), Box<dyn Error>> {
+pub(super) fn configs(pem: Option<&TlsPem>) -> Result<(ClientConfig, ServerConfig), Box<dyn Error>> {
     let provider = crypto_provider();
     let client = ClientConfig::builder_with_provider(provider.clone()).with_protocol_versions(&[&TLS13])?;
     let server = ServerConfig::builder_with_provider(provider.clone()).with_protocol_versions(&[&TLS13])?;

@@ -44,7 +44,7 @@ section! {
         /// Whether the cluster advances to a new protocol version as soon as all nodes are upgraded. If it is `false` on any node, the
         /// cluster waits for `rollcall finalize`.
         auto_finalize: bool = true, Constraint::Flag,
-            "Nodes can go back to the previous release only until the upgrade is finalized";
+            "Nodes can go back to the previous release only until the upgrade is finalized. It does not delay an upgrade from before 0.7.0";
         /// Whether a new cluster rejects clients until `rollcall restore` has restored a whole backup. An existing cluster ignores
         /// this setting.
         await_restore: bool = false, Constraint::Flag,

@@ -33,10 +33,10 @@ fn update_warnings(cluster: &Cluster, warnings: &Warnings) {
     const QUORUM: &str = "quorum";
     const MEMBERS: &str = "members";
     // A new member has no old data. It only passes through old versions while it replays the placement's log.
-    if *cluster.awaits_upgrade().borrow() && !cluster.identity().is_first_start {
+    if *cluster.awaits_upgrade().borrow() && !cluster.identity().is_first_start && !cluster.is_removed() {
         let detail = format!(
-            "this node serves no clients until a quorum runs protocol version {OLDEST_PEER_PROTOCOL}. Stop the other members, upgrade \
-             them and start them again; see docs/operations/upgrade.md"
+            "this node serves no clients until a quorum runs protocol version {OLDEST_PEER_PROTOCOL}, which cannot be undone. Take a \
+             backup, stop the other members, upgrade them and start them again. If they are upgraded, read this node's log; see docs/operations/upgrade.md"
         );
         warnings.raise(CODE, QUORUM, detail);
     } else {

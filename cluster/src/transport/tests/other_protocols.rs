@@ -4,7 +4,7 @@ use super::support::{NodeOptions, TestNode, introduce, linked, name, until};
 use crate::transport::{
     handshake::HandshakeError,
     interface::{JoinFailure, PeerAddress},
-    tls::{Tls, crypto_provider},
+    tls::{Tls, configs, crypto_provider},
 };
 use rustls::ServerConfig;
 use std::{net::SocketAddr, sync::Arc};
@@ -13,7 +13,7 @@ use tokio::{
     net::{TcpListener, TcpStream},
     task::JoinHandle,
 };
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 /// An empty HTTP/2 `SETTINGS` frame, with which the server of 0.6.0 begins.
 const SETTINGS: &[u8] = &[0, 0, 0, 4, 0, 0, 0, 0, 0];
@@ -79,6 +79,19 @@ async fn a_member_counts_as_an_earlier_release_until_it_is_upgraded() {
     introduce(&[&a, &b]);
     linked(&a, &b).await;
     assert_eq!(a.link.earlier_releases(), []);
+}
+
+#[tokio::test]
+async fn a_client_that_also_offers_http_1_is_not_taken_for_an_earlier_release() {
+    let (listener, tls) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Tls::new(None).unwrap());
+    for (offered, expected) in [(&["h2"][..], Some(HandshakeError::EarlierRelease)), (&["h2", "http/1.1"], None)] {
+        let (mut config, _) = configs(None).unwrap();
+        config.alpn_protocols = offered.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
+        let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let connecting = TlsConnector::from(Arc::new(config)).connect("localhost".try_into().unwrap(), stream);
+        let (_client, accepted) = tokio::join!(connecting, tls.accept(listener.accept().await.unwrap().0));
+        assert_eq!(accepted.err(), expected);
+    }
 }
 
 #[tokio::test]

@@ -37,14 +37,14 @@ impl HealthService for NodeService {
     fn ready(&self) -> BoxFuture<'_, Result<(), &'static str>> {
         Box::pin(async move {
             self.node.admission.set_probed();
-            if self.node.admission.awaits_upgrade() {
-                return Err(AWAITS_UPGRADE);
-            }
-            self.node.admission.admit_request().map_err(|_| "this node is starting")?;
             let homes = &self.node.homes;
             if homes.peers().links().is_removed() {
                 return Err("this node was removed from the cluster");
             }
+            if self.node.admission.awaits_upgrade() {
+                return Err(AWAITS_UPGRADE);
+            }
+            self.node.admission.admit_request().map_err(|_| "this node is starting")?;
             if homes.peers().links().is_suspended() {
                 return Err(SUSPENDED);
             }
