@@ -49,6 +49,7 @@ mod leases;
 mod links;
 mod placement;
 mod rebuilding;
+mod replaced_tails;
 mod returning;
 mod spreading;
 mod stalls;

@@ -23,6 +23,17 @@ pub struct StoredLogId {
     pub index: u64,
 }
 
+impl StoredLogId {
+    /// Where a log ends that ended at `last`, and now continues after this entry, which was purged or came with a snapshot.
+    ///
+    /// Only the indexes count. Ids are ordered by their terms first, but a snapshot also replaces a shorter, uncommitted tail of a
+    /// later term.
+    #[must_use]
+    pub(crate) fn or_later(self, last: Option<Self>) -> Self {
+        last.filter(|last| last.index > self.index).unwrap_or(self)
+    }
+}
+
 impl From<LogId> for StoredLogId {
     fn from(id: LogId) -> Self {
         Self { term: id.leader_id.term, index: id.index }

@@ -289,6 +289,17 @@ impl LogStore {
         Self { shared, writer, _guard: guard }
     }
 
+    /// Finishes the install of a snapshot up to `applied` over a shorter tail of a later term, if a crash came before its purge.
+    /// openraft does that only for a tail of an earlier term, and would take this one for a log that is ahead of the state.
+    pub(crate) async fn drop_replaced_tail(&mut self, applied: Option<StoredLogId>) -> io::Result<()> {
+        match applied.zip(self.shared.last_id()) {
+            Some((applied, last)) if last.index < applied.index && last.term > applied.term => {
+                self.purge(applied.into()).await
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// The last entry on disk.
     #[cfg(test)]
     pub(crate) fn durable(&self) -> u64 {
@@ -438,7 +449,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         {
             let mut ends = self.shared.ends.lock();
             ends.purged = ends.purged.max(Some(upto));
-            ends.last = ends.last.max(ends.purged);
+            ends.last = Some(upto.or_later(ends.last));
             let kept = ends.recent.split_off(&(upto.index + 1));
             ends.recent = kept;
             ends.sizes.retain(upto.index + 1, u64::MAX);

@@ -192,13 +192,13 @@ async fn become_sole_voter(data_dir: &Path, opened: OpenedDir) -> Result<(), Sta
         .map_err(|source| StartError::Io { path: data_dir.to_owned(), source })?;
     let mut waits = Vec::new();
     for (partition, last, applied) in ends {
-        let Some(end) = last.max(applied) else {
+        let Some(end) = applied.map(|applied| applied.or_later(last)).or(last) else {
             let (done, wait) = completion();
             writer.queue().drop_replica(partition, LastVote::Discard, done);
             waits.push(wait);
             continue;
         };
-        if last < Some(end) {
+        if last != Some(end) {
             // The state came with a snapshot, and the log ends before it. The log continues where the state ends, without a gap.
             writer.queue().log(LogWork::Purge(partition, end));
         }

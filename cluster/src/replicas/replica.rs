@@ -110,7 +110,8 @@ impl Replica {
         let state = SharedState::new(id, Arc::clone(&context.disks.state), state, budget);
         let log = SharedLog::new(id, Arc::clone(&context.disks.log), &log, log_summary);
         let (guard, writers) = track_writers();
-        let store = LogStore::new(Arc::clone(&log), Arc::clone(&context.writer), guard.clone());
+        let mut store = LogStore::new(Arc::clone(&log), Arc::clone(&context.writer), guard.clone());
+        store.drop_replaced_tail(applied_at_start).await.map_err(|e| e.to_string())?;
         let machine =
             StateMachine::new(Arc::clone(&state), Arc::clone(&log), Arc::clone(&context.writer), receiver, guard)
                 .map_err(|e| e.to_string())?;

@@ -368,7 +368,7 @@ impl BatchWriter {
         if self.may_purge(partition, upto) {
             let log = self.position.logs.entry(partition).or_default();
             log.purged = log.purged.max(Some(upto));
-            log.last = log.last.max(log.purged);
+            log.last = Some(upto.or_later(log.last));
             pending.touched.insert(partition);
         }
     }
@@ -400,7 +400,7 @@ impl BatchWriter {
         self.last_purged = Some(partition);
         let log = self.position.logs.entry(partition).or_default();
         log.purged = log.purged.max(Some(upto));
-        log.last = log.last.max(log.purged);
+        log.last = Some(upto.or_later(log.last));
         let (from, to) = (key::log(partition, log.first, 0), key::log(partition, upto.index + 1, 0));
         let mut digest = log.digest;
         let next =

@@ -149,10 +149,12 @@ pub(crate) fn read_groups(
             groups.dropped.extend(rows_left(disks, partition)?);
             continue;
         }
-        let log = match rows.get(&key::log_metadata(partition)) {
+        let mut log = match rows.get(&key::log_metadata(partition)) {
             Some(sealed) => LogMetadata::opened(sealed).map_err(|e| metadata_error(&what("log"), &e))?,
             None => LogMetadata::default(),
         };
+        // Releases up to 0.6.0 could store the end of a tail that a snapshot had replaced.
+        log.last = log.last.map(|last| log.purged.map_or(last, |purged| purged.or_later(Some(last))));
         let state = read_header(&*disks.state, rows, partition)?;
         if let (Some(vote), Some(last)) = (log.vote, log.last)
             && vote.term < last.term
