@@ -5,7 +5,7 @@ use super::{
     startup::{self, NodeIdentity, Started},
 };
 use crate::{
-    base::pressure::Pressure,
+    base::{limits::FORMER_PEERS_WAIT, pressure::Pressure},
     health::{capacity::MemoryUsage, report::HealthStats},
     membership::{AdminError, QuorumContact, control_plane::ControlPlane, verification::PeerFindings},
     raft::observer::Observer,
@@ -30,7 +30,11 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use rollcall_presence::{ClusterEvent, EventReport, EventSummary, NodeName, PartitionId, Placement, UnixMs, UserId};
 use std::{net::SocketAddr, sync::Arc, time::Duration};
-use tokio::{sync::watch, task::JoinHandle, time::Instant};
+use tokio::{
+    sync::watch,
+    task::JoinHandle,
+    time::{Instant, timeout},
+};
 
 /// A running node, with all its partitions.
 pub struct Cluster {
@@ -143,6 +147,16 @@ impl Cluster {
     /// Whether this node must reject clients, because it has founded an empty cluster while another one calls it as its member.
     pub fn is_suspended(&self) -> bool {
         self.control.verifier().copy.foreign.is_suspended()
+    }
+
+    /// If this start has founded the cluster, gives the members of an earlier one time to call, which [suspends](Self::is_suspended) this
+    /// node. A cluster that has other members or awaits a restore is never suspended, so that ends the wait.
+    pub async fn wait_for_former_peers(&self) {
+        if self.identity.is_founder {
+            let mut placement = self.placement();
+            let is_intended = placement.wait_for(|placement| placement.members.len() > 1 || placement.awaits_restore);
+            let _ = timeout(FORMER_PEERS_WAIT, is_intended).await;
+        }
     }
 
     /// Whether this node must reject clients, because its data has an old protocol version and no quorum has raised that yet.

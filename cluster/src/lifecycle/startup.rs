@@ -28,7 +28,7 @@ use crate::{
         registration::NewCluster,
         verification::LocalCopy,
     },
-    raft::{gate::Standing, observer::Observer},
+    raft::observer::Observer,
     recovery::scrub::CompactionAdvice,
     replicas::{
         context::ReplicaContext,
@@ -42,7 +42,6 @@ use crate::{
         copy_markers,
         disk::Disks,
         lock::DirectoryLock,
-        metadata::StoredIdentity,
         start_error::StartError,
         watched_disk::FailedRead,
         writer::{Writer, close_store},
@@ -90,7 +89,6 @@ pub(crate) async fn start(
     let lowering = store_vote_promise(&store, &config, &options).await?;
     let Store { writer, disks, failed_read, lock, found, identity, is_first_start, gate, scrubber, capacity, .. } =
         store;
-    let is_readmitted = gate.state().standing == Standing::Readmitted;
     let (health_sender, healthy) = watch::channel(true);
     let logs = LogLimits::new(environment.snapshot_entries, environment.retained_log_bytes);
     let (wall_clock, clocks) = clocks(environment.wall_clock);
@@ -146,8 +144,7 @@ pub(crate) async fn start(
     if identity.bootstraps {
         record_bootstrap(replica_set.placement(), &writer, &identity, &options).await?;
     }
-    let StoredIdentity { cluster_id, node, raft_id, generation, .. } = identity;
-    let identity = NodeIdentity { cluster_id, node, raft_id, generation, is_first_start, is_readmitted };
+    let identity = NodeIdentity::new(identity, is_first_start, replica_set.context().gate.state().standing);
     let (link, peer_addr) = (links.link, links.addr);
     Ok(Started { identity, replica_set, control, link, peer_addr, writer, disks, healthy, advice, tasks, lock })
 }

@@ -159,7 +159,8 @@ async fn a_founder_that_lost_its_directory_is_suspended_until_its_former_peers_h
     nodes.kill(1).await;
     std::fs::remove_dir_all(nodes.options(1, &[]).data_dir).unwrap();
     let founder = nodes.start(1).await;
-    until("the founder is suspended", || founder.is_suspended()).await;
+    founder.wait_for_former_peers().await;
+    assert!(founder.is_suspended(), "it would admit clients now");
     sleep(Duration::from_secs(120)).await;
     assert!(founder.is_suspended());
     for n in [2, 3] {

@@ -173,6 +173,8 @@ pub(super) async fn start_from(
     data_dir::prepare(&data_dir)
         .map_err(|source| ServeError::DataDir { path: data_dir.display().to_string(), source })?;
     secret_files::warn_if_exposed(&settings);
+    // No other node has a key that this start generates.
+    let may_have_had_peers = cluster_key::file(&settings).exists() || settings.cluster.old_key_file.is_some();
     let Secrets { keys, cluster_keys, certificates, peer_tls, in_use, webhooks, seen } =
         Secrets::read_or_create(&settings, &source)?;
     let (listener, http, ops) = listeners(&settings, &clients).await?;
@@ -215,6 +217,9 @@ pub(super) async fn start_from(
     };
     core.adopt([spawn_supervised("reloading keys and certificates", move || reloading.clone().run())]);
     start_monitors(&core, &settings);
+    if may_have_had_peers {
+        core.cluster().wait_for_former_peers().await;
+    }
     core.wait_ready().await?;
     if !settings.cluster.auto_finalize {
         core.adopt(upgrade::warn_until_finalized(&core.cluster, &core.node().warnings));

@@ -73,6 +73,10 @@ impl ClusterPlan {
     /// If it does not form.
     pub async fn start(self) -> ProcessCluster {
         let mut cluster = self.prepare().await;
+        if cluster.len() == 1 {
+            // A lone founder waits for former peers unless it generates the key.
+            fs::remove_file(cluster.keys.join("cluster.key")).expect("the key");
+        }
         (0..cluster.len()).for_each(|at| cluster.awake(at));
         cluster.get_ready();
         cluster.await_formed(FORMING_MAX).await;

@@ -53,7 +53,10 @@ impl TestPlan {
         hosts.proxies = Some(links.clone());
         let secret = KEY.repeat(4);
         fs::write(hosts.dir.path().join("auth.key"), format!("{secret}\n")).expect("a key");
-        fs::write(hosts.dir.path().join("cluster.key"), format!("{}\n", KEY.repeat(4))).expect("a key");
+        // A lone founder waits for former peers unless it generates the key.
+        if self.nodes > 1 {
+            fs::write(hosts.dir.path().join("cluster.key"), format!("{}\n", KEY.repeat(4))).expect("a key");
+        }
         let mut settings: Vec<Settings> = (0..self.nodes).map(|at| settings(at, self.nodes, &hosts)).collect();
         settings.iter_mut().for_each(self.change);
         let starting = (0..self.nodes).map(|at| start_node(&hosts, at, settings[at].clone()));

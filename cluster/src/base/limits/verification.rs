@@ -10,9 +10,10 @@ pub(crate) const VERIFICATION_TTL: Duration = Duration::from_secs(2);
 pub(crate) const VERIFICATION_WAIT: Duration = Duration::from_secs(1);
 /// How long a verification may take: longer than a silent link stays up.
 pub(crate) const VERIFICATION_TIMEOUT: Duration = Duration::from_secs(3);
-/// How often a member without a link is asked at its address, and how soon a request without a response is repeated. A node that has
-/// founded a second cluster at a member's address serves clients for about this long.
+/// How often a member without a link is asked at its address, and how soon a request without a response is repeated.
 pub(crate) const VERIFICATION_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a founder waits for a call from former peers. They ask at most 1.5 s apart, which leaves a second for a lost packet.
+pub(crate) const FORMER_PEERS_WAIT: Duration = Duration::from_millis(2_500);
 /// The pause after a linked peer could not be verified, as while it opens its groups.
 pub(crate) const VERIFICATION_RETRY: Duration = Duration::from_millis(100);
 /// How long a node waits for the members that it has not verified, before it first takes part in a group or installs a snapshot. Only

@@ -3,6 +3,7 @@
 use crate::{
     base::random::{random_cluster_id, random_u64},
     lifecycle::options::Options,
+    raft::gate::Standing,
     storage::{
         key,
         metadata::{MetadataRow, StoredIdentity},
@@ -25,6 +26,16 @@ pub struct NodeIdentity {
     pub is_first_start: bool,
     /// Whether `rollcall readmit` has admitted the data directory as an old copy.
     pub is_readmitted: bool,
+    /// Whether this start has founded the cluster.
+    pub is_founder: bool,
+}
+
+impl NodeIdentity {
+    pub(super) fn new(stored: StoredIdentity, is_first_start: bool, standing: Standing) -> Self {
+        let StoredIdentity { cluster_id, node, raft_id, generation, bootstraps: is_founder, .. } = stored;
+        let is_readmitted = standing == Standing::Readmitted;
+        Self { cluster_id, node, raft_id, generation, is_first_start, is_readmitted, is_founder }
+    }
 }
 
 /// The identity of this start. A node without a cluster bootstraps one, unless it has addresses to join. Then it has no cluster until it is

@@ -226,6 +226,7 @@ mod tests {
             generation: 1,
             is_first_start: true,
             is_readmitted: false,
+            is_founder: true,
         };
         let report = LocalSettings::new(Settings::default(), identity, keys, Vec::new()).report();
         assert_eq!(report.values[&format!("{LOCAL_KEY} (scopes)")], r#"["admin", "service", "user"]"#);

@@ -11,7 +11,7 @@ async fn readiness(cluster: &ProcessCluster, at: usize) -> Option<u16> {
     Some(cluster.admin(at).try_send("GET", "/readyz", &[], None).await.ok()?.status)
 }
 
-/// Three nodes, of which the first has no `cluster.join`, has lost its data directory and is starting again.
+/// Three nodes, of which the first has no `cluster.join`, has lost its data directory and has started again, without serving a write.
 async fn with_second_cluster(await_restore: bool) -> ProcessCluster {
     let mut cluster = ProcessCluster::of(3).await;
     let says_so = |at: usize| cluster.node(at).output().err().contains("has peers, but no cluster.join");
@@ -19,9 +19,14 @@ async fn with_second_cluster(await_restore: bool) -> ProcessCluster {
     cluster.wipe(0);
     cluster.relaunch(0, |launch| launch.set("cluster.await_restore", await_restore));
     cluster.awake(0);
-    for at in 0..2 {
-        cluster.until_status(at, "both sides warn", warns_of_n1).await;
-    }
+    let alice = cluster.person(0, "alice");
+    eventually("it reports the other cluster", async || {
+        let block = alice.try_send("PUT", "/v1/users/me/blocks/mallory", &[], None).await;
+        assert!(block.ok().is_none_or(|reply| reply.status == 503), "the second cluster has served a write");
+        cluster.status(0).await.filter(warns_of_n1)
+    })
+    .await;
+    cluster.until_status(1, "the other side warns too", warns_of_n1).await;
     cluster
 }
 
