@@ -83,3 +83,6 @@ pub const PROTOCOL_WITH_LATE_REVOCATION: u16 = 10;
 
 /// The first protocol version in which the history shows that a correction has stopped a scheduled status.
 pub const PROTOCOL_WITH_RECORDED_REWINDS: u16 = 10;
+
+/// The first protocol version in which a partition can have two voters.
+pub const PROTOCOL_WITH_TWO_VOTERS: u16 = 11;

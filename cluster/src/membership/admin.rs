@@ -164,7 +164,7 @@ impl Admin {
         led.into_iter().all(|id| !self.has_successor(id))
     }
 
-    /// Whether another live member could lead the group. In a partition a learner counts too, since it gets a vote while this node drains.
+    /// Whether another live member could lead the group. In a partition a learner counts too, since it is about to get a vote.
     /// In the placement group the votes stay where they are.
     fn has_successor(&self, id: PartitionId) -> bool {
         let placement = self.node.current_placement();

@@ -10,7 +10,9 @@ use super::{
     verification::LocalCopy,
 };
 use crate::{base::limits::LEADER_REQUEST_TIMEOUT_MS, replicas::proposer::ProposeError};
-use rollcall_presence::{Applied, JoiningNode, PlacementCommand, Release, message_codec};
+use rollcall_presence::{
+    Applied, JoiningNode, Placement, PlacementCommand, PlacementRejection, Release, message_codec,
+};
 use std::{sync::Arc, time::Duration};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,6 +70,10 @@ impl Join {
         if service.node.current_placement().is_fenced(node.raft_id) {
             return Ok(Err(JoinRejection::Removed));
         }
+        // One of two members that has lost its data has taken the quorum with it, so no leader could tell it.
+        if !self.is_restart && is_name_taken_in_pair(&service.node.current_placement(), node) {
+            return Ok(Err(JoinRejection::Placement(PlacementRejection::NameInUse { name: node.name.clone() })));
+        }
         if is_remote
             && !self.is_restart
             && let Some(rejection) = service.addresses.check_advertised(node)
@@ -85,6 +91,12 @@ impl Join {
             Err(_) => Err(ProposeError::NotLeader { leader: None }),
         }
     }
+}
+
+/// Whether the cluster has two members, and `node` has the name of one that stays, but not its identity.
+fn is_name_taken_in_pair(placement: &Placement, node: &JoiningNode) -> bool {
+    let known = placement.members.get(&node.name).filter(|_| placement.members.len() == 2);
+    known.is_some_and(|member| member.raft_id != node.raft_id && !member.is_removing())
 }
 
 impl LeaderCall for Join {

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 
 /// Whether the node `me` reaches a majority of `placement`'s members, itself included. Members that were never up, are being removed, or
 /// were replaced after a long absence do not count. Exactly half is enough where the placement leader has a quorum (`has_leader`).
-/// Otherwise a cluster of two nodes could not survive the loss of the one that has no vote on the placement.
+/// Otherwise an even split would cut off both halves, although one of them can go on.
 fn is_majority(
     placement: &Placement,
     me: &NodeName,

@@ -361,7 +361,8 @@ impl Reconciler {
             |names: &[NodeName]| names.iter().map(|name| ids.get(name).copied()).collect::<Option<BTreeSet<u64>>>();
         let wanted = at.wanted();
         let assigned = at.leader.as_ref().and_then(|name| placement.members.get(name));
-        let known = at.voters.iter().chain(&at.learners);
+        // A learner that gains a vote has to catch up like a new replica.
+        let known = at.voters.iter().chain(at.learners.iter().filter(|learner| wanted.learners.contains(learner)));
         Some(DesiredGroup {
             me: self.node.this_node.raft_id,
             voters: all(wanted.voters)?,
@@ -385,10 +386,8 @@ impl Reconciler {
         let is_current =
             |name: &&NodeName| ids.get(*name).is_some_and(|id| group.voter_ids().any(|voter| voter == *id));
         let current: Vec<NodeName> = placement.members.keys().filter(is_current).cloned().collect();
-        let voters: BTreeSet<u64> = placement_voters(&placement.members, &placement.zones, &current)
-            .iter()
-            .filter_map(|name| ids.get(name).copied())
-            .collect();
+        let voters: BTreeSet<u64> =
+            placement_voters(placement, &current).iter().filter_map(|name| ids.get(name).copied()).collect();
         let learners: BTreeSet<u64> = ids.values().copied().filter(|id| !voters.contains(id)).collect();
         let wanted: BTreeSet<u64> = voters.union(&learners).copied().collect();
         let nodes: BTreeSet<u64> = group.nodes().map(|(id, _)| *id).collect();

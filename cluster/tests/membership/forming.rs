@@ -6,7 +6,7 @@ use rollcall_presence::PartitionId;
 use tokio::time::Instant;
 
 #[tokio::test(start_paused = true)]
-async fn a_second_node_follows_and_a_third_gives_every_group_three_voters_and_even_leadership() {
+async fn a_second_node_votes_and_a_third_gives_every_group_three_voters_and_even_leadership() {
     let several = TestCluster::new(8);
     several.start(1).await;
     for user in 0..20 {
@@ -14,9 +14,8 @@ async fn a_second_node_follows_and_a_third_gives_every_group_three_voters_and_ev
     }
     several.settled(1, 1, 0).await;
     several.start(2).await;
-    several.settled(2, 1, 1).await;
-    // The new node first becomes a learner of all partitions, and then the only voter of every other one.
-    support::until("8 votes over two nodes", || several.led().into_values().eq([4; 2])).await;
+    several.settled(2, 2, 0).await;
+    support::until("8 leaders over two nodes", || several.led().into_values().eq([4; 2])).await;
     several.start(3).await;
     several.settled(3, 3, 0).await;
     // Leaders move once the new node's clock is known.

@@ -38,7 +38,7 @@ async fn a_rejected_join_reports_the_reason_and_the_fix() {
 
     // After all these rejections, the same directory can still join.
     several.start(2).await;
-    several.settled(2, 1, 1).await;
+    several.settled(2, 2, 0).await;
     several.stop(2).await;
     std::fs::remove_dir_all(several.dir.path().join("n2")).unwrap();
     let error = rejected(&several, 2, |_| {}, b"key").await;
@@ -104,7 +104,7 @@ async fn a_join_is_rejected_if_either_node_advertises_a_local_only_address() {
     several.settled(1, 1, 0).await;
     unadvertised(rejected(&several, 2, everywhere, b"key").await, 2);
     several.start(2).await;
-    several.settled(2, 1, 1).await;
+    several.settled(2, 2, 0).await;
     several.stop_all().await;
 }
 
@@ -116,7 +116,7 @@ async fn a_joining_node_times_out_instead_of_founding_a_cluster() {
     // It can still join with the same directory, once there is a cluster.
     several.start(1).await;
     several.start(2).await;
-    several.settled(2, 1, 1).await;
+    several.settled(2, 2, 0).await;
     several.stop_all().await;
 }
 
@@ -164,7 +164,7 @@ async fn a_restarted_node_keeps_its_identity_and_is_a_new_generation() {
 async fn any_member_directs_a_joining_node_to_the_placement_leader() {
     let several = TestCluster::new(4);
     tokio::join!(several.start(1), several.start(2));
-    several.settled(2, 1, 1).await;
+    several.settled(2, 2, 0).await;
     let mut options = several.options(3, &[2]);
     options.join = vec![address(9), address(2)];
     several.try_start(3, options, b"key").await.unwrap();

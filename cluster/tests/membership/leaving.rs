@@ -67,7 +67,7 @@ async fn of_two_nodes_either_can_be_removed_and_the_last_cannot() {
     let several = TestCluster::new(4);
     several.start(1).await;
     several.start(2).await;
-    several.settled(2, 1, 1).await;
+    several.settled(2, 2, 0).await;
     for user in 0..20 {
         several.write(user).await;
     }
@@ -109,7 +109,7 @@ async fn one_of_two_nodes_can_leave_and_the_other_leads_all_partitions() {
     let several = TestCluster::new(4);
     several.start(1).await;
     several.start(2).await;
-    several.settled(2, 1, 1).await;
+    several.settled(2, 2, 0).await;
     for user in 0..20 {
         several.write(user).await;
     }
@@ -123,7 +123,7 @@ async fn one_of_two_nodes_can_leave_and_the_other_leads_all_partitions() {
     assert!(several.get(2).leave(support::DEADLINE).await);
     several.stop(2).await;
     several.start(2).await;
-    several.settled(2, 1, 1).await;
+    several.settled(2, 2, 0).await;
     assert_eq!(several.missing(20), [0_u64; 0]);
     several.stop_all().await;
 }

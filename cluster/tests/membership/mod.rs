@@ -7,5 +7,6 @@ mod leaving;
 mod move_reports;
 mod old_copies;
 mod recovering;
+mod two_members;
 mod upgrading;
 mod zones;

@@ -13,7 +13,7 @@ use super::{
 use crate::{
     id::{NodeName, ZoneName},
     limits::{ADDRESS_MAX_BYTES, CLUSTER_ID_MAX_BYTES, MEMBERS_MAX, PARTITIONS_MAX, VERSION_MAX_BYTES},
-    protocol::{PROTOCOL_WITH_FIVE_REPLICAS, PROTOCOL_WITH_UNDRAIN, PROTOCOL_WITH_ZONES},
+    protocol::{PROTOCOL_WITH_FIVE_REPLICAS, PROTOCOL_WITH_TWO_VOTERS, PROTOCOL_WITH_UNDRAIN, PROTOCOL_WITH_ZONES},
     ring::PartitionId,
 };
 use alloc::{borrow::ToOwned, vec, vec::Vec};
@@ -96,7 +96,7 @@ fn bootstrap(
     }
     let is_in_range =
         (1..=CLUSTER_ID_MAX_BYTES).contains(&cluster_id.len()) && (1..=PARTITIONS_MAX).contains(&partitions);
-    if !is_in_range || !is_voter_count(replication.into(), first.protocol_version) {
+    if !is_in_range || !is_replication_factor(replication.into(), first.protocol_version) {
         return Err(Rejection::BadCluster);
     }
     validate_node(first)?;
@@ -143,9 +143,14 @@ fn set_zone(placement: &mut Placement, name: &NodeName, zone: Option<&ZoneName>)
     Ok(Applied::Changed)
 }
 
+/// Whether a cluster may want `count` replicas under this protocol version.
+const fn is_replication_factor(count: usize, protocol_version: u16) -> bool {
+    matches!((count, protocol_version), (1 | 3, _) | (5, PROTOCOL_WITH_FIVE_REPLICAS..))
+}
+
 /// Whether a partition may have `count` voters under this protocol version.
 const fn is_voter_count(count: usize, protocol_version: u16) -> bool {
-    matches!((count, protocol_version), (1 | 3, _) | (5, PROTOCOL_WITH_FIVE_REPLICAS..))
+    is_replication_factor(count, protocol_version) || (count == 2 && protocol_version >= PROTOCOL_WITH_TWO_VOTERS)
 }
 
 fn set_replication(placement: &mut Placement, replication: u8) -> ApplyResult {
@@ -153,7 +158,7 @@ fn set_replication(placement: &mut Placement, replication: u8) -> ApplyResult {
     if ours < PROTOCOL_WITH_FIVE_REPLICAS {
         return Err(Rejection::IncompatibleProtocol { ours, offered: PROTOCOL_WITH_FIVE_REPLICAS });
     }
-    if !is_voter_count(replication.into(), ours) {
+    if !is_replication_factor(replication.into(), ours) {
         return Err(Rejection::BadCluster);
     }
     if placement.replication == replication {
@@ -317,9 +322,9 @@ fn remove(placement: &mut Placement, name: &NodeName) -> ApplyResult {
     let others_accept = placement.members.iter().any(|(other, member)| other != name && member.accepts_replicas());
     let is_last = |at: &Assignment| {
         let hosts_it = at.is_hosted_by(name);
-        // A sole voter can transfer its data only while it is up. With several voters, another host must be up.
+        // A sole voter, or one of two, can give up its vote only while it is up. With more voters, another host must be up.
         let can_transfer = match &at.voters[..] {
-            [only] if only == name => !leaving.is_down(),
+            [_] | [_, _] if at.voters.contains(name) => !leaving.is_down(),
             _ => at.hosts().any(|host| host != name && placement.is_up(host)),
         };
         hosts_it && !(others_accept && can_transfer)

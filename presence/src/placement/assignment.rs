@@ -14,7 +14,7 @@ pub struct TargetReplicas {
     /// The epoch in which the change was requested. Reports name it, so that a report from before a cancellation is
     /// ignored. A group always follows the newest change it knows, never an older one.
     pub change: u64,
-    /// The wanted voters, one, three or five, sorted.
+    /// The wanted voters, one, two, three or five, sorted.
     pub voters: Vec<NodeName>,
     /// The wanted learners, sorted.
     pub learners: Vec<NodeName>,
@@ -34,7 +34,7 @@ pub struct WantedReplicas<'a> {
 pub struct Assignment {
     /// The voters that the group is known to have, sorted.
     pub voters: Vec<NodeName>,
-    /// The learners that the group is known to have, sorted: the second node of a cluster of two.
+    /// The learners that the group is known to have, sorted. Before protocol version 11, the second of two nodes was one.
     pub learners: Vec<NodeName>,
     /// The change in progress, if any: at most one.
     pub target: Option<TargetReplicas>,

@@ -27,13 +27,13 @@ impl ReplicaPlan<'_> {
         }
     }
 
-    /// Moves one vote from `from` to `to`. Prefers, in this order, a partition that `to` has a copy of, one that `from`
+    /// Moves one vote from `from` to `to`. Prefers, in this order, a partition that `from`
     /// does not lead, one whose leader leads the most, and one for which the ring proposes `to`.
     fn move_vote(&mut self, from: usize, to: usize) -> bool {
         if self.nodes[to].busy >= CHANGES_PER_NODE_MAX {
             return false;
         }
-        let mut partitions: Vec<(bool, bool, Reverse<usize>, bool, usize)> = (0..self.partitions.len())
+        let mut partitions: Vec<(bool, Reverse<usize>, bool, usize)> = (0..self.partitions.len())
             .filter(|partition| {
                 self.partitions[*partition].may_swap(from, to) && self.stays_spread(*partition, from, to)
             })
@@ -42,7 +42,7 @@ impl ReplicaPlan<'_> {
                 let ring = self.ring.replicas(PartitionId(partition as u16), self.placement.voters_wanted());
                 let leads = planned.leader.map_or(0, |leader| self.nodes[leader].leads);
                 let is_led = planned.leader == Some(from);
-                (!planned.wanted.has(to), is_led, Reverse(leads), !ring.contains(self.name(to)), partition)
+                (is_led, Reverse(leads), !ring.contains(self.name(to)), partition)
             })
             .collect();
         partitions.sort_unstable();
@@ -53,10 +53,6 @@ impl ReplicaPlan<'_> {
         let mut wanted = self.partitions[partition].wanted.clone();
         wanted.voters.retain(|voter| *voter != from);
         wanted.voters.push(to);
-        if wanted.learners.contains(&to) {
-            wanted.learners.retain(|learner| *learner != to);
-            wanted.learners.push(from);
-        }
         if self.begin(partition, &wanted.sorted()) != ChangeStart::Yes {
             return false;
         }

@@ -19,9 +19,10 @@ impl ReplicaPlan<'_> {
             if self.partitions[partition].changing {
                 continue;
             }
-            if let Some(wanted) = self.repaired(partition) {
-                all_begun &= self.begin(partition, &wanted) != ChangeStart::Throttled;
-            }
+            let Some(wanted) = self.repaired(partition) else { continue };
+            let adds_second = (self.partitions[partition].wanted.voters.len(), wanted.voters.len()) == (1, 2);
+            let awaits_third = adds_second && self.placement.has_joining_member();
+            all_begun &= !awaits_third && self.begin(partition, &wanted) != ChangeStart::Throttled;
         }
         all_begun
     }
@@ -30,9 +31,16 @@ impl ReplicaPlan<'_> {
     /// improved.
     fn repaired(&self, partition: usize) -> Option<Replicas> {
         let has = &self.partitions[partition].wanted;
-        let mut counts = [5, 3].into_iter().filter(|count| *count <= self.placement.voters_wanted());
-        let wanted = counts.find_map(|count| self.choose_voters(partition, count));
-        let wanted = wanted.or_else(|| self.choose_single_voter(partition))?.sorted();
+        let most = self.placement.voters_wanted();
+        let mut counts = [5, 3, 2, 1].into_iter().filter(|count| *count <= most);
+        let wanted = counts.find_map(|count| match count {
+            // While a second member stays, a group that has several voters never goes back to one disk.
+            1 if most > 1 && has.voters.len() > 1 => None,
+            1 => self.choose_single_voter(partition),
+            2 => self.choose_pair(partition),
+            _ => self.choose_voters(partition, count),
+        });
+        let wanted = wanted?.sorted();
         (wanted != *has).then_some(wanted)
     }
 
@@ -75,7 +83,17 @@ impl ReplicaPlan<'_> {
         })
     }
 
-    /// Chooses one voter, and one learner if more replicas are wanted. `None` when no node can be the voter.
+    /// Chooses two voters. `None` unless both are alive, since the group will need both: until then, a voter that leaves keeps its vote.
+    fn choose_pair(&self, partition: usize) -> Option<Replicas> {
+        let mut voters = self.partitions[partition].wanted.voters.clone();
+        voters.retain(|voter| self.nodes[*voter].keeps_replicas);
+        while voters.len() < 2 {
+            voters.push(self.pick(partition, &voters)?);
+        }
+        voters.iter().all(|voter| self.nodes[*voter].present).then_some(Replicas { voters, learners: Vec::new() })
+    }
+
+    /// Chooses one voter. `None` when no node can be that.
     fn choose_single_voter(&self, partition: usize) -> Option<Replicas> {
         let has = &self.partitions[partition].wanted;
         let held = || has.voters.iter().copied();
@@ -84,19 +102,9 @@ impl ReplicaPlan<'_> {
             .min_by_key(|voter| (self.nodes[*voter].load, *voter))
             .or_else(|| self.pick(partition, &[]))
             .or_else(|| held().find(|voter| self.nodes[*voter].present && self.nodes[*voter].keeps_replicas))?;
-        if self.placement.replication < 3 {
-            return Some(Replicas { voters: vec![voter], learners: Vec::new() });
-        }
-        // Prefer an eligible node that has a copy, then any eligible node, and last a node that may come back.
-        let holders = || {
-            let all = has.learners.iter().chain(&has.voters).copied();
-            all.filter(|instance| *instance != voter && self.nodes[*instance].keeps_replicas)
-        };
-        let learner = holders()
-            .find(|instance| self.nodes[*instance].eligible)
-            .or_else(|| self.pick(partition, &[voter]))
-            .or_else(|| holders().next());
-        Some(Replicas { voters: vec![voter], learners: learner.into_iter().collect() })
+        // A learner from before protocol version 11 keeps its copy until it can vote.
+        let stays = |node: &usize| *node != voter && self.nodes[*node].keeps_replicas && self.placement.replication > 1;
+        Some(Replicas { voters: vec![voter], learners: has.learners.iter().copied().filter(stays).collect() })
     }
 
     /// Chooses a node for a new replica, other than the nodes in `taken`.

@@ -5,7 +5,7 @@
 
 use super::{
     assignment::{Assignment, WantedReplicas},
-    member::Member,
+    member::{Member, MemberState},
     quorum_repair::Repairs,
 };
 use crate::{
@@ -155,14 +155,21 @@ impl Placement {
         self.voters_among(self.members.values().filter(|member| member.keeps_replicas()).count())
     }
 
-    /// How many voters a partition has among this many nodes. An even number would tolerate no more failures than one voter fewer.
+    /// How many voters a partition has among this many nodes. Four would tolerate no more failures than three. Two tolerate none, but
+    /// keep every acknowledged write on a second disk.
     #[must_use]
     pub fn voters_among(&self, nodes: usize) -> usize {
         match nodes.min(usize::from(self.replication)) {
             5.. => 5,
             3 | 4 => 3,
+            2 => 2,
             _ => 1,
         }
+    }
+
+    /// Whether a node is about to be up. A sole voter then waits for it instead of taking a second one, whose failure would stop the group.
+    pub(super) fn has_joining_member(&self) -> bool {
+        self.members.values().any(|member| member.state == MemberState::Joining)
     }
 
     /// Whether `node` is a member and not down.

@@ -52,8 +52,7 @@ impl ReplicaPlan<'_> {
             let others = without(wanted, from);
             let to = self.pick_by_zone(partition, &others, &wanted.voters)?;
             let is_better = self.count_in_zone(&others, to) < self.count_in_zone(&others, from);
-            let mut moved = Replicas { voters: others, learners: wanted.learners.clone() };
-            moved.learners.retain(|learner| *learner != to);
+            let mut moved = Replicas { voters: others, learners: Vec::new() };
             moved.voters.push(to);
             is_better.then(|| moved.sorted())
         })

@@ -208,13 +208,13 @@ impl StatusAnswer {
             }
         }
         let target = if self.0["ring"]["replication"] == 5 { 5 } else { REPLICATION };
-        // With two nodes a partition has one replica, or two if one of them has no vote.
-        let wanted = if members.len() >= REPLICATION { target..=target } else { 1..=members.len() };
+        let of_few = if self.0["ring"]["replication"] == 1 { 1 } else { members.len() };
+        let wanted = if members.len() >= REPLICATION { target } else { of_few };
         for partition in self.partitions() {
             let held: Vec<&str> = replicas(partition).collect();
             let outside = held.iter().find(|name| !members.contains(name));
-            if partition["healthy"] != true || !wanted.contains(&held.len()) || outside.is_some() {
-                return Err(format!("not {wanted:?} healthy replicas on {members:?}: {partition}"));
+            if partition["healthy"] != true || held.len() != wanted || outside.is_some() {
+                return Err(format!("not {wanted} healthy replicas on {members:?}: {partition}"));
             }
         }
         if self.partitions().is_empty() {

@@ -176,10 +176,11 @@ async fn http_sessions_survive_a_period_without_a_quorum() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_home_expires_silent_sessions_even_without_a_placement_leader() {
-    let mut cluster = ProcessCluster::plan(2).set("presence.session_ttl_ms", 3_000).start().await;
+    let plan = ProcessCluster::plan(2).set("cluster.replication", 1);
+    let mut cluster = plan.set("presence.session_ttl_ms", 3_000).start().await;
     let user = cluster.person_at_home(1, "silent", 1).await;
     user.open("web", "active").await;
-    // This node has the only vote on the placement.
+    // With one replica, this node has the only vote on the placement.
     cluster.kill9(0);
     eventually_within(FORMING_MAX, "the silent session ends", async || {
         let seen = user.try_send("GET", "/v1/users/me/presence", &[], None).await.ok()?;

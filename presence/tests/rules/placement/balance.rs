@@ -24,7 +24,7 @@ fn draw<T: std::fmt::Debug>(runner: &mut TestRunner, strategy: &impl Strategy<Va
 
 /// A cluster of node 0 and `others`, with no moves left to make.
 fn formed(partitions: u16, others: &[usize]) -> Cluster {
-    let mut cluster = Cluster::new(partitions, 3);
+    let mut cluster = Cluster::formed(1, partitions, 3);
     for other in others {
         cluster.start(*other);
     }
@@ -164,7 +164,7 @@ fn a_cluster_that_grows_from_two_copies_nothing_twice() {
 
 #[test]
 fn three_nodes_form_in_few_rounds() {
-    let mut cluster = Cluster::new(32, 3);
+    let mut cluster = Cluster::formed(1, 32, 3);
     for other in [1, 2] {
         cluster.start(other);
     }

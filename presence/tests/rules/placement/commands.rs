@@ -91,7 +91,8 @@ fn a_joining_node_with_an_invalid_address_or_version_is_rejected() {
 
 #[test]
 fn adjacent_protocol_versions_coexist_and_the_older_is_rejected_once_all_upgrade() {
-    let mut cluster = of(2);
+    let mut cluster = of(1);
+    cluster.start(1);
     let at = |index, generation, protocol_version| {
         Command::Admit(JoiningNode { protocol_version, ..newcomer(index, generation) })
     };
@@ -191,7 +192,7 @@ fn the_last_replica_of_a_group_is_not_removed() {
     assert_eq!(of(1).commit(&remove(0)), Err(Rejection::LastReplica(node(0))));
     assert_eq!(of(1).commit(&remove(1)), Err(Rejection::UnknownMember(node(1))));
 
-    let mut two = of(2);
+    let mut two = Cluster::formed(2, 8, 3);
     two.commit(&down(1)).unwrap();
     assert_eq!(two.commit(&remove(0)), Err(Rejection::LastReplica(node(0))), "the other is down");
     assert_eq!(two.commit(&remove(1)), Err(Rejection::LastReplica(node(1))), "it has votes that it cannot hand over");
@@ -200,34 +201,6 @@ fn the_last_replica_of_a_group_is_not_removed() {
     three.commit(&down(1)).unwrap();
     three.commit(&down(2)).unwrap();
     assert_eq!(three.commit(&remove(0)), Err(Rejection::LastReplica(node(0))));
-}
-
-#[test]
-fn two_nodes_split_the_votes_and_are_learners_for_each_other() {
-    let mut cluster = of(2);
-    for at in &cluster.placement.partitions {
-        assert_eq!((at.voters.len(), at.learners.len()), (1, 1));
-    }
-    assert_eq!(spread(&cluster.leads(&cluster.able())), 0);
-    assert_eq!(cluster.built, 8, "votes change hands without a copy");
-    cluster.commit(&Command::Drain { name: node(0) }).unwrap();
-    cluster.settle();
-    assert!(cluster.placement.partitions.iter().all(|at| at.voters == names(&[1]) && at.learners == names(&[0])));
-    assert_eq!(state(&cluster, 0), MemberState::Drained);
-}
-
-#[test]
-fn three_nodes_fall_back_to_two_and_to_one_when_nodes_are_removed() {
-    let mut cluster = of(3);
-    for (leaving, learners) in [(0, 1), (2, 0)] {
-        cluster.commit(&Command::Remove { name: node(leaving) }).unwrap();
-        cluster.settle();
-        assert!(!cluster.placement.members.contains_key(&node(leaving)));
-        for at in &cluster.placement.partitions {
-            assert_eq!((at.voters.len(), at.learners.len()), (1, learners), "{at:?}");
-        }
-        assert_eq!(spread(&cluster.leads(&cluster.able())), 0);
-    }
 }
 
 #[test]
@@ -374,17 +347,21 @@ fn any_state() -> impl Strategy<Value = MemberState> {
 
 proptest! {
     #[test]
-    fn the_placement_voter_set_is_odd_sized_at_most_five_and_stable(
+    fn the_placement_voter_set_is_odd_sized_or_a_pair_at_most_five_and_stable(
         states in proptest::collection::vec(any_state(), 1..12),
         current in btree_set(0..12usize, 0..5),
+        replication in prop_oneof![Just(1u8), Just(3u8)],
     ) {
         let members: BTreeMap<NodeName, Member> =
             states.iter().enumerate().map(|(at, state)| (node(at), member(*state))).collect();
         let current: Vec<NodeName> = current.into_iter().map(node).collect();
-        let voters = placement_voters(&members, &BTreeMap::new(), &current);
+        let placement = Placement { members: members.clone(), replication, ..Placement::default() };
+        let voters = placement_voters(&placement, &current);
+        let awaits_third = current.len() < 2 && states.contains(&MemberState::Joining);
+        let of_two = if replication == 1 || awaits_third { 1 } else { 2 };
         let stays = |name: &&NodeName| members.get(*name).is_some_and(Member::keeps_replicas);
         let may: usize = members.iter().filter(|(name, member)| member.accepts_replicas() || (member.keeps_replicas() && current.contains(name))).count();
-        prop_assert_eq!(voters.len(), [0, 1, 1, 3, 3, 5][may.min(5)]);
+        prop_assert_eq!(voters.len(), [0, 1, of_two, 3, 3, 5][may.min(5)]);
         prop_assert!(voters.iter().all(|name| members[name].accepts_replicas() || (members[name].keeps_replicas() && current.contains(name))));
         let is_up = |name: &NodeName| stays(&name) && !members[name].is_down();
         let lost = current.iter().filter(|name| is_up(name) && !voters.contains(name)).count();
@@ -393,7 +370,7 @@ proptest! {
         let down_votes = voters.iter().any(|name| members[name].is_down());
         let up_waits = members.iter().any(|(name, member)| member.accepts_replicas() && !voters.contains(name));
         prop_assert!(!(down_votes && up_waits), "a node that is down votes while another could");
-        prop_assert_eq!(placement_voters(&members, &BTreeMap::new(), &voters), voters);
+        prop_assert_eq!(placement_voters(&placement, &voters), voters);
     }
 }
 

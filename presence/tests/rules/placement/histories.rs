@@ -33,7 +33,7 @@ fn check_replicas(cluster: &Cluster) {
 /// The committed placement must follow its own rules.
 fn check_shape(cluster: &Cluster) {
     for at in &cluster.placement.partitions {
-        assert!(matches!(at.voters.len(), 1 | 3 | 5), "{at:?}");
+        assert!(matches!(at.voters.len(), 1 | 2 | 3 | 5) && at.learners.is_empty(), "{at:?}");
         assert!(at.leader.as_ref().is_none_or(|leader| at.voters.contains(leader)), "{at:?}");
         assert!(at.hosts().all(|host| cluster.placement.members.contains_key(host)), "{at:?}");
         assert!(at.departing.is_empty() || at.target.is_some(), "{at:?}");
@@ -55,6 +55,7 @@ fn check_plan(cluster: &Cluster) {
                 let at = placement.assignment(*partition).unwrap();
                 assert!(at.target.is_none(), "one change at a time: {at:?}");
                 assert!(has_majority(&at.voters, &present) && has_majority(voters, &present), "{at:?} to {voters:?}");
+                assert!(voters.len() >= at.voters.len().min(placement.voters_wanted()).min(2), "{at:?} to one disk");
                 let kept = voters.iter().filter(|voter| at.voters.contains(voter)).count();
                 assert!(at.voters.len() != voters.len() || kept + 1 >= voters.len(), "{at:?} to {voters:?}");
                 let hands_to = moves.iter().find_map(|step| match step {
@@ -105,20 +106,13 @@ fn check_rest(cluster: &Cluster) {
             (3 | 5, voters @ (3 | 5)) => {
                 assert!(kept == voters || spare == 0, "{at:?} still has a node that leaves; able: {able:?}")
             }
-            (3 | 5, voters) => {
+            (2.., voters) => {
                 assert!(kept + spare < 3, "{at:?} could have three voters; able: {able:?}");
-                let follows = at.learners.iter().any(|learner| able.contains(learner));
-                assert!(voters > 1 || spare == 0 || follows, "{at:?} has one living copy; able: {able:?}");
+                let are_alive = at.voters.iter().all(|voter| !keeps(voter) || cluster.live.contains(voter));
+                let could_be_two = are_alive && kept + spare == 2;
+                assert!(!could_be_two || (voters, kept) == (2, 2), "{at:?} could have two voters; able: {able:?}");
             }
-            (_, 1) => {
-                assert!(able.is_empty() || able.contains(&at.voters[0]), "{at:?} rests on a node that leaves");
-                let others = able.iter().filter(|name| *name != &at.voters[0]).count();
-                let follows = if placement.replication >= 3 { others.min(1) } else { 0 };
-                // If no node can take over the vote of a leaving node, everything stays as it is.
-                let is_settled = keeps(&at.voters[0]) || !able.is_empty();
-                let follow_well = at.learners.len() >= follows && at.learners.iter().all(keeps);
-                assert!(!is_settled || follow_well, "{at:?}");
-            }
+            (_, 1) => assert!(able.is_empty() || able.contains(&at.voters[0]), "{at:?} rests on a node that leaves"),
             _ => assert!(able.is_empty(), "{at:?} should have one voter"),
         }
         if let Some(leader) = &group.leader {
@@ -161,7 +155,7 @@ proptest! {
         partitions in 1..14u16,
         replication in prop_oneof![1 => Just(1u8), 4 => Just(3u8)],
     ) {
-        check_converges(after(&history, Cluster::new(partitions, replication)));
+        check_converges(after(&history, Cluster::formed(1, partitions, replication)));
     }
 
     #[test]
@@ -169,16 +163,13 @@ proptest! {
         history in any_history(),
         nodes in 3..6usize,
     ) {
-        let mut cluster = Cluster::new(9, 3);
-        (1..nodes).for_each(|at| cluster.start(at));
-        cluster.declare_all();
-        cluster.settle();
+        let mut cluster = Cluster::formed(nodes, 9, 3);
         for event in &history {
             let members = &cluster.placement.members;
             let staying = members.values().filter(|member| member.keeps_replicas()).count();
             match event {
                 Event::Die(_) if members.keys().any(|name| !cluster.live.contains(name)) => continue,
-                // With two nodes, a partition has a single voter. This test does not cover that.
+                // Two nodes tolerate no failure.
                 Event::Remove(_) if staying <= 3 => continue,
                 _ => cluster.act(event),
             }

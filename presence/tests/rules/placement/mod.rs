@@ -7,5 +7,6 @@ mod cluster_events;
 mod commands;
 mod histories;
 mod replication;
+mod two_members;
 mod world;
 mod zones;

@@ -51,7 +51,7 @@ fn the_loss_of_any_of_three_zones_leaves_every_partition_its_majority() {
         let is_there = |name: &&NodeName| cluster.placement.zones[*name] != zone(lost);
         let live: BTreeSet<NodeName> = cluster.placement.members.keys().filter(is_there).cloned().collect();
         assert!(cluster.placement.partitions.iter().all(|at| has_majority(&at.voters, &live)), "without {lost}");
-        let voters = placement_voters(&cluster.placement.members, &cluster.placement.zones, &[]);
+        let voters = placement_voters(&cluster.placement, &[]);
         assert!(has_majority(&voters, &live), "{voters:?} without {lost}");
     }
 }

@@ -124,7 +124,7 @@ async fn the_node_with_the_last_replicas_cannot_be_removed() {
     cluster.remove(0, 0).await.problem(409, "conflict");
     let second = cluster.join_another();
     cluster.await_formed(FORMING_MAX).await;
-    // Each partition has only one voter, and both nodes have some of the partitions. Either node may leave, but not both.
+    // Either node may leave, but not both.
     let user = cluster.person(second, "kept");
     user.open("web", "active").await;
     assert_eq!(cluster.remove(second, 0).await.must(202), json!({}));

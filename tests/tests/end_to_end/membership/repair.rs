@@ -116,3 +116,25 @@ async fn watchers_the_feed_and_webhooks_converge_across_a_repair() {
     alice.set_status(json!({"status": "away", "text": "after"})).await;
     watcher.until_held(&alice.id, |presence| presence["text"] == "after" && presence["status"] == "away").await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_of_two_members_rejects_writes_until_a_repair_and_keeps_every_acknowledged_one() {
+    let mut cluster = ProcessCluster::of(2).await;
+    assert_eq!(cluster.status(0).await.expect("a status").0["ring"]["replication"], 2);
+    let block = async |user: &Client| user.send("PUT", "/v1/users/me/blocks/mallory", &[], None).await.status;
+    let users = [cluster.person_at_home(0, "kept", 0).await, cluster.person_at_home(0, "kept", 1).await];
+    let late = cluster.person_at_home(0, "late", 0).await;
+    for user in &users {
+        assert_eq!(block(user).await, 204);
+    }
+    cluster.wipe(1);
+    assert_eq!(block(&late).await, 503);
+    assert_fails(&cluster, &["remove", "n2"], &["rollcall repair --lost n2"]);
+    let (code, output) = run(&cluster, &["repair", "--lost", "n2", "--yes"]);
+    assert_eq!(code, Some(0), "{output}");
+    cluster.await_formed(FORMING_MAX).await;
+    for user in &users {
+        assert!(user.get("/v1/users/me/blocks").await.must(200).to_string().contains("mallory"));
+    }
+    assert_eq!(block(&late).await, 204);
+}
