@@ -11,7 +11,7 @@ use crate::base::{
     limits::{HEALTH_PROBE_INTERVAL, HEALTH_WINDOW},
     samples::percentile,
 };
-use rollcall_presence::NodeName;
+use rollcall_presence::{NodeName, PartitionId};
 use std::{collections::BTreeMap, time::Duration};
 use tokio::time::Instant;
 
@@ -25,6 +25,7 @@ pub(crate) struct LocalHealth {
     pub catching_up: Vec<NodeName>,
     pub has_wrong_clock: bool,
     pub unreachable: Vec<NodeName>,
+    pub unchecked: Vec<PartitionId>,
     /// Whether it leads any partition.
     pub leads: bool,
 }
@@ -92,6 +93,7 @@ impl Detector {
             catching_up: local.catching_up,
             has_wrong_clock: local.has_wrong_clock,
             unreachable: local.unreachable,
+            unchecked: local.unchecked,
         };
         self.own.clone()
     }

@@ -1,7 +1,7 @@
 //! What nodes tell each other about their health, and what a node knows from that.
 
 use bincode::{Decode, Encode};
-use rollcall_presence::{NodeName, message_codec};
+use rollcall_presence::{NodeName, PartitionId, message_codec};
 use std::{collections::BTreeMap, time::Duration};
 
 /// What is slow about a node.
@@ -57,8 +57,10 @@ pub(crate) struct HealthReport {
     pub has_wrong_clock: bool,
     /// The members to which the sender has no link.
     pub unreachable: Vec<NodeName>,
+    /// The partitions whose stored rows the sender has yet to check after its start.
+    pub unchecked: Vec<PartitionId>,
 }
-message_codec!(HealthReport { health, sync_latency, suspects, catching_up, has_wrong_clock, unreachable });
+message_codec!(HealthReport { health, sync_latency, suspects, catching_up, has_wrong_clock, unreachable, unchecked });
 
 impl HealthReport {
     /// Whether the sender, which is one of `voters`, has links to enough of them to win an election.

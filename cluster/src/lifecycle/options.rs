@@ -172,7 +172,7 @@ pub struct Environment {
     pub retained_log_bytes: Option<u64>,
     /// How many bytes of the partitions' states are checked at startup. The default is in `limits`.
     pub startup_check_bytes: Option<u64>,
-    /// The delay of the first scrub, and the interval at which the need for another is checked. The default is in `limits`.
+    /// The interval at which the need for a scrub is checked. The default is in `limits`.
     pub scrub_poll: Option<Duration>,
     /// The smallest database that is compacted at startup, or for which compaction is recommended, bytes. The defaults are in `limits`.
     pub compaction_min_bytes: Option<u64>,

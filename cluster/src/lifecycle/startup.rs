@@ -113,6 +113,9 @@ pub(crate) async fn start(
         capacity,
     };
     let replica_set = ReplicaSet::new(context, identity.partitions, found);
+    // With a paced disk, the start checks every row, and there is no scrub.
+    let is_unchecked = scrubber.measured.is_none() && !writer.is_paced();
+    replica_set.partitions().iter().for_each(|partition| partition.set_unchecked(is_unchecked));
     links.handler.set_replicas(&replica_set);
     open_groups(&replica_set, identity.bootstraps).await?;
     let watched = (Arc::clone(&writer), failed_read);

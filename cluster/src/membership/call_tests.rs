@@ -124,10 +124,11 @@ fn probe_and_pressure() {
         catching_up: Vec::new(),
         has_wrong_clock: true,
         unreachable: vec![name()],
+        unchecked: vec![PartitionId(3)],
     };
     assert_pinned(
         Probe { health, position: SyncPosition { run: 9, batch: 10 } },
-        &[4, 1, 0, 1, 2, 0, 1, 3, 0, 0, 0, 0, 1, 1, b'n', 5, 6, 0, 0, 1, 1, 1, b'n', 0, 9, 10, 0],
+        &[4, 1, 0, 1, 2, 0, 1, 3, 0, 0, 0, 0, 1, 1, b'n', 5, 6, 0, 0, 1, 1, 1, b'n', 1, 3, 0, 9, 10, 0],
         &[(Received, &[0])],
     );
     assert_pinned(PressureReport { pressure: Pressure::Full }, &[5, 2, 0], &[]);

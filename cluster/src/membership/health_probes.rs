@@ -102,6 +102,7 @@ impl HealthProber {
             leads: replicas.replicas().iter().any(|(id, replica)| *id != PLACEMENT && replica.is_leader()),
             has_wrong_clock: self.node.unix_ms().abs_diff((self.wall_clock)()) > CLOCK_SKEW_MAX_MS,
             unreachable: unreachable.map(|(name, _)| name.clone()).collect(),
+            unchecked: replicas.partitions().iter().filter(|it| it.is_unchecked()).map(|it| it.id()).collect(),
         };
         let mut health = self.health.lock();
         health.retain_peers(|name| placement.members.contains_key(name));

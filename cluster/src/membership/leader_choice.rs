@@ -17,6 +17,8 @@ pub(super) enum Fitness {
     Slow,
     /// It has less room than most voters, and would reject writes that they accept.
     Full,
+    /// It has yet to check its stored rows of the group, and would serve only afterward.
+    Unchecked,
     /// It is down or leaving, its clock is wrong, or it reaches no quorum of the group.
     Excluded,
 }
@@ -41,6 +43,8 @@ pub(super) fn fitness_of(
         let is_cut_off = node != local.me() && report.is_some_and(|report| !report.reaches_quorum(voters));
         if !member.accepts_replicas() || has_wrong_clock || is_cut_off {
             Fitness::Excluded
+        } else if report.is_some_and(|report| report.unchecked.contains(&id)) {
+            Fitness::Unchecked
         } else if capacity.of(node).stands_out_from(majority) {
             Fitness::Full
         } else if report.is_some_and(|report| report.health.slowness.is_some()) {
@@ -91,14 +95,14 @@ mod tests {
     fn a_fit_leader_hands_over_only_to_the_assigned_node_and_only_if_that_is_fit() {
         assert_eq!(successors(0, [Fit; 3], &[1, 2]), [None; 2]);
         assert_eq!(successors(1, [Fit; 3], &[2]), [Some(1); 2]);
-        for unfit in [CatchingUp, Slow, Full, Excluded] {
+        for unfit in [CatchingUp, Slow, Full, Unchecked, Excluded] {
             assert_eq!(successors(1, [Fit, unfit, Fit], &[1, 2]), [None; 2], "{unfit:?}");
         }
     }
 
     #[test]
     fn an_unfit_leader_hands_over_to_the_fittest_voters_that_are_ready() {
-        for unfit in [Slow, Full, Excluded] {
+        for unfit in [Slow, Full, Unchecked, Excluded] {
             assert_eq!(successors(0, [unfit, Fit, Fit], &[1, 2]), [Some(1), Some(2)]);
             assert_eq!(successors(1, [unfit, Fit, Fit], &[1, 2]), [Some(1); 2]);
             assert_eq!(successors(1, [unfit, Fit, Fit], &[2]), [Some(2); 2]);

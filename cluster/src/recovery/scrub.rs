@@ -1,7 +1,8 @@
 //! The scrub: checks the partitions' states against their digests while the node serves, and measures the live rows on the way.
 //!
-//! It runs soon after a start that left states unchecked, then daily, and whenever the last measurement is outdated. It reads one partition
-//! at a time through the stream that snapshots use, on a thread for blocking work, and pauses after each chunk. A mismatch is fatal.
+//! After a start that left states unchecked, it runs at once and at full speed, because those replicas serve only afterward. It repeats
+//! daily, and whenever the last measurement is outdated, with a pause after each chunk. It reads one partition at a time through the stream
+//! that snapshots use, on a thread for blocking work. A mismatch is fatal.
 
 use crate::{
     base::{
@@ -41,7 +42,7 @@ pub(crate) struct Scrubber {
     pub measured: Option<Measurement>,
     pub disks: Disks,
     pub data_dir: PathBuf,
-    /// The delay of the first scrub, and the interval at which the need for another is checked.
+    /// The interval at which the need for a scrub is checked.
     pub poll: Duration,
     /// The size of the file below which it does not matter how much of it is live.
     pub compaction_min_bytes: u64,
@@ -69,7 +70,9 @@ impl Scrubber {
     async fn run(&self, partitions: &[Arc<Partition>]) {
         let (mut measured, mut measured_at) = (self.measured, Instant::now());
         loop {
-            sleep(self.poll).await;
+            if !partitions.iter().any(|partition| partition.is_unchecked()) {
+                sleep(self.poll).await;
+            }
             let mut extent = self.extent(partitions).await;
             let recent = measured.filter(|_| measured_at.elapsed() < Duration::from_millis(SCRUB_INTERVAL_MS));
             let is_current = recent
@@ -108,26 +111,30 @@ impl Scrubber {
         let (since, mut live) = (Instant::now(), RowTotals::default());
         let (mut remaining, mut rest) = (partitions.to_vec(), Duration::ZERO);
         while !remaining.is_empty() {
-            for partition in std::mem::take(&mut remaining) {
-                sleep(rest).await;
-                let (name, began) = (name_of(partition.id()), Instant::now());
-                match self.scrub_with_retry(&partition).await {
-                    Ok(rows) => live += rows,
-                    Err(ScrubError::Mismatch) => {
-                        (self.on_fatal)(&format!(
-                            "the stored state of {name} is corrupt: digest mismatch. Restart the node: the startup \
-                             check reports what to do"
-                        ));
-                        return None;
-                    }
-                    Err(ScrubError::Interrupted(error)) => {
-                        tracing::warn!(%error, "the scrub of {name} was interrupted; retrying later");
-                        remaining.push(partition);
-                        sleep(self.poll).await;
-                    }
+            sleep(rest).await;
+            // An unchecked replica that has been elected keeps its partition from serving.
+            let is_urgent = |it: &Arc<Partition>| it.is_unchecked() && it.replica().is_some_and(|it| it.is_leader());
+            let partition = remaining.remove(remaining.iter().position(is_urgent).unwrap_or(0));
+            let (name, began) = (name_of(partition.id()), Instant::now());
+            match self.scrub_with_retry(&partition).await {
+                Ok(rows) => {
+                    live += rows;
+                    partition.set_unchecked(false);
                 }
-                rest = (began.elapsed() * rest_factor).min(self.poll * SCRUB_REST_POLLS_MAX);
+                Err(ScrubError::Mismatch) => {
+                    (self.on_fatal)(&format!(
+                        "the stored state of {name} is corrupt: digest mismatch. Restart the node: the startup \
+                         check reports what to do"
+                    ));
+                    return None;
+                }
+                Err(ScrubError::Interrupted(error)) => {
+                    tracing::warn!(%error, "the scrub of {name} was interrupted; retrying later");
+                    remaining.push(partition);
+                    sleep(self.poll).await;
+                }
             }
+            rest = (began.elapsed() * rest_factor).min(self.poll * SCRUB_REST_POLLS_MAX);
         }
         let (RowTotals { rows, bytes }, took_ms) = (live, since.elapsed().as_millis());
         tracing::info!(rows, bytes, took_ms, "scrub finished: the stored states are intact");
@@ -136,9 +143,9 @@ impl Scrubber {
 
     /// Each attempt is faster than the one before, because the stream of a busy partition fails if it is read too slowly.
     async fn scrub_with_retry(&self, partition: &Arc<Partition>) -> Result<RowTotals, ScrubError> {
-        let mut attempt = 0;
+        let (pause_factor, mut attempt) = (if partition.is_unchecked() { 0 } else { SCRUB_PAUSE_FACTOR }, 0);
         loop {
-            match self.scrub(partition, SCRUB_PAUSE_FACTOR >> attempt).await {
+            match self.scrub(partition, pause_factor >> attempt).await {
                 Err(ScrubError::Interrupted(_)) if attempt + 1 < SCRUB_ATTEMPTS => attempt += 1,
                 result => return result,
             }

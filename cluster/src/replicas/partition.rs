@@ -25,7 +25,7 @@ use rollcall_presence::{Command, NodeName, Outcome, PartitionId, UnixMs};
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -61,7 +61,7 @@ pub struct PartitionReport {
     pub replicas: Vec<ReplicaReport>,
     /// The last entry known to be committed.
     pub committed: Option<u64>,
-    /// The last entry applied here.
+    /// The last entry applied here; `None` until the stored rows are checked, since the replica does not serve before.
     pub applied: Option<u64>,
     /// The last entry of the log that was purged, behind a snapshot.
     pub purged: Option<u64>,
@@ -78,6 +78,7 @@ pub struct Partition {
     id: PartitionId,
     replica: HandoffLock<Option<Arc<Replica>>>,
     role_watch: Arc<RoleWatch>,
+    is_unchecked: AtomicBool,
     proposed: AtomicU64,
     committed: Arc<AtomicU64>,
     /// The pressure on this node, and on a majority of the voters.
@@ -92,6 +93,7 @@ impl Partition {
             id,
             replica: HandoffLock::new(None),
             role_watch: Arc::new(RoleWatch::new()),
+            is_unchecked: AtomicBool::new(false),
             proposed: AtomicU64::new(0),
             committed: Arc::default(),
             pressure: Mutex::default(),
@@ -118,6 +120,17 @@ impl Partition {
             self.role_watch.next_replica();
         }
         replica
+    }
+
+    /// Records whether the stored rows have yet to be compared with their digest. Until then the replica takes part in its group, but is
+    /// neither read nor the home: a lost row could be a block.
+    pub(crate) fn set_unchecked(&self, is_unchecked: bool) {
+        self.is_unchecked.store(is_unchecked, Ordering::Release);
+        self.role_watch.set_unchecked(is_unchecked);
+    }
+
+    pub(crate) fn is_unchecked(&self) -> bool {
+        self.is_unchecked.load(Ordering::Acquire)
     }
 
     /// The replica, if one is hosted here.
@@ -269,11 +282,11 @@ impl Partition {
     /// Reads one consistent view. No entry is applied meanwhile, so `read` must be brief. It must not call this function again.
     ///
     /// # Errors
-    /// [`NotHosted`] when no replica is hosted here.
+    /// [`NotHosted`] when no replica is hosted here, or its stored rows are not checked yet.
     pub fn read<T>(&self, read: impl FnOnce(&View<'_>) -> T) -> Result<T, NotHosted> {
         // The lock is held while reading, because the rows of a dropped replica vanish one by one.
         let slot = self.replica.read();
-        Ok(slot.as_ref().ok_or(NotHosted)?.state().read(read))
+        Ok(slot.as_ref().filter(|_| !self.is_unchecked()).ok_or(NotHosted)?.state().read(read))
     }
 
     /// Works on the state of the local replica. The replica cannot be dropped meanwhile, so `work` must be brief.
@@ -303,7 +316,7 @@ impl Partition {
             term: metrics.current_term,
             replicas: replicas.collect(),
             committed: metrics.local_committed.map(|id| id.index),
-            applied: metrics.last_applied.map(|id| id.index),
+            applied: metrics.last_applied.map(|id| id.index).filter(|_| !self.is_unchecked()),
             purged: metrics.purged.map(|id| id.index),
             users: ledger.users,
             online: ledger.online,

@@ -1,8 +1,8 @@
 //! The role of this node in a partition: leader or follower.
 //!
 //! The role comes from the Raft group. Only the name of the leader may come from other nodes, while no replica here knows it. A leader
-//! counts only after it has applied the first entry of its term, only while its disk keeps up, and only once the cluster has
-//! reached a supported protocol version. Whatever proposes or runs a timer waits for that role, so nothing does before.
+//! counts only after it has applied the first entry of its term, only once its stored rows are checked, only while its disk keeps up, and
+//! only once the cluster has reached a supported protocol version. Whatever proposes or runs a timer waits for that role, so nothing does before.
 
 use super::proposer::Group;
 use crate::{base::tasks::spawn_boxed, protocol::types::TypeConfig};
@@ -51,13 +51,15 @@ struct KnownRole {
     own: Option<Role>,
     /// The leader that other nodes name.
     hint: Option<NodeName>,
+    /// Whether the stored rows may be incomplete, so that this node must not act as the leader.
+    is_unchecked: bool,
 }
 
 impl RoleWatch {
     /// Creates the watch of a partition of which nothing is known yet.
     #[must_use]
     pub(crate) fn new() -> Self {
-        let known = KnownRole { replica: 0, own: None, hint: None };
+        let known = KnownRole { replica: 0, own: None, hint: None, is_unchecked: false };
         Self { known: Mutex::new(known), role: watch::Sender::new(Role::Follower { leader: None }) }
     }
 
@@ -73,6 +75,11 @@ impl RoleWatch {
     /// Records the leader that other nodes name. It counts while no replica here knows better.
     pub(crate) fn hint(&self, leader: Option<NodeName>) {
         self.change(|known| known.hint = leader);
+    }
+
+    /// Withholds the role of the leader while the stored rows are unchecked.
+    pub(crate) fn set_unchecked(&self, is_unchecked: bool) {
+        self.change(|known| known.is_unchecked = is_unchecked);
     }
 
     /// Allocates and returns the number of a new replica. Reports about earlier replicas are ignored from now on.
@@ -97,6 +104,7 @@ impl RoleWatch {
         let result = change(&mut known);
         let now = match &known.own {
             Some(Role::Follower { leader: None }) | None => Role::Follower { leader: known.hint.clone() },
+            Some(Role::Leader { .. }) if known.is_unchecked => Role::Follower { leader: None },
             Some(own) => own.clone(),
         };
         self.role.send_if_modified(|role| (*role != now).then(|| *role = now).is_some());

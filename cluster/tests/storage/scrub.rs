@@ -3,7 +3,7 @@
 
 use crate::support::{DEADLINE, TestNode, add_contacts, open_session, put_status, until, user};
 use rollcall_cluster::{
-    Environment, StartError, compact,
+    Environment, Role, StartError, compact,
     disk::{Batch, Bytes, Disk, FjallDisk},
     recover,
 };
@@ -125,6 +125,28 @@ async fn the_scrub_finds_damage_beyond_the_budget_and_the_next_start_rejects_it(
     set(&data, &key, Some(&value));
     bench.start_with(bench.options(), unchecked().0).await.unwrap().stop().await;
     assert!(!data.join("check-required").exists());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replica_that_has_lost_a_row_is_neither_read_nor_the_home() {
+    let (bench, data) = filled(3).await;
+    // The last row of a user, in the first epoch.
+    lose_row_before(&data, &[&STATE_1[..], &[0, 0, 0, 0, 0, 0, 2]].concat());
+    let (environment, mut reasons) = unchecked();
+    let environment = Environment { scrub_poll: Some(10 * DEADLINE), ..environment };
+    let cluster = bench.start_with(bench.options(), environment).await.unwrap();
+    let damaged = cluster.partition(rollcall_presence::PartitionId(1));
+    let mut role = damaged.role();
+    let is_found = async {
+        assert!(reasons.recv().await.unwrap().contains("partition 1 is corrupt"));
+        until("it is elected", || damaged.status().is_some_and(|status| status.leader.is_some())).await;
+    };
+    tokio::select! {
+        _ = role.wait_for(|role| matches!(role, Role::Leader { .. })) => panic!("it leads without the row"),
+        found = timeout(DEADLINE, is_found) => found.unwrap(),
+    }
+    assert!(damaged.read(|_| ()).is_err() && damaged.confirm().await.is_err());
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

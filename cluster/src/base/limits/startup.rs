@@ -7,12 +7,11 @@ pub(crate) const UNDO_MAX_BYTES: u64 = 1 << 30;
 /// How long a fatal exit waits for the marker that requests a full check, ms. The disk may hang.
 pub(crate) const FATAL_MARKER_TIMEOUT_MS: u64 = 1_000;
 
-/// Delay of the first scrub, and the interval at which the need for another is checked, ms. After a start, elections and catching up come
-/// first.
+/// The interval at which the need for a scrub is checked, ms: soon enough to notice that a file has doubled.
 pub(crate) const SCRUB_POLL_MS: u64 = 10_000;
 /// Longest time between two scrubs, ms. Damage in rows that nobody reads must be found while the other replicas are intact.
 pub(crate) const SCRUB_INTERVAL_MS: u64 = 24 * 60 * 60 * 1_000;
-/// The scrub pauses this many times as long as it has worked, so it uses at most 5% of one core.
+/// A repeated scrub pauses this many times as long as it has worked, so it uses at most 5% of one core.
 pub(crate) const SCRUB_PAUSE_FACTOR: u32 = 19;
 /// A scrub that only repeats a measurement rests this many times as long as each partition took, so it averages 1% of one core. Longer
 /// pauses within a partition would keep its old rows in memory.
