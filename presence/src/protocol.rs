@@ -86,3 +86,6 @@ pub const PROTOCOL_WITH_RECORDED_REWINDS: u16 = 10;
 
 /// The first protocol version in which a partition can have two voters.
 pub const PROTOCOL_WITH_TWO_VOTERS: u16 = 11;
+
+/// The first protocol version in which a state records the terms of its log.
+pub const PROTOCOL_WITH_TERM_HISTORY: u16 = 11;

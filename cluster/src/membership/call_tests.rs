@@ -137,7 +137,8 @@ fn probe_and_pressure() {
 #[test]
 fn verify() {
     let (group, seen) = (PartitionId(3), Some(SyncPosition { run: 9, batch: 10 }));
-    let commit = CommitPoint { id: StoredLogId { term: 4, index: 5 }, at: Some(6), leader: None };
+    let first_write = Some(crate::state::term_history::FirstWrite { id: StoredLogId { term: 4, index: 2 }, at: 3 });
+    let commit = CommitPoint { id: StoredLogId { term: 4, index: 5 }, at: Some(6), leader: None, first_write };
     let replica = ReplicaEvidence { commit, last: None, is_serving: true, agreement: Agreement::Conflict };
     let evidence = Evidence {
         name: name(),
@@ -153,9 +154,9 @@ fn verify() {
     let (diverged, commits) = ([8].into(), [(group, commit)].into());
     assert_pinned(
         Inquiry { cluster_id: "c".into(), from: name(), raft_id: 7, to: None, seen: None, diverged, commits },
-        &[6, 1, b'c', 1, b'n', 7, 0, 0, 1, 8, 1, 3, 4, 5, 1, 6, 0, 0],
+        &[6, 1, b'c', 1, b'n', 7, 0, 0, 1, 8, 1, 3, 4, 5, 1, 6, 0, 1, 4, 2, 3, 0],
         &[
-            (Ok(evidence), &[0, 1, b'n', 7, 2, 2, 0, 11, 1, 9, 10, 1, 8, 1, 1, 3, 4, 5, 1, 6, 0, 0, 1, 2, 0, 0]),
+            (Ok(evidence), &[0, 1, b'n', 7, 2, 2, 0, 11, 1, 9, 10, 1, 8, 1, 1, 3, 4, 5, 1, 6, 0, 1, 4, 2, 3, 0, 1, 2, 0, 0]),
             (Err("c".into()), &[1, 1, b'c']),
         ],
     );

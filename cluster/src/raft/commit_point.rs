@@ -9,6 +9,7 @@ use crate::{
         types::{Proposal, RaftEntry},
         wire::StoredLogId,
     },
+    state::term_history::FirstWrite,
 };
 use bincode::{Decode, Encode};
 use openraft::EntryPayload;
@@ -23,6 +24,8 @@ pub(crate) struct CommitPoint {
     pub(crate) at: Option<UnixMs>,
     /// The Raft id of the leader of its term, if the replica is still in that term.
     pub(crate) leader: Option<u64>,
+    /// The first write of the latest term that has one. A peer can look that up after it has purged its log.
+    pub(crate) first_write: Option<FirstWrite>,
 }
 
 /// A replica's current term, once it has a leader.
@@ -49,7 +52,7 @@ impl Leadership {
 pub(crate) enum Agreement {
     /// It has that entry, or has not got that far.
     Consistent,
-    /// It has purged that part of its log.
+    /// It has purged that part of its log, and its history of terms begins later.
     Unknown,
     /// It has committed something else.
     Conflict,
@@ -62,7 +65,7 @@ impl From<&RaftEntry> for CommitPoint {
             EntryPayload::Normal(Proposal::Timed(entry)) => Some(entry.at),
             _ => None,
         };
-        Self { id: entry.log_id.into(), at, leader: None }
+        Self { id: entry.log_id.into(), at, leader: None, first_write: None }
     }
 }
 
@@ -78,10 +81,12 @@ pub(crate) fn contradict(one: StoredLogId, other: StoredLogId) -> bool {
 }
 
 /// Compares a peer's commit point with a log that is committed up to `committed`. `read` returns its entry at an index.
+/// `has_applied` is what the state's history of terms says about that commit point.
 pub(crate) fn compare(
     committed: StoredLogId,
     theirs: CommitPoint,
     read: impl Fn(u64) -> Option<CommitPoint>,
+    has_applied: Option<bool>,
 ) -> Agreement {
     if contradict(committed, theirs.id) {
         return Agreement::Conflict;
@@ -89,12 +94,15 @@ pub(crate) fn compare(
     if theirs.id.index > committed.index || spans_repair(committed, theirs.id) {
         return Agreement::Consistent;
     }
+    if has_applied == Some(false) {
+        return Agreement::Conflict;
+    }
     // While a snapshot is installed, the log may still have entries that the snapshot replaces.
     let is_current = read(committed.index).is_some_and(|last| last.id == committed);
     match read(theirs.id.index).filter(|_| is_current) {
         Some(ours) if ours.id == theirs.id && (theirs.at.is_none() || ours.at == theirs.at) => Agreement::Consistent,
         Some(_) => Agreement::Conflict,
-        None if theirs.id == committed => Agreement::Consistent,
+        None if theirs.id == committed || has_applied == Some(true) => Agreement::Consistent,
         None => Agreement::Unknown,
     }
 }
@@ -104,14 +112,14 @@ mod tests {
     use super::{Agreement::*, *};
 
     fn point(term: u64, index: u64, at: Option<u64>) -> CommitPoint {
-        CommitPoint { id: StoredLogId { term, index }, at, leader: None }
+        CommitPoint { id: StoredLogId { term, index }, at, leader: None, first_write: None }
     }
 
     /// Compares with a log of the entries 10 to 30, in term 2 up to 19 and then in term 4. Each was proposed at its index.
     fn compared(term: u64, index: u64, at: Option<u64>) -> Agreement {
         let read =
             |index| (10..=30).contains(&index).then(|| point(if index < 20 { 2 } else { 4 }, index, Some(index)));
-        compare(StoredLogId { term: 4, index: 30 }, point(term, index, at), read)
+        compare(StoredLogId { term: 4, index: 30 }, point(term, index, at), read, None)
     }
 
     #[test]
@@ -144,10 +152,17 @@ mod tests {
     }
 
     #[test]
-    fn a_purged_entry_proves_nothing_and_a_repair_may_give_up_entries() {
+    fn a_purged_entry_alone_proves_nothing_and_a_repair_may_give_up_entries() {
         assert_eq!(compared(2, 9, None), Unknown);
         assert_eq!(compared(4 + REPAIR_TERM_GAP, 25, None), Consistent);
         let replaced_log = |index| Some(point(1, index, None));
-        assert_eq!(compare(StoredLogId { term: 4, index: 30 }, point(2, 15, None), replaced_log), Unknown);
+        assert_eq!(compare(StoredLogId { term: 4, index: 30 }, point(2, 15, None), replaced_log, None), Unknown);
+    }
+
+    #[test]
+    fn the_history_of_terms_decides_about_a_purged_entry_except_across_a_repair() {
+        let of = |term, has_applied| compare(StoredLogId { term, index: 30 }, point(2, 9, None), |_| None, has_applied);
+        assert_eq!([of(4, Some(true)), of(4, Some(false)), of(4, None)], [Consistent, Conflict, Unknown]);
+        assert_eq!(of(4 + REPAIR_TERM_GAP, Some(false)), Consistent);
     }
 }

@@ -66,8 +66,6 @@ pub(crate) struct GateState {
     pub(crate) standing: Standing,
     /// Whether all messages wait, because the members that are not verified have yet to be asked.
     pub(crate) is_held: bool,
-    /// Whether snapshots are rejected for the same reason.
-    pub(crate) holds_snapshots: bool,
     /// Until when a candidate needs every entry of the peers, and not only the committed ones.
     pub(crate) prefers_longest_until: Option<Instant>,
     pub(crate) closure: Option<Closure>,
@@ -213,7 +211,7 @@ impl Gate {
         // A snapshot carries no position, and an old copy can have the generation of the run that was verified.
         self.state().verified.remove(&from.1);
         let is_verified = |state: &mut GateState| {
-            !state.holds_snapshots && state.peer(from.1).is_some_and(|peer| peer.generation == generation)
+            state.peer(from.1).is_some_and(|peer| peer.generation == generation)
         };
         let is_disputed = |it: &Conflict| it.groups.contains(&group) && it.found_at.elapsed() < FINDING_TTL;
         self.pass(from, is_verified, |state| !state.conflicts.values().any(is_disputed)).await

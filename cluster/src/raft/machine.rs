@@ -4,6 +4,7 @@
 //! applied entry, after its rows are readable and before any proposer gets its result.
 
 use super::{
+    commit_point::CommitPoint,
     incoming_snapshot::{stage, writer_stopped},
     log::SharedLog,
     observer::Observer,
@@ -41,7 +42,7 @@ use openraft::{
     entry::RaftEntry as _,
     storage::{EntryResponder, RaftStateMachine},
 };
-use rollcall_presence::Outcome;
+use rollcall_presence::{Outcome, protocol::PROTOCOL_WITH_TERM_HISTORY};
 use std::{io, sync::Arc};
 
 /// The result of applying an entry.
@@ -115,7 +116,12 @@ impl StateMachine {
                 .map(|membership| StoredMembers::from(&StoredMembership::new(Some(entry.log_id), membership))),
             _ => None,
         };
-        let (done, step) = self.state.step(id, members, |state| self.apply_payload(state, id.term, &entry.payload))?;
+        let (done, step) = self.state.step(id, members, |state| {
+            let effect = self.apply_payload(state, id.term, &entry.payload)?;
+            let may_begin = protocol_version(&entry.payload, &effect) >= Some(PROTOCOL_WITH_TERM_HISTORY);
+            state.record_term(id, CommitPoint::from(&entry).at, may_begin)?;
+            Ok(effect)
+        })?;
         if let Effect::Placement(PlacementOutcome { placement: Some(placement), .. }) = &done {
             // The version also rises with the admission or the removal of the last member that held it back.
             self.writer.require_protocol(placement.protocol_version).await?;
@@ -237,6 +243,15 @@ impl StateMachine {
         let end = key::after(&old);
         self.writer.queue().bulk(BulkWork::DeleteRange(old, end, Box::new(|| {})));
         Ok(())
+    }
+}
+
+/// The protocol version that an applied entry shows its group to have reached.
+fn protocol_version(payload: &Payload, effect: &Effect) -> Option<u16> {
+    match (payload, effect) {
+        (_, Effect::Placement(outcome)) => outcome.placement.as_ref().map(|placement| placement.protocol_version),
+        (EntryPayload::Normal(proposal), Effect::Presence(_)) => proposal.protocol_version(),
+        _ => None,
     }
 }
 

@@ -296,7 +296,8 @@ impl Replica {
         let id = self.committed()?;
         let entry = self.log.entry(id.index).as_ref().map(CommitPoint::from);
         let leader = self.leadership().filter(|it| it.term == id.term).map(|it| it.leader);
-        Some(CommitPoint { id, at: entry.filter(|entry| entry.id == id).and_then(|entry| entry.at), leader })
+        let at = entry.filter(|entry| entry.id == id).and_then(|entry| entry.at);
+        Some(CommitPoint { id, at, leader, first_write: self.state.first_write_up_to(id.index) })
     }
 
     fn leadership(&self) -> Option<Leadership> {
@@ -309,13 +310,14 @@ impl Replica {
         server.vote.committed.then_some(Leadership { term, leader, end: end.filter(|_| leads) })
     }
 
-    /// Looks for the commit point of another replica in this one's log.
+    /// Looks for the commit point of another replica in this one's log and its history of terms.
     pub(crate) fn compare(&self, theirs: CommitPoint) -> Agreement {
         if self.leadership().is_some_and(|it| it.is_reuse_of(theirs)) {
             return Agreement::Conflict;
         }
         let read = |index| self.log.entry(index).as_ref().map(CommitPoint::from);
-        self.committed().map_or(Agreement::Consistent, |committed| commit_point::compare(committed, theirs, read))
+        let Some(committed) = self.committed() else { return Agreement::Consistent };
+        commit_point::compare(committed, theirs, read, self.state.has_applied(theirs.id, theirs.first_write))
     }
 
     /// Whether a leader of `term` whose log has the entries `ids` lacks one that this replica knows to be committed. A deposed leader may.

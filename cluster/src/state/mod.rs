@@ -26,6 +26,7 @@ pub(crate) mod step;
 mod stored_record;
 pub(crate) mod stream;
 pub(crate) mod subject;
+pub(crate) mod term_history;
 #[cfg(test)]
 pub(crate) mod tests;
 mod user_groups;

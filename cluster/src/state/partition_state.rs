@@ -1,6 +1,6 @@
 //! One partition's state in memory: its rows, and the fields of its header. Entries are applied to it.
 
-use super::{change_log::ChangeLog, read_error::ReadError, rows::Rows};
+use super::{change_log::ChangeLog, read_error::ReadError, rows::Rows, term_history::TermHistory};
 use crate::{
     protocol::wire::{StoredLogId, StoredMembers},
     storage::{key, metadata::StateHeader},
@@ -17,6 +17,7 @@ pub(crate) struct State {
     /// Whether the rows say that all users are packed.
     pub(super) is_converted: bool,
     pub(super) applied: Option<StoredLogId>,
+    pub(super) terms: TermHistory,
     pub(super) members: Arc<StoredMembers>,
     pub(super) seq: u64,
 }
@@ -55,6 +56,22 @@ impl State {
                     self.rows.remove(&key)?;
                 }
             }
+        }
+        Ok(())
+    }
+
+    /// Records the entry `id`, with its time if it has one, in the history of terms. That begins with an entry that `may_begin` it.
+    ///
+    /// # Errors
+    /// When the stored history cannot be read.
+    pub(crate) fn record_term(
+        &mut self,
+        id: StoredLogId,
+        at: Option<UnixMs>,
+        may_begin: bool,
+    ) -> Result<(), ReadError> {
+        if (may_begin || !self.terms.is_empty()) && self.terms.record(id, at) {
+            self.rows.set_long(&key::term_history(), Some(&self.terms))?;
         }
         Ok(())
     }

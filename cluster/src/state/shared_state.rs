@@ -11,6 +11,7 @@ use super::{
     read_ahead::ReadAhead,
     resident::budget::ResidentBudget,
     rows::Rows,
+    term_history::{FirstWrite, TermHistory},
     view::View,
 };
 use crate::{
@@ -69,6 +70,7 @@ impl SharedState {
             ahead_until: ahead_until(&rows),
             is_converted: conversion::is_done(&rows),
             changes: ChangeLog::after(ledger.revision),
+            terms: TermHistory::load(&rows),
             rows,
             ledger,
             applied,
@@ -153,6 +155,19 @@ impl SharedState {
         self.state.read().header()
     }
 
+    /// The first write of the latest term that has one up to `index`.
+    pub(crate) fn first_write_up_to(&self, index: u64) -> Option<FirstWrite> {
+        self.state.read().terms.first_write_up_to(index)
+    }
+
+    /// Whether this state has applied the entry `id`, and `first_write` before it. `None` if it has not got to that index, or its history
+    /// of terms begins later.
+    pub(crate) fn has_applied(&self, id: StoredLogId, first_write: Option<FirstWrite>) -> Option<bool> {
+        let state = self.state.read();
+        state.applied.filter(|applied| applied.index >= id.index)?;
+        state.terms.contains(id, first_write)
+    }
+
     /// Reads from one consistent view. No entry is applied meanwhile.
     pub(crate) fn read<T>(&self, read: impl FnOnce(&View<'_>) -> T) -> T {
         let state = self.state.read();
@@ -183,6 +198,7 @@ impl SharedState {
         state.rows.switch(header.epoch, header.digest);
         state.ahead_until = ahead_until(&state.rows);
         state.is_converted = conversion::is_done(&state.rows);
+        state.terms = TermHistory::load(&state.rows);
         state.ledger = header.ledger;
         state.changes = ChangeLog::after(header.ledger.revision);
         self.time.store(header.ledger.now, Ordering::Relaxed);

@@ -153,6 +153,7 @@ const FAMILY_OCCUPANT: u8 = 16;
 const FAMILY_ROOM_EVENT: u8 = 17;
 const FAMILY_LEASE: u8 = 18;
 const FAMILY_WEBHOOK_USERS: u8 = 19;
+const FAMILY_TERMS: u8 = 32;
 
 /// The kinds of a user's rows. The numbers are on disk and must not change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -201,6 +202,13 @@ pub(crate) fn event(id: u64) -> Vec<u8> {
     let mut key = event_rows();
     key.extend_from_slice(&id.to_be_bytes());
     key
+}
+
+/// The terms of the log that a state has applied. The number of the piece follows.
+#[must_use]
+pub(crate) fn term_history() -> Vec<u8> {
+    let [a, b] = APP_MAIN.to_be_bytes();
+    vec![a, b, FAMILY_TERMS]
 }
 
 /// The summary of the cluster's events. The number of the piece follows.

@@ -62,8 +62,9 @@ async fn start_watched(nodes: &TestCluster) -> Arc<OnceLock<String>> {
     exit_reason
 }
 
-/// Reverts nodes 2 and 3 while node 1 is unreachable, and lets them commit `writes` other entries.
-async fn assert_node_1_keeps_its_data_after(writes: u64) {
+/// Reverts nodes 2 and 3 while node 1 is unreachable, and lets them commit `writes` other entries. With `readmits`, they are then
+/// readmitted, so that nothing but their history shows what has happened.
+async fn assert_node_1_keeps_its_data_after(writes: u64, readmits: bool) {
     let nodes = three_nodes().await;
     nodes.network.isolate(&node(2));
     nodes.network.isolate(&node(3));
@@ -94,29 +95,44 @@ async fn assert_node_1_keeps_its_data_after(writes: u64) {
         let kept = status(&good).committed;
         until("only a snapshot can reach node 1", || nodes.running().iter().all(|it| status(it).purged > kept)).await;
     }
+    if readmits {
+        nodes.stop_all().await;
+        (2..=3).for_each(|n| readmit::mark(&nodes.options(n, &[]).data_dir).unwrap());
+        nodes.network.isolate(&node(1));
+        tokio::join!(nodes.start(2), nodes.start(3));
+        // They wait five minutes for node 1.
+        sleep(Duration::from_secs(300)).await;
+        nodes.write(USERS + 1).await;
+    }
 
     nodes.network.heal_all();
-    until("node 1 exits", || exit_reason.get().is_some()).await;
-    assert!(exit_reason.get().unwrap().contains("has diverged"), "{exit_reason:?}");
+    until("node 1 exits or gives up its data", || exit_reason.get().is_some() || !has_all()).await;
     assert!(has_all());
+    assert!(exit_reason.get().unwrap().contains("has diverged"), "{exit_reason:?}");
     until("the others warn", || nodes.running().iter().all(|it| it.peer_findings().diverged == [node(1)])).await;
+    assert!(has_all());
     good.stop().await;
     nodes.stop_all().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_shorter_history_does_not_truncate_committed_entries() {
-    assert_node_1_keeps_its_data_after(1).await;
+    assert_node_1_keeps_its_data_after(1, false).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_longer_history_does_not_overwrite_committed_entries() {
-    assert_node_1_keeps_its_data_after(2 * USERS).await;
+    assert_node_1_keeps_its_data_after(2 * USERS, false).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_of_another_history_does_not_replace_committed_entries() {
-    assert_node_1_keeps_its_data_after(300).await;
+    assert_node_1_keeps_its_data_after(300, false).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_of_another_history_is_rejected_although_its_sender_is_not_known_as_an_old_copy() {
+    assert_node_1_keeps_its_data_after(300, true).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -16,7 +16,7 @@ pub(crate) const VERIFICATION_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) const FORMER_PEERS_WAIT: Duration = Duration::from_millis(2_500);
 /// The pause after a linked peer could not be verified, as while it opens its groups.
 pub(crate) const VERIFICATION_RETRY: Duration = Duration::from_millis(100);
-/// How long a node waits for the members that it has not verified, before it first takes part in a group or installs a snapshot. Only
+/// How long a node waits for the members that it has not verified, before it first takes part in a group. Only
 /// a member that silently drops packets takes this long.
 pub(crate) const SURVEY_TIMEOUT: Duration = Duration::from_millis(500);
 /// For this many election timeouts, a restarted node votes only for the longest log among its peers. Its own disk may lack an entry that
@@ -32,3 +32,5 @@ pub(crate) const FINDING_TTL: Duration = Duration::from_secs(10);
 pub(crate) const FOREIGN_SUSPENSION: Duration = Duration::from_secs(60);
 /// The starts that a data directory remembers, in at most 2,400 bytes. Earlier ones are compared by their batch numbers only.
 pub(crate) const LINEAGE_RUNS_MAX: usize = 128;
+/// The terms that a state remembers, in about 5 KB. A group uses one for each change of its leader, so this outlasts any absence of a member.
+pub(crate) const TERM_HISTORY_MAX: usize = 256;

@@ -21,8 +21,6 @@ pub(super) enum Verdict {
     Pass {
         /// Whether it has taken part in a group as an old copy.
         is_old_copy: bool,
-        /// Whether it has purged entries that this node has committed, so that a snapshot could replace them unnoticed.
-        is_unproven: bool,
     },
     /// The two have committed different entries in these groups.
     Conflict(BTreeSet<PartitionId>),
@@ -45,12 +43,11 @@ pub(super) fn judge(
         return Verdict::Wait;
     };
     if injected::is_active(InjectedClusterBug::CommittedEntriesGivenUp) {
-        return Verdict::Pass { is_old_copy, is_unproven: false };
+        return Verdict::Pass { is_old_copy };
     }
-    let (mut conflicts, mut is_unproven) = (BTreeSet::new(), false);
+    let mut conflicts = BTreeSet::new();
     for (group, theirs) in replicas {
         let Some((ours, is_serving)) = local(*group, theirs.commit) else { continue };
-        is_unproven |= theirs.agreement == Agreement::Unknown;
         // With an old copy, only the same entry or a leader that this replica follows proves that the two have one history.
         let is_unknown = theirs.agreement == Agreement::Unknown || (ours == Agreement::Unknown && !is_serving);
         let is_suspect = is_old_copy && is_unknown;
@@ -61,7 +58,7 @@ pub(super) fn judge(
             conflicts.insert(*group);
         }
     }
-    if conflicts.is_empty() { Verdict::Pass { is_old_copy, is_unproven } } else { Verdict::Conflict(conflicts) }
+    if conflicts.is_empty() { Verdict::Pass { is_old_copy } } else { Verdict::Conflict(conflicts) }
 }
 
 #[cfg(test)]
@@ -77,7 +74,7 @@ mod tests {
     fn verdict(standing: Standing, seen: u64, theirs: (Agreement, bool), ours: (Agreement, bool)) -> Verdict {
         let mut lineage = Lineage::default();
         lineage.begin(1, 0);
-        let commit = CommitPoint { id: StoredLogId { term: 1, index: 1 }, at: None, leader: None };
+        let commit = CommitPoint { id: StoredLogId { term: 1, index: 1 }, at: None, leader: None, first_write: None };
         let evidence = Evidence {
             name: rollcall_presence::NodeName::new("n2").unwrap(),
             raft_id: 2,
@@ -97,10 +94,10 @@ mod tests {
     #[test]
     fn an_old_copy_passes_only_after_it_has_taken_part_or_was_readmitted() {
         let of = |standing, seen| verdict(standing, seen, (Consistent, true), (Consistent, true));
-        assert_eq!(of(Starting, 10), Verdict::Pass { is_old_copy: false, is_unproven: false });
+        assert_eq!(of(Starting, 10), Verdict::Pass { is_old_copy: false });
         assert_eq!(of(Starting, 11), Verdict::Wait);
-        assert_eq!(of(Participating, 11), Verdict::Pass { is_old_copy: true, is_unproven: false });
-        assert_eq!(of(Readmitted, 11), Verdict::Pass { is_old_copy: false, is_unproven: false });
+        assert_eq!(of(Participating, 11), Verdict::Pass { is_old_copy: true });
+        assert_eq!(of(Readmitted, 11), Verdict::Pass { is_old_copy: false });
     }
 
     #[test]
@@ -114,12 +111,12 @@ mod tests {
     }
 
     #[test]
-    fn a_purged_log_counts_as_a_conflict_only_on_an_old_copy() {
+    fn an_unknown_history_counts_as_a_conflict_only_on_an_old_copy() {
         let of = |seen| verdict(Participating, seen, (Unknown, true), (Consistent, false));
-        assert_eq!(of(10), Verdict::Pass { is_old_copy: false, is_unproven: true });
+        assert_eq!(of(10), Verdict::Pass { is_old_copy: false });
         assert_eq!(of(11), Verdict::Diverged(GROUP));
         let purged_here = |is_serving| verdict(Participating, 11, (Consistent, true), (Unknown, is_serving));
-        assert_eq!(purged_here(true), Verdict::Pass { is_old_copy: true, is_unproven: false });
+        assert_eq!(purged_here(true), Verdict::Pass { is_old_copy: true });
         assert_eq!(purged_here(false), Verdict::Diverged(GROUP));
     }
 }

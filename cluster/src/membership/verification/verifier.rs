@@ -168,7 +168,7 @@ impl Verifier {
             }
             return false;
         }
-        state.holds_snapshots || (state.is_held && (!state.verified.is_empty() || unverified.is_empty()))
+        state.is_held && (!state.verified.is_empty() || unverified.is_empty())
     }
 
     /// Asks all members that are not verified, so that the first one to respond does not decide alone.
@@ -186,7 +186,6 @@ impl Verifier {
             if std::mem::take(&mut state.is_held) {
                 state.prefers_longest_until = Some(Instant::now() + election * LONGEST_LOG_ELECTIONS);
             }
-            state.holds_snapshots = false;
         });
     }
 
@@ -230,7 +229,7 @@ impl Verifier {
             Verdict::Conflict(groups) => {
                 drop(gate.state().conflicts.insert(raft_id, Conflict { groups, found_at: now }))
             }
-            Verdict::Pass { is_old_copy, is_unproven } => gate.update(|state| {
+            Verdict::Pass { is_old_copy } => gate.update(|state| {
                 state.conflicts.remove(&raft_id);
                 state.records.old_copies.extend(is_old_copy.then_some(raft_id));
                 if !is_linked {
@@ -243,7 +242,6 @@ impl Verifier {
                 }
                 let logs = replicas.into_iter().flatten().map(|(group, it)| (group, (it.commit.id, it.last))).collect();
                 state.verified.insert(raft_id, VerifiedPeer { run: position.run, generation, logs, heard_at: now });
-                state.holds_snapshots |= is_unproven;
             }),
         }
     }
