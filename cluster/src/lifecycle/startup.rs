@@ -147,7 +147,7 @@ pub(crate) async fn start(
     if identity.bootstraps {
         record_bootstrap(replica_set.placement(), &writer, &identity, &options).await?;
     }
-    let identity = NodeIdentity::new(identity, is_first_start, replica_set.context().gate.state().standing);
+    let identity = NodeIdentity::new(identity, is_first_start, replica_set.context().gate.state().standing());
     let (link, peer_addr) = (links.link, links.addr);
     Ok(Started { identity, replica_set, control, link, peer_addr, writer, disks, healthy, advice, tasks, lock })
 }

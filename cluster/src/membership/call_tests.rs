@@ -19,7 +19,7 @@ use crate::{
     protocol::{messages::SyncPosition, wire::StoredLogId},
     raft::{
         commit_point::{Agreement, CommitPoint},
-        gate::Standing,
+        gate_state::Standing,
     },
     replicas::proposer::ProposeError,
 };
@@ -156,7 +156,10 @@ fn verify() {
         Inquiry { cluster_id: "c".into(), from: name(), raft_id: 7, to: None, seen: None, diverged, commits },
         &[6, 1, b'c', 1, b'n', 7, 0, 0, 1, 8, 1, 3, 4, 5, 1, 6, 0, 1, 4, 2, 3, 0],
         &[
-            (Ok(evidence), &[0, 1, b'n', 7, 2, 2, 0, 11, 1, 9, 10, 1, 8, 1, 1, 3, 4, 5, 1, 6, 0, 1, 4, 2, 3, 0, 1, 2, 0, 0]),
+            (
+                Ok(evidence),
+                &[0, 1, b'n', 7, 2, 2, 0, 11, 1, 9, 10, 1, 8, 1, 1, 3, 4, 5, 1, 6, 0, 1, 4, 2, 3, 0, 1, 2, 0, 0],
+            ),
             (Err("c".into()), &[1, 1, b'c']),
         ],
     );

@@ -46,7 +46,7 @@ impl Call for Probe {
 
     async fn handle(self, server: &ProbeServer, caller: Caller<'_>) -> Option<Received> {
         let from = caller.member()?;
-        server.gate.state().observe(from.raft_id, self.position);
+        server.gate.state().observe(from.raft_id, self.position, Instant::now());
         server.health.lock().record_report(from.name.clone(), from.generation, self.health, Instant::now());
         Some(Received)
     }

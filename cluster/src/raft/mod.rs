@@ -5,6 +5,7 @@ mod append_stream;
 pub(crate) mod commit_point;
 pub(crate) mod erasure;
 pub(crate) mod gate;
+pub(crate) mod gate_state;
 pub(crate) mod incoming_snapshot;
 pub(crate) mod link;
 pub(crate) mod log;

@@ -29,7 +29,7 @@ use crate::{
         types::{GroupMember, LogId},
     },
     raft::{
-        gate::Closure,
+        gate_state::Closure,
         incoming_snapshot::{delete_range, stage},
         machine::ApplyReceiver,
         placement_watch::PlacementWatch,
@@ -441,7 +441,7 @@ impl ReplicaSet {
             }
             // The two had one history when they verified each other. The next verification decides which of them has diverged.
             RaftRequest::Append(rpc) if replica.is_term_reused(&rpc) => {
-                self.context.gate.state().verified.remove(&from.raft_id);
+                self.context.gate.state().revoke(from.raft_id);
                 None
             }
             RaftRequest::Append(rpc) => {

@@ -3,7 +3,7 @@
 use crate::{
     base::random::{random_cluster_id, random_u64},
     lifecycle::options::Options,
-    raft::gate::Standing,
+    raft::gate_state::Standing,
     storage::{
         key,
         metadata::{MetadataRow, StoredIdentity},

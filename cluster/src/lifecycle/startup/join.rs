@@ -16,7 +16,7 @@ use crate::{
         DuplicateSearch, JoinOutcome, JoinParams, WaitingNode, fenced_nodes::is_fenced, join, verification::LocalCopy,
         verify_cluster,
     },
-    raft::gate::Closure,
+    raft::gate_state::Closure,
     state::{apply_placement::placement, shared_state::SharedState},
     storage::{copy_markers, data_dir, metadata::StoredIdentity, start_error::StartError, writer::Writer},
     transport::interface::PeerAddress,
@@ -98,7 +98,7 @@ async fn reject_old_copy(
     copy: &LocalCopy,
 ) -> Result<(), StartError> {
     ask_members(options, store, links, copy).await?;
-    match store.gate.state().closure.clone() {
+    match store.gate.state().closure().cloned() {
         Some(Closure::OldCopy(witness)) => {
             Err(StartError::OldCopy { path: options.data_dir.clone(), witness: Some(witness) })
         }
@@ -108,7 +108,7 @@ async fn reject_old_copy(
 
 /// Reports again that this node has diverged, in case no member has heard of it. Returns why the node does not start.
 async fn report_divergence(options: &Options, store: &Store, links: &StartedLinks, copy: &LocalCopy) -> StartError {
-    store.gate.state().records.diverged.insert(store.identity.raft_id);
+    store.gate.state().record_own_divergence(store.identity.raft_id);
     let asked = ask_members(options, store, links, copy).await;
     asked.err().unwrap_or_else(|| StartError::Diverged { path: options.data_dir.clone(), conflict: None })
 }
@@ -201,7 +201,7 @@ async fn verify_membership(
     let params = join_params(options, cluster_id, this_node);
     let known = stored_placement(options, store)?;
     // A listed address may have lost its data, and must not keep the other members from starting.
-    if known.members.len() <= 1 && store.gate.state().records.positions.is_empty() {
+    if known.members.len() <= 1 && store.gate.state().records().positions.is_empty() {
         verify_cluster(&*links.link, &params, Duration::from_millis(STARTUP_PROBE_MS)).await?;
     }
     let (path, max_wait) = (options.data_dir.clone(), Duration::from_millis(FENCE_START_MS));

@@ -12,7 +12,8 @@ use crate::{
     lifecycle::options::{Environment, Options},
     migration::single_store::migrate,
     raft::{
-        gate::{Gate, GateState, Standing},
+        gate::Gate,
+        gate_state::{GateState, Standing},
         incoming_snapshot::delete_range,
     },
     recovery::scrub::Scrubber,
@@ -100,7 +101,7 @@ pub(super) async fn open_store(
     let writer = writer.map_err(|source| StartError::Io { path: options.data_dir.clone(), source })?;
     let now_ms = environment.wall_clock.as_ref().map_or_else(unix_ms, |clock| clock());
     let is_first_start = identity.is_none();
-    let identity = next_identity(identity, options, now_ms, gate.state().standing == Standing::Readmitted);
+    let identity = next_identity(identity, options, now_ms, gate.state().standing() == Standing::Readmitted);
     write_identity(&writer, &identity, options).await?;
     write_row(&writer, key::LINEAGE, &lineage, options).await?;
     for (partition, log) in &found.logs {
@@ -129,14 +130,8 @@ fn begin_run(
     let (mut lineage, records) = lineage::read(&position.metadata)
         .map_err(|error| StartError::Corrupt { path: path.clone(), reason: format!("its lineage: {error}") })?;
     lineage.begin(random_u64(), position.last_batch.number);
-    let state = GateState {
-        is_enforced: true,
-        standing: if copy_markers::is_readmitted(path) { Standing::Readmitted } else { Standing::Starting },
-        is_held: found.is_some(),
-        records,
-        ..GateState::default()
-    };
-    let gate = Gate::new(lineage.run(), state);
+    let standing = if copy_markers::is_readmitted(path) { Standing::Readmitted } else { Standing::Starting };
+    let gate = Gate::new(lineage.run(), GateState::enforced(standing, found.is_some(), records));
     Ok((lineage, Arc::new(gate)))
 }
 

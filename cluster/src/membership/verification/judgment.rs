@@ -6,7 +6,7 @@ use crate::{
     protocol::messages::SyncPosition,
     raft::{
         commit_point::{Agreement, CommitPoint},
-        gate::Standing,
+        gate_state::Standing,
     },
 };
 use rollcall_presence::PartitionId;

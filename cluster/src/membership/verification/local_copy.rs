@@ -23,12 +23,8 @@ use crate::{
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use parking_lot::Mutex;
-use rollcall_presence::{NodeName, limits::MEMBERS_MAX};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use rollcall_presence::NodeName;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::timeout;
 
 /// This node's data directory, once it belongs to a cluster.
@@ -44,7 +40,7 @@ pub(crate) struct LocalCopy {
 
 impl LocalCopy {
     pub(crate) fn new(identity: StoredIdentity, lineage: Lineage, writer: Arc<Writer>, gate: Arc<Gate>) -> Self {
-        let (stored, foreign) = (gate.state().records.clone(), ForeignPeers::default());
+        let (stored, foreign) = (gate.state().records().clone(), ForeignPeers::default());
         if let Some((name, cluster_id)) = stored.suspended_by.clone() {
             foreign.record(ForeignPeer { name, cluster_id, is_caller: true }, true);
         }
@@ -61,7 +57,7 @@ impl LocalCopy {
         let replicas = replicas.map(ReplicaSet::replicas).unwrap_or_default();
         let commits = replicas.iter().filter_map(|(id, replica)| Some((*id, replica.commit_point()?))).collect();
         let StoredIdentity { cluster_id, node: from, raft_id, .. } = self.identity.clone();
-        let diverged = self.gate.state().records.diverged.clone();
+        let diverged = self.gate.state().records().diverged.clone();
         Inquiry { cluster_id, from, raft_id, to, seen, diverged, commits }
     }
 
@@ -80,7 +76,7 @@ impl LocalCopy {
             self.foreign.record(caller, is_lone_founder());
             return Some(Err(cluster_id));
         }
-        self.learn(&inquiry.diverged);
+        self.gate.state().learn_diverged(raft_id, &inquiry.diverged);
         let replicas = replicas.map(|set| {
             let evidence = set.replicas().into_iter().filter_map(|(id, replica)| {
                 let agreement = inquiry.commits.get(&id).map_or(Agreement::Consistent, |it| replica.compare(*it));
@@ -99,32 +95,23 @@ impl LocalCopy {
         });
         let state = self.gate.state();
         // A diverged node remembers a history that the cluster has left.
-        let is_witness = !state.records.diverged.contains(&raft_id);
+        let is_witness = !state.records().diverged.contains(&raft_id);
         Some(Ok(Evidence {
             name,
             raft_id,
             generation,
-            standing: state.standing,
+            standing: state.standing(),
             lineage: self.lineage.clone(),
             synced: self.writer.synced_batch(),
-            seen: state.records.positions.get(&inquiry.raft_id).copied().filter(|_| is_witness),
-            diverged: state.records.diverged.clone(),
-            replicas: replicas.filter(|_| state.closure.is_none()),
+            seen: state.records().positions.get(&inquiry.raft_id).copied().filter(|_| is_witness),
+            diverged: state.records().diverged.clone(),
+            replicas: replicas.filter(|_| state.closure().is_none()),
         }))
-    }
-
-    /// Adopts what a peer knows of the cluster. Only this node can tell whether it has diverged itself.
-    fn learn(&self, diverged: &BTreeSet<u64>) {
-        let mut state = self.gate.state();
-        let room = MEMBERS_MAX.saturating_sub(state.records.diverged.len());
-        let others = diverged.iter().filter(|id| **id != self.identity.raft_id && !state.records.diverged.contains(id));
-        let others: Vec<u64> = others.copied().take(room).collect();
-        state.records.diverged.extend(others);
     }
 
     /// Fences this node if `evidence` shows that it is an old copy.
     pub(super) fn check_own_past(&self, evidence: &Evidence) {
-        self.learn(&evidence.diverged);
+        self.gate.state().learn_diverged(self.identity.raft_id, &evidence.diverged);
         if self.is_behind(evidence.seen) {
             self.gate.fence(evidence.name.clone());
         }
@@ -172,7 +159,7 @@ impl LocalCopy {
     pub(crate) fn store_records(&self) {
         let mut stored = self.stored.lock();
         let suspended_by = self.foreign.suspended_by().map(|peer| (peer.name, peer.cluster_id));
-        let records = PeerRecords { suspended_by, ..self.gate.state().records.clone() };
+        let records = PeerRecords { suspended_by, ..self.gate.state().records().clone() };
         if *stored != records {
             self.writer.queue().log(LogWork::PutMetadata(
                 key::PEER_RECORDS.to_vec(),

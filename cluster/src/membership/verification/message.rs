@@ -4,7 +4,7 @@ use crate::{
     protocol::{messages::SyncPosition, wire::StoredLogId},
     raft::{
         commit_point::{Agreement, CommitPoint},
-        gate::Standing,
+        gate_state::Standing,
     },
     storage::lineage::Lineage,
 };

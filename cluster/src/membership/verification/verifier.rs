@@ -11,8 +11,8 @@ use crate::{
     base::{
         group_ids::{PLACEMENT, name_of},
         limits::{
-            DIVERGENCE_REPORTS, FINDING_TTL, LONGEST_LOG_ELECTIONS, PEER_RECORDS_INTERVAL, READMISSION_WAIT,
-            SURVEY_TIMEOUT, VERIFICATION_INTERVAL, VERIFICATION_RETRY, VERIFICATION_TIMEOUT,
+            DIVERGENCE_REPORTS, LONGEST_LOG_ELECTIONS, PEER_RECORDS_INTERVAL, READMISSION_WAIT, SURVEY_TIMEOUT,
+            VERIFICATION_INTERVAL, VERIFICATION_RETRY, VERIFICATION_TIMEOUT,
         },
         tasks::OnFatal,
         time::ticks::aligned_interval,
@@ -27,7 +27,7 @@ use crate::{
     protocol::messages::SyncPosition,
     raft::{
         commit_point::Agreement,
-        gate::{Closure, Conflict, Standing, VerifiedPeer},
+        gate_state::{Closure, Hold, VerifiedRun},
     },
     storage::{copy_markers, start_error::StartError},
 };
@@ -107,7 +107,9 @@ impl Verifier {
         while !self.removal.is_removed() {
             tokio::select! {
                 Some(step) = steps.next() => match step {
-                    Step::Asked(raft_id) if gate.state().peer(raft_id).is_some() => drop(next_at.remove(&(raft_id, true))),
+                    Step::Asked(raft_id) if gate.state().is_verified(raft_id, Instant::now()) => {
+                        next_at.remove(&(raft_id, true));
+                    }
                     Step::Asked(raft_id) => drop(next_at.insert((raft_id, true), Instant::now() + VERIFICATION_RETRY)),
                     Step::Surveyed => is_surveying = false,
                     Step::Nothing => {}
@@ -116,12 +118,12 @@ impl Verifier {
                 () = gate.needs_attention() => {}
                 () = sleep(VERIFICATION_RETRY), if is_awaited => {}
             }
-            let closure = gate.state().closure.clone();
+            let closure = gate.state().closure().cloned();
             if let Some(closure) = closure {
                 return self.exit(closure).await;
             }
             let (targets, now) = (self.unverified(), Instant::now());
-            is_awaited = targets.iter().any(|target| gate.state().wanted.contains_key(&target.raft_id));
+            is_awaited = targets.iter().any(|target| gate.state().wanted().contains_key(&target.raft_id));
             next_at.retain(|_, at| now < *at);
             if self.needs_survey(started, &targets) && !std::mem::replace(&mut is_surveying, true) {
                 steps.push(self.survey().boxed());
@@ -139,7 +141,7 @@ impl Verifier {
     /// The members that are not verified, and the other linked peers for which a message waits.
     fn unverified(&self) -> Vec<Target> {
         let (members, link) = (self.addresses.members(), self.node.link());
-        let wanted = self.copy.gate.state().wanted.clone();
+        let wanted = self.copy.gate.state().wanted().clone();
         let others = wanted.into_iter().filter(|(raft_id, name)| link.reaches(name, *raft_id));
         let mut targets: BTreeMap<u64, Target> =
             others.map(|(raft_id, name)| (raft_id, Target { name, raft_id, address: None })).collect();
@@ -147,28 +149,24 @@ impl Verifier {
             let address = (!link.reaches(&member.name, member.raft_id)).then_some(member.peer);
             targets.insert(member.raft_id, Target { name: member.name, raft_id: member.raft_id, address });
         }
-        let mut state = self.copy.gate.state();
-        targets.retain(|raft_id, _| state.peer(*raft_id).is_none());
-        state.wanted.retain(|raft_id, _| targets.get(raft_id).is_some_and(|target| target.address.is_none()));
+        let (mut state, now) = (self.copy.gate.state(), Instant::now());
+        targets.retain(|raft_id, _| !state.is_verified(*raft_id, now));
+        state.retain_wanted(|raft_id| targets.get(&raft_id).is_some_and(|target| target.address.is_none()));
         targets.into_values().collect()
     }
 
     /// Whether the gate waits for a survey. A readmitted copy instead waits for all members, so that the newest replicas are elected.
     fn needs_survey(&self, started: Instant, unverified: &[Target]) -> bool {
-        let state = self.copy.gate.state();
-        if state.is_held && state.standing == Standing::Readmitted {
-            // A member with another history will never be verified.
-            let is_apart = |id| state.records.diverged.contains(id) || state.conflicts.contains_key(id);
-            let awaited = unverified.iter().filter(|target| !is_apart(&target.raft_id));
-            let absent: Vec<&str> = awaited.map(|target| target.name.as_str()).collect();
-            drop(state);
-            if absent.is_empty() || started.elapsed() > READMISSION_WAIT {
-                tracing::info!(?absent, "this readmitted node has stopped waiting for the other members");
-                self.release();
-            }
-            return false;
+        let hold = self.copy.gate.state().hold(&Vec::from_iter(unverified.iter().map(|target| target.raft_id)));
+        if let Some(Hold::Members(awaited)) = &hold
+            && (awaited.is_empty() || started.elapsed() > READMISSION_WAIT)
+        {
+            let absent = unverified.iter().filter(|target| awaited.contains(&target.raft_id));
+            let absent: Vec<&str> = absent.map(|target| target.name.as_str()).collect();
+            tracing::info!(?absent, "this readmitted node has stopped waiting for the other members");
+            self.release();
         }
-        state.is_held && (!state.verified.is_empty() || unverified.is_empty())
+        hold == Some(Hold::Survey)
     }
 
     /// Asks all members that are not verified, so that the first one to respond does not decide alone.
@@ -182,17 +180,13 @@ impl Verifier {
     /// Lets the messages of verified peers pass.
     fn release(&self) {
         let election = Duration::from_millis(self.node.replica_set.context().config.election_timeout_max);
-        self.copy.gate.update(|state| {
-            if std::mem::take(&mut state.is_held) {
-                state.prefers_longest_until = Some(Instant::now() + election * LONGEST_LOG_ELECTIONS);
-            }
-        });
+        self.copy.gate.update(|state| state.release(Instant::now() + election * LONGEST_LOG_ELECTIONS));
     }
 
     fn verify(&self, target: Target) -> BoxFuture<'_, Step> {
         Box::pin(async move {
             let Target { name, raft_id, address } = target;
-            let seen = self.copy.gate.state().records.positions.get(&raft_id).copied();
+            let seen = self.copy.gate.state().records().positions.get(&raft_id).copied();
             let (link, request) =
                 (self.node.link(), self.copy.inquiry(Some(name.clone()), seen, Some(&self.node.replica_set)));
             let response = match &address {
@@ -226,23 +220,13 @@ impl Verifier {
         match verdict {
             Verdict::Wait => {}
             Verdict::Diverged(group) => gate.close(Closure::Diverged(group, name)),
-            Verdict::Conflict(groups) => {
-                drop(gate.state().conflicts.insert(raft_id, Conflict { groups, found_at: now }))
-            }
-            Verdict::Pass { is_old_copy } => gate.update(|state| {
-                state.conflicts.remove(&raft_id);
-                state.records.old_copies.extend(is_old_copy.then_some(raft_id));
-                if !is_linked {
-                    return;
-                }
+            Verdict::Conflict(groups) => gate.state().dispute(raft_id, groups, now),
+            Verdict::Pass { is_old_copy } => {
                 let position = SyncPosition { run: lineage.run(), batch: synced };
-                let known = state.records.positions.entry(raft_id).or_insert(position);
-                if is_old_copy || known.run != position.run || known.batch < synced {
-                    *known = position;
-                }
                 let logs = replicas.into_iter().flatten().map(|(group, it)| (group, (it.commit.id, it.last))).collect();
-                state.verified.insert(raft_id, VerifiedPeer { run: position.run, generation, logs, heard_at: now });
-            }),
+                let run = is_linked.then_some(VerifiedRun { position, generation, logs });
+                gate.update(|state| state.accept(raft_id, is_old_copy, run, now));
+            }
         }
     }
 
@@ -251,17 +235,10 @@ impl Verifier {
         let placement = self.node.current_placement();
         let is_current =
             self.node.is_registered(&placement) && self.contact.current().confirmed && !self.contact.is_behind();
-        let mut guard = self.copy.gate.state();
-        let state = &mut *guard;
-        state.conflicts.retain(|id, it| it.found_at.elapsed() < FINDING_TTL && !state.records.diverged.contains(id));
-        state.verified.retain(|_, peer| peer.heard_at.elapsed() < FINDING_TTL);
+        self.copy.gate.state().expire(Instant::now());
         if is_current {
-            let stays = |id: &u64| name_by_id(&placement, *id).is_some() || state.verified.contains_key(id);
-            state.records.positions.retain(|id, _| stays(id));
-            state.records.old_copies.retain(stays);
-            state.records.diverged.retain(stays);
+            self.copy.gate.state().retain_members(|raft_id| name_by_id(&placement, raft_id).is_some());
         }
-        drop(guard);
         self.copy.store_records();
         self.copy.foreign.expire(|| self.is_lone_founder());
     }
@@ -276,7 +253,7 @@ impl Verifier {
             }
             Closure::Diverged(group, peer) => {
                 copy_markers::mark_diverged(&path);
-                self.copy.gate.state().records.diverged.insert(self.copy.identity.raft_id);
+                self.copy.gate.state().record_own_divergence(self.copy.identity.raft_id);
                 let members = self.addresses.members().into_iter().map(|member| (member.peer, Some(member.name)));
                 let addresses: BTreeMap<_, _> = self.join.iter().map(|it| (it.clone(), None)).chain(members).collect();
                 for _ in 0..DIVERGENCE_REPORTS {
@@ -294,7 +271,7 @@ impl Verifier {
     fn respond(&self, inquiry: Inquiry) -> Option<Result<Evidence, String>> {
         // A copy from before the first join knows no peer that could have fenced it, and has committed entries on its own.
         if self.copy.is_behind_for(&inquiry) && self.has_had_no_peer() {
-            self.copy.gate.state().records.diverged.insert(self.copy.identity.raft_id);
+            self.copy.gate.state().record_own_divergence(self.copy.identity.raft_id);
             self.copy.gate.close(Closure::Diverged(PLACEMENT, inquiry.from.clone()));
         }
         let raft_id = inquiry.raft_id;
@@ -303,7 +280,7 @@ impl Verifier {
         if let Some(Ok(evidence)) = &response
             && evidence.replicas.iter().flatten().any(|(_, replica)| replica.agreement == Agreement::Conflict)
         {
-            self.copy.gate.state().verified.remove(&raft_id);
+            self.copy.gate.state().revoke(raft_id);
         }
         response
     }
@@ -332,9 +309,9 @@ impl Verifier {
         let (placement, state) = (self.node.current_placement(), self.copy.gate.state());
         let names = |ids: &mut dyn Iterator<Item = &u64>| ids.filter_map(|id| name_by_id(&placement, *id)).collect();
         PeerFindings {
-            diverged: names(&mut state.records.diverged.iter()),
-            conflicting: names(&mut state.conflicts.keys()),
-            old_copies: names(&mut state.records.old_copies.iter()),
+            diverged: names(&mut state.records().diverged.iter()),
+            conflicting: names(&mut state.conflicting()),
+            old_copies: names(&mut state.records().old_copies.iter()),
             foreign: self.copy.foreign.list(),
         }
     }
