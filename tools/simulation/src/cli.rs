@@ -1,12 +1,12 @@
 //! The command line of the simulation. Without options it is a test like others; with `--seeds N` or `--seed N` it runs these seeds.
 //! `--whole-nodes` selects whole nodes instead of the consensus layer, and `--gateways` skips the seeds without gateways.
-//! `--five-replicas` skips those that have only three.
+//! `--five-replicas` skips those that have only three. `--two-members` starts at the seeds whose cluster grows and shrinks.
 
 use super::{
     batch::{Variant, batch, regression_seeds, replay_command, run_in_subprocess, seed_base, temp_dir},
     bugs, history, nodes,
     run::run_here,
-    world::{Scope, has_five_replicas, has_gateways},
+    world::{RESIZE_SEEDS, Scope, has_five_replicas, has_gateways},
 };
 use rollcall_node::base::injected_bugs;
 use std::{path::PathBuf, process::ExitCode, time::Instant};
@@ -15,6 +15,8 @@ use std::{path::PathBuf, process::ExitCode, time::Instant};
 const FRESH_SEEDS: u64 = 100;
 /// How many seeds of whole nodes the extended tests have. They start at 1, so a test run fails only after a change of the code.
 const WHOLE_NODE_SEEDS: u64 = 40;
+/// How many of [`RESIZE_SEEDS`] the extended tests have.
+const TWO_MEMBER_SEEDS: u64 = 4;
 /// The seeds of the quick tests, which the extended ones do not repeat.
 const QUICK_SEEDS: [u64; 4] = [1_001, 1_002, 1_003, 1_004];
 /// At most one in this many seeds may have no fault that took effect.
@@ -55,6 +57,7 @@ fn args() -> Result<Args, String> {
             "--whole-nodes" => args.scope = Scope::WholeNodes,
             "--gateways" => (args.scope, args.gateways) = (Scope::WholeNodes, true),
             "--five-replicas" => args.five_replicas = true,
+            "--two-members" => (args.scope, args.from) = (Scope::WholeNodes, args.from.or(Some(RESIZE_SEEDS.start))),
             "--verbose" => args.verbose = true,
             // Ignores the options that cargo passes to every test binary.
             _ => {}
@@ -147,6 +150,10 @@ const TESTS: &[Test] = &[
     ("a_seed_gives_the_same_run_in_another_process", false, || is_deterministic(seed_base(), Scope::Consensus)),
     ("every_injected_bug_is_caught", true, || bugs::are_caught(Scope::Consensus)),
     ("whole_nodes_violate_no_invariant", false, || run_seeds(&Args { scope: Scope::WholeNodes, ..Args::default() })),
+    ("whole_nodes_grow_and_shrink_through_two_members", false, || {
+        let (from, seeds) = (Some(RESIZE_SEEDS.start), Some(TWO_MEMBER_SEEDS));
+        run_seeds(&Args { scope: Scope::WholeNodes, from, seeds, ..Args::default() })
+    }),
     ("whole_nodes_give_the_same_run_in_another_process", false, || is_deterministic(seed_base(), Scope::WholeNodes)),
     ("whole_nodes_expose_every_injected_bug", true, || bugs::are_caught(Scope::WholeNodes)),
 ];
@@ -155,7 +162,8 @@ const TESTS: &[Test] = &[
 pub(crate) fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
     if words.iter().any(|word| {
-        word.starts_with("--seed") || matches!(word.as_str(), "--whole-nodes" | "--gateways" | "--five-replicas")
+        word.starts_with("--seed")
+            || matches!(word.as_str(), "--whole-nodes" | "--gateways" | "--five-replicas" | "--two-members")
     }) {
         return program();
     }

@@ -111,7 +111,7 @@ pub(crate) async fn inject(world: &Arc<World>) -> u64 {
         sleep(AROUND_OUTAGE).await;
         return took_effect.into();
     }
-    let count = world.rng.within(3..7);
+    let count = world.rng.within(if world.resizes { 1..4 } else { 3..7 });
     let mut under_way = Vec::new();
     for number in 0..count {
         sleep(Duration::from_millis(world.rng.within(PAUSE_MS))).await;
@@ -150,6 +150,10 @@ fn draw(world: &World) -> Option<(Fault, Duration)> {
     } else {
         rng.one(&ALL)?
     };
+    // Those runs choose their members themselves, and fewer than three nodes cannot identify a wrong clock.
+    if world.resizes && matches!(fault, Fault::Join | Fault::Remove | Fault::WrongClock) {
+        return draw(world);
+    }
     let may_last = matches!(
         fault,
         Fault::CutOneWay | Fault::CutOffHome | Fault::CutOffOne | Fault::Kill | Fault::KillHome | Fault::PowerCut

@@ -11,6 +11,7 @@
 #![allow(clippy::print_stdout, reason = "the simulation prints its results")]
 
 mod batch;
+mod blocks;
 mod bugs;
 mod checker;
 mod cli;
@@ -23,6 +24,7 @@ mod incarnation;
 mod nodes;
 mod repairs;
 mod replication;
+mod resizes;
 mod reverts;
 mod run;
 mod runtime;

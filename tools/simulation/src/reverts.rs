@@ -9,26 +9,24 @@
 //! - `runbook-works`: after the runbook's steps, every partition has a leader and equal replicas, and nothing diverged is warned of.
 
 use super::{
+    blocks::{BlockWriter, Blocks},
     faults::degrade_links,
     lock,
     run::{SETTLING_MAX, differences, is_settled, pending_changes, placement, within},
-    world::{DiskCopy, OUTAGE_SEEDS, Refusal, World, cuts_links, name},
+    world::{DiskCopy, OUTAGE_SEEDS, RESIZE_SEEDS, Refusal, World, cuts_links, name},
 };
-use rollcall_cluster::{Cluster, PeerFindings, Role, readmit};
-use rollcall_presence::{Command, Intent, ListChanges, ListKind, PartitionId, UserId, partition_of};
+use rollcall_cluster::{PeerFindings, readmit};
 use rollcall_testkit::{network::LinkFault, rng::SeededRng};
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     ops::Range,
     sync::{Arc, Mutex},
     time::Duration,
 };
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 /// Identifies this module's link faults.
 const FAULT: u64 = 4_000;
-/// More blocks than a run writes.
-const ROWS_MAX: usize = 10_000;
 /// How long a node may take to start, be judged and exit.
 const VERDICT_MAX: Duration = Duration::from_secs(15);
 /// The checks that hold although a quorum has forgotten entries.
@@ -42,12 +40,9 @@ const CHECKS: [&str; 7] = [
     "runs-on",
 ];
 
-/// Pairs of a user and a blocked user.
-type Blocks = BTreeSet<(UserId, UserId)>;
-
 /// Whether `seed` ends with reverted disks.
 pub(crate) fn is_drawn(seed: u64) -> bool {
-    seed % 2 == 1 && !cuts_links(seed) && !OUTAGE_SEEDS.contains(&seed)
+    seed % 2 == 1 && !cuts_links(seed) && !OUTAGE_SEEDS.contains(&seed) && !RESIZE_SEEDS.contains(&seed)
 }
 
 /// How many disks are reverted.
@@ -99,26 +94,22 @@ struct Scenario {
     world: Arc<World>,
     plan: Plan,
     rng: SeededRng,
-    /// One user for each partition.
-    users: Vec<UserId>,
-    acknowledged: Mutex<Blocks>,
+    blocks: BlockWriter,
     /// What each node has applied to the disk that it has now.
     applied: Mutex<BTreeMap<u64, Blocks>>,
 }
 
 /// Reverts disks under load, follows the runbook, and checks the result. Returns the run's statistics.
 pub(crate) async fn revert_and_check(world: &Arc<World>, seed: u64) -> Vec<(&'static str, u64)> {
-    let candidates = || (0..).filter_map(|n| UserId::new(&format!("reverted{n}")).ok());
-    let user = |id| candidates().find(|user| partition_of(user, world.partitions) == PartitionId(id));
     let scenario = Arc::new(Scenario {
         world: Arc::clone(world),
         plan: Plan::of(seed),
         rng: SeededRng::new(seed ^ 0x7265_7665_7274),
-        users: (0..world.partitions).filter_map(user).collect(),
-        acknowledged: Mutex::default(),
+        blocks: BlockWriter::new(world, "reverted"),
         applied: Mutex::default(),
     });
-    let writing = tokio::spawn(Arc::clone(&scenario).write());
+    let writer = Arc::clone(&scenario);
+    let writing = tokio::spawn(async move { writer.blocks.write(&writer.rng).await });
     let reverted = scenario.revert().await;
     sleep(VERDICT_MAX).await;
     let (refusals, is_loud) = (scenario.refusals(), scenario.is_loud());
@@ -131,7 +122,7 @@ pub(crate) async fn revert_and_check(world: &Arc<World>, seed: u64) -> Vec<(&'st
         ("reverted_disks", reverted.len() as u64),
         ("fenced_copies", count(Refusal::OldCopy)),
         ("diverged_nodes", count(Refusal::Diverged)),
-        ("blocks_around_reverts", lock(&scenario.acknowledged).len() as u64),
+        ("blocks_around_reverts", lock(&scenario.blocks.acknowledged).len() as u64),
         ("blocks_lost_with_warning", lost),
     ]
 }
@@ -139,41 +130,6 @@ pub(crate) async fn revert_and_check(world: &Arc<World>, seed: u64) -> Vec<(&'st
 impl Scenario {
     async fn pause(&self, ms: Range<u64>) {
         sleep(Duration::from_millis(self.rng.within(ms))).await;
-    }
-
-    /// Blocks one more user at a time, at whichever node leads, until it is aborted.
-    async fn write(self: Arc<Self>) {
-        for blocked in (0..).filter_map(|n| UserId::new(&format!("blocked{n}")).ok()) {
-            self.pause(40..200).await;
-            let Some(user) = self.rng.one(&self.users) else { return };
-            let id = partition_of(&user, self.world.partitions);
-            let mut leaders = self.world.running();
-            leaders.retain(|(_, _, cluster)| matches!(*cluster.partition(id).role().borrow(), Role::Leader { .. }));
-            let Some((n, incarnation, cluster)) = self.rng.one(&leaders) else { continue };
-            let Role::Leader { term } = cluster.partition(id).role().borrow().clone() else { continue };
-            let changes = ListChanges { list: ListKind::Blocks, add: vec![blocked.clone()], remove: Vec::new() };
-            let (at, intent) = (self.world.clock(n), Intent::ChangeList(changes));
-            let command = Command { user: user.clone(), term, at, key: None, intent };
-            let outcome = timeout(Duration::from_millis(500), cluster.partition(id).propose(command)).await;
-            if incarnation.is_alive() && outcome.is_ok_and(|it| it.is_ok_and(|outcome| outcome.reply.is_ok())) {
-                lock(&self.acknowledged).insert((user, blocked));
-            }
-        }
-    }
-
-    /// The blocks of `user` in the replica on `cluster`.
-    fn blocks(&self, cluster: &Cluster, user: &UserId) -> Blocks {
-        let partition = cluster.partition(partition_of(user, self.world.partitions));
-        let list = partition.read(|view| view.list(user, ListKind::Blocks, None, ROWS_MAX).unwrap_or_default());
-        list.unwrap_or_default().into_iter().map(|(blocked, _)| (user.clone(), blocked)).collect()
-    }
-
-    /// What the running node `n` has applied.
-    fn content(&self, n: u64) -> Blocks {
-        let running = self.world.running().into_iter().filter(|(number, ..)| *number == n);
-        running
-            .flat_map(|(_, _, cluster)| self.users.iter().flat_map(move |user| self.blocks(&cluster, user)))
-            .collect()
     }
 
     /// Stops node `n` with SIGTERM or a kill.
@@ -189,7 +145,7 @@ impl Scenario {
         let mut copies = Vec::new();
         for n in nodes {
             // A replica records a commit with the next batch.
-            let content = self.content(*n);
+            let content = self.blocks.content(*n);
             self.pause(300..1_500).await;
             copies.extend(self.world.copy_disk(*n, self.rng.percent(50)).map(|copy| (*n, copy, content)));
         }
@@ -221,7 +177,7 @@ impl Scenario {
         }
         self.pause(0..400).await;
         for n in &others {
-            lock(&self.applied).insert(*n, self.content(*n));
+            lock(&self.applied).insert(*n, self.blocks.content(*n));
         }
         if self.plan.hides_witnesses {
             self.hide(&others).await;
@@ -248,8 +204,8 @@ impl Scenario {
             self.stop(n).await;
             self.world.start(n);
         }
-        let before = lock(&self.acknowledged).len();
-        within(VERDICT_MAX, || lock(&self.acknowledged).len() > before + 10).await;
+        let before = lock(&self.blocks.acknowledged).len();
+        within(VERDICT_MAX, || lock(&self.blocks.acknowledged).len() > before + 10).await;
         // Also a node that has no replica of a partition syncs this.
         if let Some((_, _, cluster)) = self.rng.one(&self.world.running()) {
             cluster.report(rollcall_presence::EventReport::BackupConfirmed).await;
@@ -374,10 +330,10 @@ impl Scenario {
     /// Checks what the cluster has kept. Returns how many acknowledged writes are lost.
     async fn check_content(&self, is_loud: bool) -> u64 {
         let world = &self.world;
-        if within(SETTLING_MAX, || differences(world, &self.users).is_none()).await.is_none() {
-            world.record_violation("runbook-works", format!("{:?}", differences(world, &self.users)));
+        if within(SETTLING_MAX, || differences(world, &self.blocks.users).is_none()).await.is_none() {
+            world.record_violation("runbook-works", format!("{:?}", differences(world, &self.blocks.users)));
         }
-        let kept: Blocks = world.all().into_iter().flat_map(|n| self.content(n)).collect();
+        let kept = self.blocks.kept();
         // The nodes that have exited are no members anymore.
         for (n, applied) in lock(&self.applied).iter().filter(|(n, _)| world.all().contains(n)) {
             if let Some(missing) = applied.difference(&kept).next() {
@@ -387,7 +343,7 @@ impl Scenario {
                 );
             }
         }
-        let lost: Vec<_> = lock(&self.acknowledged).difference(&kept).cloned().collect();
+        let lost: Vec<_> = lock(&self.blocks.acknowledged).difference(&kept).cloned().collect();
         if !lost.is_empty() && self.plan.extent == Extent::One && !self.plan.hides_witnesses {
             world.record_violation("nothing-is-lost", format!("{lost:?}"));
         } else if !lost.is_empty() && !is_loud {

@@ -5,7 +5,7 @@ use super::{
     clients::{self, Client},
     cuts, faults,
     history::{self, WriteOutcome},
-    lock, nodes, repairs, replication, reverts, runtime, slow_node, timeouts,
+    lock, nodes, repairs, replication, resizes, reverts, runtime, slow_node, timeouts,
     world::{Scope, World, name},
 };
 use rollcall_cluster::{Cluster, Role};
@@ -92,6 +92,9 @@ async fn one(seed: u64, scope: Scope, root: &Path, verbose: bool) -> Report {
             if reverts::is_drawn(seed) && lock(&world.seen).violations.is_empty() {
                 stats.counts.extend(reverts::revert_and_check(&world, seed).await);
             }
+            if world.resizes && lock(&world.seen).violations.is_empty() {
+                stats.counts.insert("blocks_around_repairs", resizes::lose_one_of_two(&world).await);
+            }
             stats
         }
         (None, _) => {
@@ -162,6 +165,8 @@ async fn run_consensus(world: &Arc<World>, seed: u64) -> RunStats {
 pub(crate) async fn inject_faults(world: &Arc<World>) -> u64 {
     if world.cuts_links {
         cuts::inject(world, async |_| ()).await
+    } else if world.resizes {
+        resizes::grow_and_shrink(world).await
     } else if world.has_five_replicas {
         let (faults, changes) = tokio::join!(faults::inject(world), replication::change_factor(world));
         faults + changes
@@ -211,10 +216,8 @@ pub(crate) fn pending_changes(world: &World) -> Vec<String> {
     if up != wanted || members != wanted {
         violations.push(format!("{:?} instead of {wanted:?}", placement.members));
     }
-    // If only two members are left of more, each partition has a voter and a learner.
-    let replicas = members.len().min(3).max(placement.voters_wanted());
     for (id, at) in placement.assignments() {
-        let is_whole = at.voters.len() == placement.voters_wanted() && at.voters.len() + at.learners.len() == replicas;
+        let is_whole = at.voters.len() == placement.voters_wanted() && at.learners.is_empty();
         if at.target.is_some() || !is_whole {
             violations.push(format!("{id}: {at:?}"));
         }

@@ -86,6 +86,8 @@ pub(crate) struct World {
     pub(crate) cuts_links: bool,
     /// Whether this is one of [`OUTAGE_SEEDS`].
     pub(crate) is_outage: bool,
+    /// Whether this is one of [`RESIZE_SEEDS`].
+    pub(crate) resizes: bool,
     /// Whether partitions have five replicas, from the start or after a change.
     pub(crate) has_five_replicas: bool,
     /// The setting `cluster.replication`.
@@ -131,9 +133,12 @@ const NODES_MAX: usize = 5;
 /// Seeds that have one power cut of all nodes instead of random faults. After it, every gateway is slow to join its rooms again.
 pub(crate) const OUTAGE_SEEDS: std::ops::Range<u64> = 1_000_000..1_001_000;
 
+/// Seeds of whole nodes whose cluster grows from one member to three, and shrinks again.
+pub(crate) const RESIZE_SEEDS: std::ops::Range<u64> = 2_000_000..2_100_000;
+
 /// Whether a seed cuts single links. Few do: these runs take ten times as long, since they have more nodes for a longer time.
 pub(crate) fn cuts_links(seed: u64) -> bool {
-    seed % 8 == 2
+    seed % 8 == 2 && !RESIZE_SEEDS.contains(&seed)
 }
 
 /// Whether a seed of whole nodes has groups. Seeds alternate in blocks of eight, because the remainder selects other variations. The
@@ -160,7 +165,7 @@ pub(crate) fn has_room_reads(seed: u64) -> bool {
 
 /// Whether a seed has five replicas. The others draw no random number for that.
 pub(crate) fn has_five_replicas(seed: u64) -> bool {
-    matches!(seed % 11, 3 | 4)
+    matches!(seed % 11, 3 | 4) && !RESIZE_SEEDS.contains(&seed)
 }
 
 pub(crate) fn name(n: u64) -> NodeName {
@@ -187,9 +192,11 @@ impl World {
         let rng = Arc::new(SeededRng::new(seed));
         let cuts_links = cuts_links(seed);
         let has_gateways = scope == Scope::WholeNodes && has_gateways(seed);
-        let loses_quorums = has_gateways && seed.is_multiple_of(3);
+        let resizes = scope == Scope::WholeNodes && RESIZE_SEEDS.contains(&seed);
+        let loses_quorums = has_gateways && seed.is_multiple_of(3) && !resizes;
         let nodes_at_first = match cuts_links {
             true => rng.within(cuts::NODES),
+            false if resizes => 1,
             false if loses_quorums => NODES_MAX as u64,
             false => 3 + u64::from(rng.percent(20)),
         };
@@ -208,6 +215,7 @@ impl World {
             nodes_at_first,
             cuts_links,
             is_outage: OUTAGE_SEEDS.contains(&seed),
+            resizes,
             has_five_replicas,
             replication_at_first,
             suspends: seed.is_multiple_of(8),
@@ -419,7 +427,12 @@ impl World {
         let mut options = Options::new(dir.to_owned(), name(n));
         options.partitions = self.partitions;
         options.replication = self.replication_at_first;
-        options.join = if n == 1 { Vec::new() } else { vec![address(1), address(2)] };
+        options.join = match n {
+            1 => Vec::new(),
+            // Any of the earlier nodes may have been removed.
+            _ if self.resizes => (1..n).map(address).collect(),
+            _ => vec![address(1), address(2)],
+        };
         options.resident_bytes = Some(RESIDENT_BYTES[((self.seed / 3 + n) % 4) as usize]);
         options.peer_advertise = Some(address(n));
         if let Some(timeouts) = &self.timeouts {
