@@ -35,7 +35,7 @@ use crate::{
         PROTOCOL_WITH_VERSION_FLOOR,
     },
     public::{self, PublicPresence},
-    record::{Privacy, Profile, SessionKind, UserRecord},
+    record::{Audience, Profile, SessionKind, UserRecord},
     restored::{RestorePart, RestoreProgress},
     restrictions::Restrictions,
     status::{ManualStatus, Status},
@@ -354,7 +354,7 @@ impl<R: Relations> Transaction<'_, R> {
             Intent::Restrict(change) => self.restrict(*change),
             Intent::ImportLastSeen(at) => Ok(self.import_last_seen(*at)),
             Intent::BackfillLastSession { finalized_at } => Ok(self.backfill_last_session(*finalized_at)),
-            Intent::PutPrivacy(privacy) => Ok(self.set_privacy(*privacy)),
+            Intent::PutPrivacy { last_seen, devices } => Ok(self.set_privacy(*last_seen, *devices)),
             Intent::PutProfile(profile) => Ok(self.set_profile(Some(profile.clone()), self.now / 1_000)),
             Intent::DeleteProfile => Ok(self.set_profile(None, self.now / 1_000)),
             Intent::ClaimProfile(claim, missing) => {
@@ -369,9 +369,11 @@ impl<R: Relations> Transaction<'_, R> {
         }
     }
 
-    fn set_privacy(&mut self, privacy: Privacy) -> CommandReply {
-        self.record.privacy = privacy;
-        CommandReply::Privacy(privacy)
+    fn set_privacy(&mut self, last_seen: Option<Audience>, devices: Option<Audience>) -> CommandReply {
+        let privacy = &mut self.record.privacy;
+        privacy.last_seen = last_seen.unwrap_or(privacy.last_seen);
+        privacy.devices = devices.unwrap_or(privacy.devices);
+        CommandReply::Privacy(*privacy)
     }
 
     fn drop_expired(&mut self) -> CommandReply {

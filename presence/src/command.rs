@@ -19,7 +19,7 @@ use crate::{
     opening::Opening,
     profile_claim::{MissingClaims, ProfileClaim},
     protocol::{PROTOCOL_WITH_CORRECTION, PROTOCOL_WITH_HISTORY_AGE},
-    record::{ConnectionRef, Privacy, Profile, SessionUpdate},
+    record::{Audience, ConnectionRef, Profile, SessionUpdate},
     request_key::RequestKey,
     restored::RestorePart,
     restrictions::RestrictionChange,
@@ -223,8 +223,13 @@ pub enum Intent {
     },
     /// Changes contacts or blocks.
     ChangeList(ListChanges),
-    /// Replaces the privacy setting.
-    PutPrivacy(Privacy),
+    /// Changes the privacy setting. `None` leaves a field as it is.
+    PutPrivacy {
+        /// Who sees when the user was last online.
+        last_seen: Option<Audience>,
+        /// Who sees the devices.
+        devices: Option<Audience>,
+    },
     /// Replaces the profile.
     PutProfile(Profile),
     /// Removes the profile.

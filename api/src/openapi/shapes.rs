@@ -140,7 +140,7 @@ fn settings() -> Vec<(&'static str, Shape)> {
         (
             "PrivacyWish",
             request(
-                "The new privacy settings. An omitted field defaults to `contacts`.",
+                "The privacy settings to change. A field that is omitted or null keeps its value.",
                 &[],
                 [("last_seen", named_or_null("Audience", LAST_SEEN)), ("devices", named_or_null("Audience", DEVICES))],
             ),

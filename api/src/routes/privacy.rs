@@ -51,14 +51,11 @@ pub(crate) async fn put(State(api): State<Api>, request: Request) -> HandlerResu
     let call = Call::write(api, request, Permission::Own).await?;
     let user = call.user()?;
     let mut body = call.members()?;
-    let privacy = Privacy {
-        last_seen: body.keyword("last_seen", AUDIENCES)?.unwrap_or(Audience::Contacts),
-        devices: body.keyword("devices", AUDIENCES)?.unwrap_or(Audience::Contacts),
-    };
+    let (last_seen, devices) = (body.keyword("last_seen", AUDIENCES)?, body.keyword("devices", AUDIENCES)?);
     body.finish()?;
     let key = call.key()?;
     call.charge_write(0)?;
-    match call.service().write(call.caller(), &user, Intent::PutPrivacy(privacy), key).await? {
+    match call.service().write(call.caller(), &user, Intent::PutPrivacy { last_seen, devices }, key).await? {
         CommandReply::Privacy(privacy) => respond(privacy),
         other => Err(unexpected(&other)),
     }

@@ -3,7 +3,7 @@
 use proptest::{collection::vec, option, prelude::*};
 use rollcall_presence::{
     Activity, Audience, ConnectionRef, Device, EndCause, GroupId, Intent, ListChanges, ListKind, ManualStatus, Meta,
-    NodeInstance, NodeName, Privacy, Profile, RequestKey, SessionId, SessionSpec, SessionStatus, SessionStatusKind,
+    NodeInstance, NodeName, Profile, RequestKey, SessionId, SessionSpec, SessionStatus, SessionStatusKind,
     SessionUpdate, StatusWrite, UserId, groups::ActiveGroups,
 };
 
@@ -194,7 +194,8 @@ fn change_groups() -> impl Strategy<Value = Intent> {
 
 pub(crate) fn put_privacy() -> impl Strategy<Value = Intent> {
     let audience = || prop_oneof![Just(Audience::Contacts), Just(Audience::Nobody)];
-    (audience(), audience()).prop_map(|(last_seen, devices)| Intent::PutPrivacy(Privacy { last_seen, devices }))
+    let field = || proptest::option::of(audience());
+    (field(), field()).prop_map(|(last_seen, devices)| Intent::PutPrivacy { last_seen, devices })
 }
 
 fn profile() -> impl Strategy<Value = Intent> {

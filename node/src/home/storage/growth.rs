@@ -55,7 +55,7 @@ fn is_growth(replica: &Replica, user: &UserId, record: &UserRecord, intent: &Int
         // Rejecting the groups of a token would fail every request of a connected user.
         Intent::PutStatus(_)
         | Intent::ChangeDnd(..)
-        | Intent::PutPrivacy(_)
+        | Intent::PutPrivacy { .. }
         | Intent::ImportLastSeen(_)
         | Intent::SetGroups { .. }
         | Intent::UseGroups { .. } => {

@@ -9,8 +9,8 @@ use rollcall_api::{
     service::{Caller, prelude::*},
 };
 use rollcall_presence::{
-    Audience, EndCause, Intent, ManualStatus, MemberPhase, MemberState, Meta, PartitionId, Privacy, RoomId,
-    StatusWrite, UserId, partition_of_room,
+    Audience, EndCause, Intent, ManualStatus, MemberPhase, MemberState, Meta, PartitionId, RoomId, StatusWrite, UserId,
+    partition_of_room,
 };
 use std::time::Duration;
 
@@ -74,7 +74,7 @@ async fn follows_its_user(stage: &Stage, room: &RoomId, user: &UserId) {
     let after = until(stage, room, "listed again", |page| page.members.len() == 1).await;
     assert_ne!(before.members[0].member, after.members[0].member);
     for (devices, shown) in [(Audience::Nobody, "\"unknown\""), (Audience::Contacts, "\"web\"")] {
-        stage.write(0, user, Intent::PutPrivacy(Privacy { devices, ..Privacy::default() })).await.unwrap();
+        stage.write(0, user, Intent::PutPrivacy { last_seen: None, devices: Some(devices) }).await.unwrap();
         until(stage, room, shown, |page| page.members.len() == 1 && page.members[0].json.contains(shown)).await;
     }
 }

@@ -235,7 +235,7 @@ fn an_entry_that_changes_lists_privacy_or_profile_or_deletes_the_user() {
         "01010203040103626f6206070007010105616c69636501056361726f6c",
     );
     golden(
-        &entry(Intent::PutPrivacy(Privacy { last_seen: Audience::Contacts, devices: Audience::Nobody })),
+        &entry(Intent::PutPrivacy { last_seen: Some(Audience::Contacts), devices: Some(Audience::Nobody) }),
         "01010203040103626f62060700080001",
     );
     golden(&entry(Intent::PutProfile(a_profile())), "01010203040103626f62060700090108416c69636520412e077b2262223a327d");

@@ -4,8 +4,8 @@ use super::golden_bytes::golden;
 use base16ct::lower::decode_vec as unhex;
 use rollcall_presence::{
     Activity::Idle,
-    Device, GatewayId, Intent, ManualStatus, Meta, SessionId, SessionSpec, SessionStatus, SessionUpdate, StatusWrite,
-    codec,
+    Audience, Device, GatewayId, Intent, ManualStatus, Meta, SessionId, SessionSpec, SessionStatus, SessionUpdate,
+    StatusWrite, codec,
     dnd::QuietWindow,
     gateway::{OpenStream, StreamCommand, StreamRef},
     profile_claim::{MissingClaims, ProfileClaim},
@@ -57,6 +57,7 @@ fn each_form_has_its_tag() {
         (Intent::ClaimProfile(claim.clone(), None), "1a 00 027b7d 09"),
         (Intent::ClaimProfile(claim, Some(MissingClaims::default())), "20 00 027b7d 09 0000"),
         (Intent::RaiseRevision, "28"),
+        (Intent::PutPrivacy { last_seen: None, devices: Some(Audience::Nobody) }, "32 00 0101"),
     ] {
         golden(&intent, bytes);
     }

@@ -162,21 +162,10 @@ async fn a_body_with_only_optional_fields_may_be_absent() {
 #[tokio::test]
 async fn an_absent_or_null_field_takes_its_default() {
     let [alice] = server().people(["alice"]);
-    let path = "/v1/users/me/privacy";
-    let hidden = json!({"last_seen": "nobody", "devices": "nobody"});
-    let shown = json!({"last_seen": "contacts", "devices": "contacts"});
-    for (body, expected) in [
-        (json!({}), shown.clone()),
-        (json!({"last_seen": null, "devices": null}), shown.clone()),
-        (json!({"last_seen": "nobody"}), json!({"last_seen": "nobody", "devices": "contacts"})),
-        (json!({"devices": "nobody", "last_seen": null}), json!({"last_seen": "contacts", "devices": "nobody"})),
-    ] {
-        let _ = alice.put(path, hidden.clone()).await.must(200);
-        assert_eq!(alice.put(path, body.clone()).await.must(200), expected, "{body}");
-        assert_eq!(alice.get(path).await.must(200), expected, "{body}");
+    for body in [json!({}), json!({"name": null, "meta": null})] {
+        let _ = alice.put("/v1/users/me/profile", json!({"name": "Alice", "meta": {"a": 1}})).await.must(200);
+        assert_eq!(alice.put("/v1/users/me/profile", body).await.must(200), json!({"name": null, "meta": {}}));
     }
-    let profile = json!({"name": null, "meta": null});
-    assert_eq!(alice.put("/v1/users/me/profile", profile).await.must(200), json!({"name": null, "meta": {}}));
 }
 
 #[tokio::test]

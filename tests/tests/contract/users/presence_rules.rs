@@ -188,3 +188,19 @@ async fn a_change_of_privacy_reaches_live_watchers() {
     let _ = alice.put("/v1/users/me/privacy", json!({"devices": "contacts"})).await.must(200);
     friend.until_held(&alice.id, |p| p["devices"] == json!(["web"])).await;
 }
+
+#[tokio::test]
+async fn a_privacy_field_that_is_omitted_or_null_keeps_its_value() {
+    let [alice] = server().people(["alice"]);
+    let path = "/v1/users/me/privacy";
+    for (body, [last_seen, devices]) in [
+        (json!({"last_seen": "nobody"}), ["nobody", "contacts"]),
+        (json!({"devices": "nobody"}), ["nobody", "nobody"]),
+        (json!({}), ["nobody", "nobody"]),
+        (json!({"last_seen": null, "devices": "contacts"}), ["nobody", "contacts"]),
+    ] {
+        let expected = json!({"last_seen": last_seen, "devices": devices});
+        assert_eq!(alice.put(path, body.clone()).await.must(200), expected, "{body}");
+        assert_eq!(alice.get(path).await.must(200), expected, "{body}");
+    }
+}
