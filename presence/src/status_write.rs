@@ -2,9 +2,10 @@
 
 use crate::{id::ScheduledStatusId, meta::Meta, status::ManualStatus};
 use alloc::{boxed::Box, vec::Vec};
+use bincode::{Decode, Encode};
 
 /// A new manual status.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct StatusWrite {
     /// The new status.
     pub status: ManualStatus,
@@ -18,12 +19,14 @@ pub struct StatusWrite {
     pub show_offline: bool,
     /// The running scheduled statuses to dismiss; `None` dismisses all. The text wins over those of the others.
     pub dismiss: Option<Vec<ScheduledStatusId>>,
+    /// Whether to remove the text that viewers [still see](crate::UserRecord::before_invisible) of an invisible user.
+    pub clear_offline_text: bool,
 }
 
 impl StatusWrite {
     /// A status that is hidden while the user is offline, and dismisses all running scheduled statuses.
     #[must_use]
     pub fn new(status: ManualStatus, text: Option<Box<str>>, meta: Meta, expires_in_s: Option<u64>) -> Self {
-        Self { status, text, meta, expires_in_s, show_offline: false, dismiss: None }
+        Self { status, text, meta, expires_in_s, show_offline: false, dismiss: None, clear_offline_text: false }
     }
 }

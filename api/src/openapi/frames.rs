@@ -196,7 +196,7 @@ fn watch_frames() -> Vec<(&'static str, Shape)> {
 }
 
 fn user_frames() -> Vec<(&'static str, Shape)> {
-    let [status, text, meta, expires_in_s, show_offline, dismiss] = status_fields();
+    let [status, text, meta, expires_in_s, show_offline, clear_offline_text, dismiss] = status_fields();
     vec![
         ("ActivityFrame", activity()),
         (
@@ -212,6 +212,7 @@ fn user_frames() -> Vec<(&'static str, Shape)> {
                     meta,
                     expires_in_s,
                     show_offline,
+                    clear_offline_text,
                     dismiss,
                     (
                         "settings_seen",

@@ -81,7 +81,7 @@ fn sessions() -> Vec<(&'static str, Shape)> {
 }
 
 /// The request fields that set the user's manual status.
-pub(crate) fn status_fields() -> [(&'static str, Shape); 6] {
+pub(crate) fn status_fields() -> [(&'static str, Shape); 7] {
     [
         ("status", named("ManualStatus")),
         ("text", text_or_null(limits::TEXT_MAX_BYTES)),
@@ -95,6 +95,13 @@ pub(crate) fn status_fields() -> [(&'static str, Shape); 6] {
             ),
         ),
         ("show_offline", boolean_or_null("Keeps `text` and `meta` while the user is offline. The default is false.")),
+        (
+            "clear_offline_text",
+            boolean_or_null(
+                "Removes the text that viewers still see of an invisible user. They can notice that. The default is \
+                 false.",
+            ),
+        ),
         (
             "dismiss",
             one_of(

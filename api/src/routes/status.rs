@@ -73,7 +73,8 @@ pub(crate) fn read_status(members: &mut ObjectMembers<'_>) -> Result<Intent, Pro
     let show_offline = members.keyword("show_offline", "must be true or false")?.unwrap_or(false);
     // Turning invisible dismisses nothing.
     let dismiss = read_dismiss(members)?.filter(|_| status != ManualStatus::Invisible);
-    Ok(Intent::PutStatus(StatusWrite { status, text, meta, expires_in_s, show_offline, dismiss }))
+    let clear_offline_text = members.keyword("clear_offline_text", "must be true or false")?.unwrap_or(false);
+    Ok(Intent::PutStatus(StatusWrite { status, text, meta, expires_in_s, show_offline, dismiss, clear_offline_text }))
 }
 
 /// Duplicates count once.

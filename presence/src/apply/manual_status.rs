@@ -24,9 +24,14 @@ impl<R: Relations> Transaction<'_, R> {
     }
 
     pub(super) fn put_manual_status(&mut self, write: StatusWrite) -> CommandReply {
-        let StatusWrite { status, text, meta, expires_in_s, show_offline, dismiss } = write;
+        let StatusWrite { status, text, meta, expires_in_s, show_offline, dismiss, clear_offline_text } = write;
         let expires_at = expires_in_s.map(|s| self.now.saturating_add(s.saturating_mul(1_000)));
-        self.choose_manual_status(StatusSetting { status, text, meta, expires_at, show_offline }, dismiss.as_deref())
+        let setting = StatusSetting { status, text, meta, expires_at, show_offline };
+        let reply = self.choose_manual_status(setting, dismiss.as_deref());
+        if clear_offline_text {
+            self.record.before_invisible = None;
+        }
+        reply
     }
 
     /// Of a banned user, no text may remain or appear later, so their scheduled statuses are deleted too.

@@ -38,6 +38,7 @@ fn each_form_has_its_tag() {
     let plain = StatusWrite::new(ManualStatus::Away, None, Meta::empty(), Some(7));
     let lasting = StatusWrite { show_offline: true, ..plain.clone() };
     let dismissing = StatusWrite { dismiss: Some(Vec::new()), ..plain.clone() };
+    let clearing = StatusWrite { clear_offline_text: true, ..plain.clone() };
     let claim = ProfileClaim { name: None, meta: Meta::empty(), issued_at_s: 9 };
     for (intent, bytes) in [
         (open(Idle.into()), "00 0173 0164 01 000000"),
@@ -51,6 +52,8 @@ fn each_form_has_its_tag() {
         (Intent::PutStatus(plain.clone()), "04 01 00 027b7d 0107"),
         (Intent::PutStatus(lasting.clone()), "24 01 00 027b7d 0107"),
         (Intent::PutStatus(dismissing.clone()), "2f 01 00 027b7d 0107 00 00"),
+        (Intent::PutStatus(clearing.clone()), "33 01 00 027b7d 0107 00 00 01"),
+        (stream(StreamCommand::PutStatus(clearing)), "1c 050200 09 01 00 027b7d 0107 00 00 01"),
         (stream(StreamCommand::PutStatus(plain)), "1c 050200 04 01 00 027b7d 0107"),
         (stream(StreamCommand::PutStatus(lasting)), "1c 050200 07 01 00 027b7d 0107"),
         (stream(StreamCommand::PutStatus(dismissing)), "1c 050200 08 01 00 027b7d 0107 00 00"),

@@ -102,6 +102,16 @@ fn an_edit_is_published_once_the_user_is_visible() {
 }
 
 #[test]
+fn clearing_the_kept_text_changes_nothing_else_that_viewers_see() {
+    let mut world = invisible_with_an_edit();
+    let write = StatusWrite::new(Invisible, Some("secret".into()), Meta::empty(), None);
+    let done = world.put(ALICE, Intent::PutStatus(StatusWrite { clear_offline_text: true, ..write }));
+    let (before, after) = (done.shown_before(), done.shown_after());
+    assert!(after.version > before.version && done.after.known().next_expiry().is_none());
+    assert_eq!(after, PublicPresence { text: None, meta: Meta::empty(), version: after.version, ..before });
+}
+
+#[test]
 fn a_restore_shows_what_viewers_saw_until_it_expires() {
     for (after_ms, expected) in [(9_999, Some("leave")), (10_000, None)] {
         let mut new = World::new();

@@ -69,6 +69,17 @@ async fn the_manual_status_is_not_sent_unless_requested() {
 }
 
 #[tokio::test]
+async fn a_status_frame_clears_the_text_that_invisibility_has_kept() {
+    let [alice] = server().people(["alice"]);
+    let mut socket = alice.connect("watch=none").await;
+    alice.set_status(json!({"status": "away", "text": "At the clinic", "show_offline": true})).await;
+    socket.must(json!({"type": "status", "status": "invisible"})).await;
+    assert_eq!(alice.sees("me").await["text"], "At the clinic");
+    socket.must(json!({"type": "status", "status": "invisible", "clear_offline_text": true})).await;
+    assert_eq!(alice.sees("me").await["text"], Value::Null);
+}
+
+#[tokio::test]
 async fn a_write_that_has_missed_a_setting_for_a_second_has_no_effect() {
     let [alice] = server().people(["alice"]);
     let mut laptop = alice.connect("setting=true&watch=none").await;

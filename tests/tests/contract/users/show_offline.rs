@@ -103,3 +103,20 @@ async fn the_text_expires_while_the_user_is_offline_or_invisible() {
     assert_eq!(after["setting"], invisible["setting"]);
     assert_eq!(after["presence"]["last_seen"], invisible["presence"]["last_seen"]);
 }
+
+#[tokio::test]
+async fn clear_offline_text_removes_the_text_that_invisibility_keeps() {
+    let [alice] = usual().people(["alice"]);
+    let clearing = json!({"status": "invisible", "text": "secret", "show_offline": true, "clear_offline_text": true});
+    alice.open("web", "active").await;
+    alice.set_status(on_leave()).await;
+    let kept = alice.set_status(json!({"status": "invisible", "clear_offline_text": false})).await;
+    assert_eq!(shown(&kept["presence"]), offline_on_leave());
+    assert_eq!(shown(&alice.set_status(clearing.clone()).await["presence"]), offline());
+    assert_eq!(shown(&alice.set_status(json!({"status": "invisible"})).await["presence"]), offline());
+
+    alice.set_status(on_leave()).await;
+    assert_eq!(shown(&alice.set_status(clearing).await["presence"]), offline(), "also while turning invisible");
+    let invalid = alice.put(STATUS, json!({"status": "invisible", "clear_offline_text": 1})).await;
+    assert!(invalid.problem(400, "invalid_request").contains("clear_offline_text"));
+}
