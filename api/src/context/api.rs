@@ -1,6 +1,6 @@
-//! The state that all requests of a node share: options, limits, metrics and open streams.
+//! The state that all requests of a node share: options, limits and metrics.
 
-use super::{resume::Streams, shutdown::Shutdown, socket_writer::SocketWriters};
+use super::{shutdown::Shutdown, socket_writer::SocketWriters};
 use crate::{
     admission::{
         bulk::BulkQueue,
@@ -100,7 +100,6 @@ struct Shared {
     bulk: BulkQueue,
     uploads: UploadBudget,
     cors: Cors,
-    streams: Streams,
     socket_writers: SocketWriters,
     admission: Admission,
     rates: RateLimits,
@@ -131,7 +130,6 @@ impl Api {
             slow_requests: SlowRequestLog::new(options.slow_request_ms),
             options,
             cors,
-            streams: Streams::default(),
             socket_writers: SocketWriters::new(),
             admission: Admission::new(),
             rates,
@@ -211,11 +209,6 @@ impl Api {
     /// The web origins that may use the API.
     pub(crate) fn cors(&self) -> &Cors {
         &self.0.cors
-    }
-
-    /// The event streams, which clients may resume.
-    pub(crate) fn streams(&self) -> &Streams {
-        &self.0.streams
     }
 
     /// Sets the function that is called repeatedly while a socket writer is behind. Only the first one counts.

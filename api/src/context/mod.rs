@@ -4,6 +4,5 @@ pub(crate) mod api;
 pub(crate) mod backpressure;
 pub(crate) mod body;
 pub(crate) mod request;
-pub(crate) mod resume;
 pub(crate) mod shutdown;
 pub(crate) mod socket_writer;

@@ -311,8 +311,8 @@ pub(crate) fn events() -> RouteDescription {
     call(Token, "presence", "events", "Stream presence changes as Server-Sent Events")
         .text(
             "The events are `snapshot` and `presence` with `Presences`, `unwatched` with `{\"users\":[…]}`, and \
-             `goodbye` with `Goodbye`. The stream starts with a snapshot. With `Last-Event-ID`, the snapshot \
-             contains only what has changed. A comment line is sent every 15 s.\n\nAn `EventSource` reconnects \
+             `goodbye` with `Goodbye`. A stream for contacts or named users starts with a complete snapshot, \
+             which replaces what the client holds. A comment line is sent every 15 s.\n\nAn `EventSource` reconnects \
              automatically after a `goodbye`, but not after a status other than 200. In that case, open a new \
              one: after `Retry-After` for 429 and 503, or with a new token for 401.\n\n`watch=all` is the change \
              feed for backends and requires the `service` scope. It starts with an empty snapshot, and its event \
@@ -328,7 +328,7 @@ pub(crate) fn events() -> RouteDescription {
         .parameter(
             ParameterIn::Header,
             "Last-Event-ID",
-            string("The ID of the last event received. An unknown ID results in a full snapshot."),
+            string("The ID of the last event received. Only the change feed resumes from it."),
         )
         .fails_with(Code::LimitExceeded)
         .responses(200, "A stream of events.", Other("text/event-stream"))

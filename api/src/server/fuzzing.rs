@@ -7,7 +7,7 @@ use crate::{
     auth::keys::Keys,
     http::{json_object::ObjectMembers, path_normalization, query::Query},
     routes::{cursor, status},
-    sse, websocket,
+    websocket,
 };
 use http::Uri;
 use percent_encoding::percent_decode_str;
@@ -55,7 +55,6 @@ pub fn cursor(bytes: &[u8]) {
     if let Ok(place) = cursor::to_position(text) {
         assert_eq!(cursor::to_position(&cursor::after_position(&place)).ok(), Some(place));
     }
-    sse::read_any_id(text);
     if let Ok(uri) = text.parse::<Uri>()
         && let Some(plain) = path_normalization::plain(&uri)
     {

@@ -1,7 +1,6 @@
 //! `GET /v1/events`: presences as Server-Sent Events, read-only. See docs/reference/sse.md.
 //!
-//! A stream starts with a snapshot. A client that reconnects with `Last-Event-ID` receives only what is newer or what
-//! it missed.
+//! A stream for contacts or named users always starts with a complete snapshot. Only the change feed resumes from `Last-Event-ID`.
 
 mod change_feed;
 mod stream;
@@ -11,13 +10,15 @@ use crate::{
     context::{
         api::Api,
         request::{Call, HandlerResult, Permission},
-        resume::{EventId, KnownPresences},
     },
     http::{
         json_object::check_id_count,
         problem::{Code, Problem},
     },
-    model::change_feed::{FeedPosition, FeedStart},
+    model::{
+        change_feed::{FeedPosition, FeedStart},
+        wire::EncodedPresence,
+    },
     service::{ConnectRequest, Connection, ServiceError},
     telemetry::failed_home::spawn_detached,
 };
@@ -28,23 +29,14 @@ use axum::{
 };
 use http::{HeaderName, HeaderValue, Method, header};
 use rollcall_presence::{UserId, limits::WATCH_FRAME_MAX_IDS};
-use std::collections::BTreeSet;
-use stream::{ClientEvents, InitialState};
+use std::{collections::BTreeSet, sync::Arc};
+use stream::ClientEvents;
 
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
-
-/// Parses any text as an event id. A valid id must format back to the same text.
-#[cfg(any(test, fuzzing))]
-pub(crate) fn read_any_id(text: &str) {
-    if let Some(id) = EventId::parse(text) {
-        assert_eq!(EventId::parse(&id.to_string()), Some(id));
-    }
-}
 
 /// `GET /v1/events`
 pub(crate) async fn events(State(api): State<Api>, request: Request) -> HandlerResult {
     let head = request.method() == Method::HEAD;
-    let last = request.headers().get(LAST_EVENT_ID).and_then(|id| EventId::parse(id.to_str().ok()?));
     let position = request.headers().get(LAST_EVENT_ID).map(|id| id.to_str().ok().and_then(FeedPosition::parse));
     let call = Call::read(api.clone(), request, Permission::Token).await?;
     let users = match selected(&call)? {
@@ -68,32 +60,31 @@ pub(crate) async fn events(State(api): State<Api>, request: Request) -> HandlerR
         return Ok(event_stream_response(Body::empty()));
     }
     call.charge_all(Cost { contacts: users.is_none(), ..Cost::write(users.as_ref().map_or(0, Vec::len)) })?;
-    let viewer = call.viewer();
-    let known = last.map(|id| api.streams().known(&viewer, id)).unwrap_or_default();
+    let watches_contacts = users.is_none();
     let wanted = ConnectRequest {
-        viewer,
+        viewer: call.viewer(),
         group_scope: call.group_scope().clone(),
         session: None,
-        watch_contacts: users.is_none(),
+        watch_contacts: watches_contacts,
         setting: false,
         token: call.identity().user_token(),
     };
     let (_, mut connection) = api.service().connect(wanted).await?;
     // This runs in a separate task, because a client that disconnects now must not stop the opening halfway.
     let opened = spawn_detached(async move {
-        let initial_state = initial_state(&mut *connection, users, known).await?;
-        Ok::<_, ServiceError>((connection, initial_state))
+        let snapshot = watch(&mut *connection, users).await?;
+        Ok::<_, ServiceError>((connection, snapshot))
     });
-    let (connection, initial_state) = opened.await.ok_or(ServiceError::Internal)??;
+    let (connection, snapshot) = opened.await.ok_or(ServiceError::Internal)??;
     call.caller().mark_checked();
     let mut random = [0; 8];
     getrandom::fill(&mut random).map_err(|_| Problem::new(Code::Internal, "cannot generate a random event id"))?;
     let stream = u64::from_le_bytes(random);
-    if let Some(contacts) = initial_state.contacts {
-        api.rates().charge_contacts(call.identity(), contacts);
-        api.callers().count_ids(call.identity(), contacts);
+    if watches_contacts {
+        api.rates().charge_contacts(call.identity(), snapshot.len());
+        api.callers().count_ids(call.identity(), snapshot.len());
     }
-    let events = ClientEvents::new(api, call.identity().clone(), connection, stream, initial_state);
+    let events = ClientEvents::new(api, call.identity().clone(), connection, stream, &snapshot);
     Ok(event_stream_response(Body::from_stream(events)))
 }
 
@@ -138,21 +129,13 @@ fn selected(call: &Call) -> Result<Selected, Problem> {
     }
 }
 
-/// Starts to watch, and finds out what the client does not know yet.
-async fn initial_state(
+/// Starts to watch `users`, or else the contacts, and returns their snapshot.
+async fn watch(
     connection: &mut dyn Connection,
     users: Option<Vec<UserId>>,
-    known: KnownPresences,
-) -> Result<InitialState, ServiceError> {
-    if let Some(users) = users {
-        let users = users.into_iter().map(|user| (user.clone(), known.version(&user))).collect();
-        let mut snapshot = connection.watch(users).await?;
-        snapshot.retain(|presence| known.lacks(presence));
-        return Ok(InitialState { snapshot, unwatched: Vec::new(), known, contacts: None });
+) -> Result<Vec<Arc<EncodedPresence>>, ServiceError> {
+    match users {
+        Some(users) => connection.watch(users.into_iter().map(|user| (user, None)).collect()).await,
+        None => connection.contacts_snapshot().await,
     }
-    let mut snapshot = connection.contacts_snapshot().await?;
-    let contacts = Some(snapshot.len());
-    let unwatched = known.missing_from(&snapshot);
-    snapshot.retain(|presence| known.lacks(presence));
-    Ok(InitialState { snapshot, unwatched, known, contacts })
 }

@@ -4,17 +4,13 @@
 use crate::{
     auth::token::Identity,
     base::clock::now_ms,
-    context::{
-        api::{Api, CountedConnection},
-        resume::{EventId, KnownPresences, SentEvents},
-    },
+    context::api::{Api, CountedConnection},
     model::wire::EncodedPresence,
     service::{Connection, Delivery, Disconnect, GoodbyeReason},
     websocket::{ConnectionTimers, Due, SnapshotParts, fit_count, goodbye_json},
 };
 use bytes::Bytes;
 use futures::Stream;
-use parking_lot::Mutex;
 use rollcall_presence::UserId;
 use std::{
     collections::VecDeque,
@@ -26,17 +22,6 @@ use std::{
     time::Duration,
 };
 
-/// What the client receives first.
-pub(crate) struct InitialState {
-    pub(crate) snapshot: Vec<Arc<EncodedPresence>>,
-    /// Contacts that the client may still show although they are no longer watched.
-    pub(crate) unwatched: Vec<UserId>,
-    /// What the client knew before it connected.
-    pub(crate) known: KnownPresences,
-    /// The number of contacts, if the stream watches them.
-    pub(crate) contacts: Option<usize>,
-}
-
 /// How often an idle stream sends a comment, so that proxies do not close the connection.
 pub(super) const COMMENT_EVERY: Duration = Duration::from_secs(15);
 
@@ -46,8 +31,9 @@ pub(crate) struct ClientEvents {
     identity: Arc<Identity>,
     connection: Option<Box<dyn Connection>>,
     timers: ConnectionTimers,
-    sent: Arc<Mutex<SentEvents>>,
-    id: EventId,
+    /// An event's id is the random number of its stream, and its place in the stream.
+    stream: u64,
+    count: u64,
     ready: VecDeque<Bytes>,
     _open: CountedConnection,
 }
@@ -59,29 +45,24 @@ impl ClientEvents {
         identity: Arc<Identity>,
         mut connection: Box<dyn Connection>,
         stream: u64,
-        opening: InitialState,
+        snapshot: &[Arc<EncodedPresence>],
     ) -> Self {
         let flush = Duration::from_millis(api.options().presence.flush_ms);
-        let InitialState { snapshot, unwatched, known, .. } = opening;
         let unconfirmed = connection.take_unconfirmed();
         let mut events = Self {
             connection: Some(connection),
             timers: ConnectionTimers::new(COMMENT_EVERY, flush, identity.until, &api.options().keys),
-            sent: api.streams().begin(stream, identity.viewer(), known),
-            id: EventId { stream, seq: 0 },
+            stream,
+            count: 0,
             ready: VecDeque::new(),
             _open: api.options().connections.enter(),
             identity,
             api,
         };
-        events.sent.lock().mark_stale(&unconfirmed);
-        let mut rest = SnapshotParts { presences: &snapshot, unconfirmed: &unconfirmed };
+        let mut rest = SnapshotParts { presences: snapshot, unconfirmed: &unconfirmed };
         while events.ready.is_empty() || !rest.is_empty() {
             let (presences, member) = rest.take();
             events.presences("snapshot", presences, &member);
-        }
-        if !unwatched.is_empty() {
-            events.unwatched(&unwatched);
         }
         events
     }
@@ -105,27 +86,24 @@ impl ClientEvents {
             data.push_str(&presence.json);
         }
         data.extend(["]", other_members, "}"]);
-        let seq = self.event(event, &data);
-        self.sent.lock().presences(seq, presences);
+        self.event(event, &data);
     }
 
     fn unwatched(&mut self, users: &[UserId]) {
         // User ids need no JSON escapes.
         let quoted: Vec<String> = users.iter().map(|user| format!("\"{user}\"")).collect();
-        let seq = self.event("unwatched", &format!("{{\"users\":[{}]}}", quoted.join(",")));
-        self.sent.lock().unwatched(seq, users);
+        self.event("unwatched", &format!("{{\"users\":[{}]}}", quoted.join(",")));
     }
 
-    fn event(&mut self, event: &str, data: &str) -> u64 {
-        self.event_ending(event, data, "")
+    fn event(&mut self, event: &str, data: &str) {
+        self.event_ending(event, data, "");
     }
 
     /// Adds an event. `more` contains further lines after its data, each starting with a line feed.
-    fn event_ending(&mut self, event: &str, data: &str, more: &str) -> u64 {
-        self.id.seq += 1;
-        self.sent.lock().event(self.id.seq);
-        self.ready.push_back(format!("event: {event}\nid: {}\ndata: {data}{more}\n\n", self.id).into());
-        self.id.seq
+    fn event_ending(&mut self, event: &str, data: &str, more: &str) {
+        self.count += 1;
+        let Self { stream, count, .. } = *self;
+        self.ready.push_back(format!("event: {event}\nid: {stream:016x}-{count}\ndata: {data}{more}\n\n").into());
     }
 
     fn goodbye(&mut self, reason: GoodbyeReason, after_ms: u64) {
@@ -213,12 +191,11 @@ impl Drop for ClientEvents {
         if let Some(connection) = &mut self.connection {
             self.api.metrics().conflated.inc_by(connection.take_conflated());
         }
-        self.api.streams().end(self.id.stream);
     }
 }
 
 impl fmt::Debug for ClientEvents {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ClientEvents").field("id", &self.id).finish_non_exhaustive()
+        f.debug_struct("ClientEvents").field("stream", &self.stream).finish_non_exhaustive()
     }
 }

@@ -92,19 +92,12 @@ async fn events_take_the_token_in_the_header_only() {
 }
 
 #[tokio::test]
-async fn a_stream_resumed_with_last_event_id_sends_only_newer_changes() {
-    let (alice, bob, events, snapshot) = pair().await;
-    let [carol] = server().people(["carol"]);
-    befriend(&carol, &bob).await;
-    carol.open("web", "active").await;
-    drop(events);
-    let users = format!("users={},{}", alice.id, carol.id);
-    // Only the node that gave out the id knows what was sent under it. Other nodes answer with a full snapshot.
-    let bob = bob.at_one_node();
+async fn a_stream_of_named_users_starts_with_all_of_them_despite_last_event_id() {
+    let (alice, bob, ..) = pair().await;
+    let (bob, users) = (bob.at_one_node(), format!("users={}", alice.id));
     let first = bob.events(&users, None).await.next().await;
-    let set = alice.set_status(json!({"status": "away"})).await;
     let again = bob.events(&users, Some(&first.id)).await.next().await;
-    assert_eq!(again.data["presences"], json!([set["presence"]]), "after {}", snapshot.id);
+    assert_eq!((again.event.as_str(), again.data), ("snapshot", json!({"presences": [alice.sees("me").await]})));
 }
 
 #[tokio::test]
@@ -116,19 +109,6 @@ async fn an_unusable_event_id_yields_the_full_snapshot_and_never_an_error() {
         let snapshot = bob.events("", Some(id)).await.next().await;
         assert_eq!(snapshot.event, "snapshot");
         assert_eq!(snapshot.data["presences"], json!([alice.sees("me").await]), "{id}");
-    }
-}
-
-#[tokio::test]
-async fn an_event_id_that_the_stream_never_issued_yields_the_full_snapshot() {
-    let (alice, bob, ..) = pair().await;
-    let bob = bob.at_one_node();
-    let given = bob.events("", None).await.next().await.id;
-    let (stream, number) = given.split_once('-').expect("a stream and a number");
-    let number: u64 = number.parse().expect("a number");
-    for id in [format!("{stream}-{}", number + 1), format!("{stream}-0{number}"), format!("0{given}")] {
-        let snapshot = bob.events("", Some(&id)).await.next().await;
-        assert_eq!(snapshot.data["presences"], json!([alice.sees("me").await]), "{id} after {given}");
     }
 }
 

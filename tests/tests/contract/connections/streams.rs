@@ -63,7 +63,7 @@ async fn a_new_contact_is_sent_automatically() {
 }
 
 #[tokio::test]
-async fn a_resumed_stream_sends_users_no_longer_visible_at_version_0() {
+async fn a_new_stream_sends_users_no_longer_visible_at_version_0() {
     let (alice, bob) = friends().await;
     let [carol] = server().people(["carol"]);
     befriend(&carol, &bob).await;
@@ -75,11 +75,12 @@ async fn a_resumed_stream_sends_users_no_longer_visible_at_version_0() {
     let _ = alice.delete(&format!("/v1/users/me/contacts/{}", bob.id)).await.must(204);
     let again = bob_there.events(&users, Some(&first.id)).await.next().await;
     assert_eq!(again.event, "snapshot");
-    assert_eq!(again.data["presences"], json!([bob.sees(&alice.id).await]), "lost, and nothing of carol");
+    assert_eq!(again.data["presences"], json!([bob.sees(&alice.id).await, bob.sees(&carol.id).await]));
+    assert_eq!(again.data["presences"][0]["version"], 0);
 }
 
 #[tokio::test]
-async fn a_resumed_stream_reports_removed_contacts_and_resends_unread_changes() {
+async fn the_first_snapshot_has_exactly_the_current_contacts_despite_last_event_id() {
     let [alice, bob, carol, dave, erin] = server().people(["alice", "bob", "carol", "dave", "erin"]);
     for friend in [&bob, &carol, &dave, &erin] {
         befriend(friend, &alice).await;
@@ -98,15 +99,8 @@ async fn a_resumed_stream_reports_removed_contacts_and_resends_unread_changes() 
     drop(events);
     let _ = carol.put_bare(&format!("/v1/users/me/blocks/{}", alice.id)).await.must(204);
     let _ = alice.delete(&format!("/v1/users/me/contacts/{}", dave.id)).await.must(204);
-    let mut events = alice.events("", Some(&sent.id)).await;
-    let newer = events.next().await;
-    assert_eq!(newer.data["presences"], json!([alice.sees(&carol.id).await]), "the others are as they were");
-    let gone = events.next().await;
-    assert_eq!((gone.event.as_str(), gone.data), ("unwatched", json!({"users": [dave.id]})));
-    let unread = alice.events("", Some(&first.id)).await.next().await;
-    assert_eq!(users(&unread), BTreeSet::from([bob.id, carol.id]), "what was sent but not read comes again");
-    let nothing = alice.events("", Some(&gone.id)).await.next().await;
-    assert_eq!(nothing.data, json!({"presences": []}));
+    let again = alice.events("", Some(&sent.id)).await.next().await;
+    assert_eq!(users(&again), BTreeSet::from([bob.id, carol.id, erin.id]));
 }
 
 #[tokio::test]
