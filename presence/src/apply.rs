@@ -328,7 +328,7 @@ impl<R: Relations> Transaction<'_, R> {
             }
             Intent::RemoveFromRoom(room) => Ok(self.remove_from_room(room)),
             Intent::ClearRoomRemoval(session, number) => self.clear_room_removal(session, *number),
-            Intent::PutStatus(write) => Ok(self.put_manual_status(write.clone())),
+            Intent::PutStatus(write) => self.put_manual_status(write.clone()),
             Intent::ClearStatus => Ok(self.clear_manual_status()),
             Intent::ExpireStatus { expires_at } => Ok(self.expire_status(*expires_at)),
             Intent::ChangeDnd(change, window) => Ok(self.change_dnd(change, window)),

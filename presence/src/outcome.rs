@@ -90,6 +90,9 @@ pub enum Rejection {
     /// The end of a scheduled status is invalid.
     #[error(transparent)]
     InvalidEnd(InvalidEnd),
+    /// The manual status is not the one that the write [replaces](crate::StatusWrite::replaces).
+    #[error("the manual status changed while this write was in transit")]
+    StatusChanged,
 }
 
 /// What a limit counts.

@@ -5,12 +5,13 @@
 
 use crate::{
     UnixMs,
-    codec::ExtendedFlag,
+    codec::{self, ExtendedFlag},
     dnd::{DndRules, StoredDnd},
     id::{Device, NodeName, SessionId},
     last_session::LastSession,
     limits::{PROFILE_META_MAX_BYTES, STATUS_META_MAX_BYTES},
     meta::Meta,
+    ring::status_fingerprint,
     room_removals::RoomRemovals,
     scheduled::ScheduledStatuses,
     status::{ManualStatus, SessionStatusKind, Status},
@@ -65,6 +66,12 @@ impl StatusSetting {
     #[must_use]
     pub fn automatic() -> Self {
         Self { status: ManualStatus::Online, text: None, meta: Meta::empty(), expires_at: None, show_offline: false }
+    }
+
+    /// A hash that is the same on every node and in every release.
+    #[must_use]
+    pub fn fingerprint(&self) -> u64 {
+        status_fingerprint(&codec::encode(self))
     }
 }
 

@@ -42,6 +42,11 @@ pub(crate) fn room_fingerprint(room: &RoomId) -> u64 {
     hash(u64::from_le_bytes(*b"removals"), room.as_bytes(), 0)
 }
 
+/// The same for an encoded manual status.
+pub(crate) fn status_fingerprint(encoded: &[u8]) -> u64 {
+    hash(u64::from_le_bytes(*b"statuses"), encoded, 0)
+}
+
 /// The partition of `user` in a cluster with `partitions` partitions. It never changes.
 #[must_use]
 pub fn partition_of(user: &UserId, partitions: u16) -> PartitionId {

@@ -21,12 +21,23 @@ pub struct StatusWrite {
     pub dismiss: Option<Vec<ScheduledStatusId>>,
     /// Whether to remove the text that viewers [still see](crate::UserRecord::before_invisible) of an invisible user.
     pub clear_offline_text: bool,
+    /// Rejects the write unless the current manual status has this [fingerprint](crate::StatusSetting::fingerprint).
+    pub replaces: Option<u64>,
 }
 
 impl StatusWrite {
     /// A status that is hidden while the user is offline, and dismisses all running scheduled statuses.
     #[must_use]
     pub fn new(status: ManualStatus, text: Option<Box<str>>, meta: Meta, expires_in_s: Option<u64>) -> Self {
-        Self { status, text, meta, expires_in_s, show_offline: false, dismiss: None, clear_offline_text: false }
+        Self {
+            status,
+            text,
+            meta,
+            expires_in_s,
+            show_offline: false,
+            dismiss: None,
+            clear_offline_text: false,
+            replaces: None,
+        }
     }
 }

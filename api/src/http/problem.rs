@@ -214,6 +214,10 @@ impl IntoResponse for Problem {
     }
 }
 
+/// When a client retries a status write that has missed a change, ms. The change has usually reached it by then, and each attempt
+/// before that costs a commit.
+const STATUS_RETRY_AFTER_MS: u64 = 50;
+
 impl From<ServiceError> for Problem {
     fn from(error: ServiceError) -> Self {
         let detail = error.to_string();
@@ -233,6 +237,9 @@ impl From<ServiceError> for Problem {
             }
             ServiceError::Unavailable { after_ms, .. } => {
                 Self { after_ms: Some(after_ms), ..Self::new(Code::Unavailable, detail) }
+            }
+            ServiceError::StatusChanged => {
+                Self { after_ms: Some(STATUS_RETRY_AFTER_MS), ..Self::new(Code::Unavailable, detail) }
             }
             ServiceError::UnknownNode => Self::new(Code::NotFound, detail),
             ServiceError::Malformed(_) => Self::invalid("body", detail),

@@ -219,7 +219,7 @@ fn user_frames() -> Vec<(&'static str, Shape)> {
                         integer(
                             1,
                             u32::MAX.into(),
-                            "The number of `setting` frames received. If the client has missed one for over a second, the write fails with `unavailable`.",
+                            "The number of `setting` frames received. If the client has missed a change from elsewhere, the write fails with `unavailable`, unless it turns the user invisible.",
                         ),
                     ),
                 ],

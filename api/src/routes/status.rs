@@ -74,7 +74,8 @@ pub(crate) fn read_status(members: &mut ObjectMembers<'_>) -> Result<Intent, Pro
     // Turning invisible dismisses nothing.
     let dismiss = read_dismiss(members)?.filter(|_| status != ManualStatus::Invisible);
     let clear_offline_text = members.keyword("clear_offline_text", "must be true or false")?.unwrap_or(false);
-    Ok(Intent::PutStatus(StatusWrite { status, text, meta, expires_in_s, show_offline, dismiss, clear_offline_text }))
+    let write = StatusWrite::new(status, text, meta, expires_in_s);
+    Ok(Intent::PutStatus(StatusWrite { show_offline, dismiss, clear_offline_text, ..write }))
 }
 
 /// Duplicates count once.

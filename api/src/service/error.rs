@@ -23,6 +23,9 @@ pub enum ServiceError {
     /// The idempotency key was used for another request; nothing changed.
     #[error("the idempotency key was already used for a different request")]
     KeyReused,
+    /// The connection has missed a change of the manual status; nothing changed.
+    #[error("the manual status changed while this write was in transit; check it, and send the write again")]
+    StatusChanged,
     /// The connection is not a member of the room; nothing changed.
     #[error("this connection is not a member of the room: join it first, with a session and without `observe`")]
     NotInRoom,

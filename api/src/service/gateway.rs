@@ -5,7 +5,7 @@ use super::{
     error::{ServiceError, ServiceFuture},
 };
 use futures::future::BoxFuture;
-use rollcall_presence::{GatewayId, NodeName, PartitionId, UnixMs, UserId, gateway::StreamCommand};
+use rollcall_presence::{CommandReply, GatewayId, NodeName, PartitionId, UnixMs, UserId, gateway::StreamCommand};
 use std::{
     sync::Arc,
     task::{Context, Poll},
@@ -83,7 +83,7 @@ pub trait GatewayStreams: Send + Sync {
     ) -> ServiceFuture<'static, (Box<dyn Connection>, bool)>;
 
     /// Executes a write for a stream, which need not be open on this connection.
-    fn execute<'a>(&'a self, number: i64, user: &'a UserId, command: StreamCommand) -> ServiceFuture<'a, ()>;
+    fn execute<'a>(&'a self, number: i64, user: &'a UserId, command: StreamCommand) -> ServiceFuture<'a, CommandReply>;
 
     /// Records that the gateway has named everything again, which ends the other room members of its earlier connections.
     fn mark_synced(&self) -> ServiceFuture<'_, ()>;

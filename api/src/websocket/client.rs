@@ -121,7 +121,7 @@ impl<S: FrameSink> Client<S> {
             Delivery::Unwatched(users) => self.send(outbound::unwatched(&users)).await?,
             Delivery::Contacts(changes) => Box::pin(self.send_contact_changes(changes)).await?,
             Delivery::ManualStatus(setting) => {
-                self.settings.record();
+                self.settings.record(&setting);
                 self.send(outbound::setting(&setting)).await?;
             }
             Delivery::Dnd(dnd) => self.send(outbound::dnd(&dnd)).await?,
@@ -150,6 +150,16 @@ impl<S: FrameSink> Client<S> {
             (Ok(()), None) => Ok(()),
             (Err(error), id) => self.error(id, &error.into()).await,
         }
+    }
+
+    /// Responds to a status write, whose result is the fingerprint of the new status.
+    pub(super) async fn complete_write(
+        &mut self,
+        id: Option<i64>,
+        result: Result<u64, ServiceError>,
+    ) -> Result<(), CloseCause> {
+        self.settings.complete(&result);
+        self.respond(id, result.map(drop)).await
     }
 
     /// Executes any request but a status write and a new token, which depend on the transport.

@@ -18,6 +18,7 @@ use super::{
     outbound::{self, Frame},
     renewal,
     room_states::CompletedState,
+    sent_settings::stored_status,
     timers::{ConnectionTimers, Due},
     transport::Transport,
 };
@@ -60,7 +61,7 @@ pub(super) enum HandlerEvent {
 
 /// The result of a request that ran alongside the deliveries.
 pub(super) enum Completed {
-    Write(Result<(), ServiceError>),
+    Write(Result<u64, ServiceError>),
     Token(Result<Arc<Identity>, Problem>),
 }
 
@@ -298,8 +299,8 @@ impl ConnectionHandler {
     async fn execute(&mut self, id: Option<i64>, request: ClientRequest) -> Result<(), CloseCause> {
         match request {
             ClientRequest::Activity(update) if self.client.has_session => Box::pin(self.set_activity(id, update)).await,
-            ClientRequest::Write(intent, seen) => {
-                if let Err(error) = self.client.settings.check(seen) {
+            ClientRequest::Write(mut intent, seen) => {
+                if let Err(error) = self.client.settings.begin(&mut intent, seen) {
                     return self.client.error(id, &error.into()).await;
                 }
                 self.pending_request = Some((id, self.write(intent)));
@@ -317,7 +318,9 @@ impl ConnectionHandler {
         let (service, user): (_, UserId) =
             (self.client.api.options().service.clone(), self.client.identity.user.clone());
         let caller = Caller::new(self.client.identity.user_token());
-        Box::pin(async move { Completed::Write(service.write(&caller, &user, intent, None).await.map(drop)) })
+        Box::pin(
+            async move { Completed::Write(service.write(&caller, &user, intent, None).await.and_then(stored_status)) },
+        )
     }
 
     fn verify_token(&self, token: String) -> PendingRequest {
@@ -329,7 +332,7 @@ impl ConnectionHandler {
 
     async fn complete(&mut self, id: Option<i64>, completed: Completed) -> Result<(), CloseCause> {
         match completed {
-            Completed::Write(result) => self.client.respond(id, result).await,
+            Completed::Write(result) => self.client.complete_write(id, result).await,
             Completed::Token(Err(problem)) => self.client.error(id, &problem).await,
             Completed::Token(Ok(identity)) => {
                 self.timers.expires(identity.until);

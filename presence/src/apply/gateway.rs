@@ -114,7 +114,7 @@ impl<R: Relations> Transaction<'_, R> {
                 }
                 Ok(CommandReply::Done)
             }
-            (StreamCommand::PutStatus(write), _) => Ok(self.put_manual_status(write)),
+            (StreamCommand::PutStatus(write), _) => self.put_manual_status(write),
             (StreamCommand::ClearStatus, _) => self.execute(&Intent::ClearStatus),
         }?;
         if let CommandReply::Session(opened) = &reply {

@@ -2,8 +2,14 @@
 
 use super::{Relations, Transaction};
 use crate::{
-    UnixMs, id::ScheduledStatusId, outcome::CommandReply, protocol::PROTOCOL_WITH_BANNED_TEXT_REMOVAL,
-    public::PublicPresence, record::StatusSetting, scheduled::ScheduledStatuses, status::ManualStatus,
+    UnixMs,
+    id::ScheduledStatusId,
+    outcome::{CommandReply, Rejection},
+    protocol::PROTOCOL_WITH_BANNED_TEXT_REMOVAL,
+    public::PublicPresence,
+    record::StatusSetting,
+    scheduled::ScheduledStatuses,
+    status::ManualStatus,
     status_write::StatusWrite,
 };
 use alloc::boxed::Box;
@@ -23,15 +29,19 @@ impl<R: Relations> Transaction<'_, R> {
         reply
     }
 
-    pub(super) fn put_manual_status(&mut self, write: StatusWrite) -> CommandReply {
-        let StatusWrite { status, text, meta, expires_in_s, show_offline, dismiss, clear_offline_text } = write;
+    pub(super) fn put_manual_status(&mut self, write: StatusWrite) -> Result<CommandReply, Rejection> {
+        let StatusWrite { status, text, meta, expires_in_s, show_offline, dismiss, clear_offline_text, replaces } =
+            write;
+        if replaces.is_some_and(|expected| expected != self.record.setting.fingerprint()) {
+            return Err(Rejection::StatusChanged);
+        }
         let expires_at = expires_in_s.map(|s| self.now.saturating_add(s.saturating_mul(1_000)));
         let setting = StatusSetting { status, text, meta, expires_at, show_offline };
         let reply = self.choose_manual_status(setting, dismiss.as_deref());
         if clear_offline_text {
             self.record.before_invisible = None;
         }
-        reply
+        Ok(reply)
     }
 
     /// Of a banned user, no text may remain or appear later, so their scheduled statuses are deleted too.

@@ -24,9 +24,15 @@ enum_codec! {
         16 => UpdateSession(session, SessionUpdate { activity, session_status: Some(status), meta: None }),
         25 => UpdateSession(session, update),
         3 => EndSession { session, attachment, cause, last_contact },
-        4 => PutStatus(StatusWrite { status, text, meta, expires_in_s, show_offline: false, dismiss: None, clear_offline_text: false }),
-        36 => PutStatus(StatusWrite { status, text, meta, expires_in_s, show_offline: true, dismiss: None, clear_offline_text: false }),
-        47 => PutStatus(StatusWrite { status, text, meta, expires_in_s, show_offline, dismiss: Some(ids), clear_offline_text: false }),
+        4 => PutStatus(StatusWrite {
+            status, text, meta, expires_in_s, show_offline: false, dismiss: None, clear_offline_text: false, replaces: None
+        }),
+        36 => PutStatus(StatusWrite {
+            status, text, meta, expires_in_s, show_offline: true, dismiss: None, clear_offline_text: false, replaces: None
+        }),
+        47 => PutStatus(StatusWrite {
+            status, text, meta, expires_in_s, show_offline, dismiss: Some(ids), clear_offline_text: false, replaces: None
+        }),
         51 => PutStatus(write),
         5 => ClearStatus,
         6 => ExpireStatus { expires_at },
@@ -82,9 +88,15 @@ enum_codec! {
         1 => Update(update),
         2 => End,
         3 => Release,
-        4 => PutStatus(StatusWrite { status, text, meta, expires_in_s, show_offline: false, dismiss: None, clear_offline_text: false }),
-        7 => PutStatus(StatusWrite { status, text, meta, expires_in_s, show_offline: true, dismiss: None, clear_offline_text: false }),
-        8 => PutStatus(StatusWrite { status, text, meta, expires_in_s, show_offline, dismiss: Some(ids), clear_offline_text: false }),
+        4 => PutStatus(StatusWrite {
+            status, text, meta, expires_in_s, show_offline: false, dismiss: None, clear_offline_text: false, replaces: None
+        }),
+        7 => PutStatus(StatusWrite {
+            status, text, meta, expires_in_s, show_offline: true, dismiss: None, clear_offline_text: false, replaces: None
+        }),
+        8 => PutStatus(StatusWrite {
+            status, text, meta, expires_in_s, show_offline, dismiss: Some(ids), clear_offline_text: false, replaces: None
+        }),
         9 => PutStatus(write),
         5 => ClearStatus,
         6 => Expire(named_in),

@@ -17,6 +17,7 @@ use crate::{
         close_cause::CloseCause,
         inbound::ClientRequest,
         outbound::Frame,
+        sent_settings::{SentSettings, stored_status},
     },
 };
 use rollcall_presence::{Intent, UserId, gateway::StreamCommand};
@@ -195,6 +196,7 @@ impl Executor {
         if let StreamState::Open(client) = state {
             let is_new = client.connection.as_mut().ok_or(ServiceError::Internal)?.reopen(request).await?;
             (client.identity, client.watches_contacts) = (identity, watches_contacts);
+            client.settings = SentSettings::default();
             let _ = client.leave_forbidden_rooms().await;
             return Ok((is_new, first_snapshot(client).await));
         }
@@ -219,15 +221,15 @@ impl Executor {
         number: i64,
         client: &mut StreamClient,
         id: Option<i64>,
-        request: ClientRequest,
+        mut request: ClientRequest,
     ) -> Result<(), CloseCause> {
         while client.states.is_full()
             && let Some(completed) = poll_fn(|cx| client.poll_state(cx, None)).await
         {
             client.respond_to_state(completed).await?;
         }
-        if let ClientRequest::Write(_, seen) = &request
-            && let Err(error) = client.settings.check(*seen)
+        if let ClientRequest::Write(intent, seen) = &mut request
+            && let Err(error) = client.settings.begin(intent, *seen)
         {
             return client.error(id, &error.into()).await;
         }
@@ -236,8 +238,8 @@ impl Executor {
             ClientRequest::Write(Intent::ClearStatus, _) => StreamCommand::ClearStatus,
             other => return client.execute(id, other).await,
         };
-        let result = self.service.execute(number, &client.identity.user, command).await;
-        client.respond(id, result).await
+        let result = self.service.execute(number, &client.identity.user, command).await.and_then(stored_status);
+        client.complete_write(id, result).await
     }
 
     async fn close(&self, number: i64, state: &mut StreamState, command: StreamCommand) -> Completion {

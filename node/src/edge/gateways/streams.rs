@@ -17,7 +17,7 @@ use rollcall_api::{
     admission::gate::Priority,
     service::{Connection, GatewayStreams, ServiceError, ServiceFuture, StreamRequest},
 };
-use rollcall_presence::{Intent, PartitionId, UserId, Viewer, gateway::StreamCommand};
+use rollcall_presence::{CommandReply, Intent, PartitionId, UserId, Viewer, gateway::StreamCommand};
 use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
 
@@ -62,10 +62,8 @@ impl GatewayStreams for GatewayLink {
         })
     }
 
-    fn execute<'a>(&'a self, number: i64, user: &'a UserId, command: StreamCommand) -> ServiceFuture<'a, ()> {
-        Box::pin(
-            async move { self.write(user, Intent::Stream(self.stream(number), Box::new(command))).await.map(drop) },
-        )
+    fn execute<'a>(&'a self, number: i64, user: &'a UserId, command: StreamCommand) -> ServiceFuture<'a, CommandReply> {
+        Box::pin(async move { self.write(user, Intent::Stream(self.stream(number), Box::new(command))).await })
     }
 
     fn mark_synced(&self) -> ServiceFuture<'_, ()> {

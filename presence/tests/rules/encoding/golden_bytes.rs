@@ -287,6 +287,7 @@ fn a_rejection() {
     golden(&Rejection::Fenced { made: 1, applied: 2 }, "040102");
     golden(&Rejection::UnsupportedProtocol(9), "0509");
     golden(&Rejection::Overtaken, "07");
+    golden(&Rejection::StatusChanged, "09");
 }
 
 #[test]

@@ -5,7 +5,9 @@ use crate::{
     world::World,
 };
 use proptest::{collection::vec, prelude::*};
-use rollcall_presence::{EndCause, Intent, ManualStatus, Meta, PublicPresence, SessionId, StatusWrite, codec};
+use rollcall_presence::{
+    EndCause, Intent, ManualStatus, Meta, PublicPresence, Rejection, SessionId, StatusSetting, StatusWrite, codec,
+};
 
 pub(crate) const ALICE: usize = 0;
 
@@ -86,4 +88,19 @@ proptest! {
         turn_invisible(&mut world);
         prop_assert_eq!(before, shown(&world));
     }
+}
+
+#[test]
+fn a_write_that_names_a_replaced_status_does_not_undo_invisibility() {
+    let mut world = World::new();
+    let write = |status, replaces: &StatusSetting| {
+        let write = StatusWrite::new(status, None, Meta::empty(), None);
+        Intent::PutStatus(StatusWrite { replaces: Some(replaces.fingerprint()), ..write })
+    };
+    let invisible = world.put(ALICE, write(ManualStatus::Invisible, &StatusSetting::automatic())).after.known().setting;
+    let late = world.put(ALICE, write(ManualStatus::Away, &StatusSetting::automatic()));
+    assert_eq!((late.outcome.reply, late.after), (Err(Rejection::StatusChanged), late.before));
+    assert!(world.put(ALICE, write(ManualStatus::Away, &invisible)).outcome.reply.is_ok());
+    // Log entries contain fingerprints, so they never change.
+    assert_eq!(invisible.fingerprint(), 0xf29e_a2bc_47a0_ccbf);
 }

@@ -80,16 +80,38 @@ async fn a_status_frame_clears_the_text_that_invisibility_has_kept() {
 }
 
 #[tokio::test]
-async fn a_write_that_has_missed_a_setting_for_a_second_has_no_effect() {
+async fn a_write_that_has_missed_a_change_from_elsewhere_has_no_effect() {
     let [alice] = server().people(["alice"]);
     let mut laptop = alice.connect("setting=true&watch=none").await;
     told(&mut laptop).await;
     alice.set_status(json!({"status": "invisible"})).await;
-    told(&mut laptop).await;
-    tokio::time::sleep(std::time::Duration::from_millis(1_100)).await;
     laptop.send(&json!({"type": "status", "id": 77, "status": "away", "settings_seen": 1})).await;
-    let response = laptop.until(|frame| frame["id"] == 77).await;
+    let (mut response, mut is_told) = (Value::Null, false);
+    while response.is_null() || !is_told {
+        let frame = laptop.frame().await;
+        is_told |= frame["type"] == "setting";
+        if frame["id"] == 77 {
+            response = frame;
+        }
+    }
     assert_eq!(response["code"], "unavailable", "{response}");
     assert_eq!(alice.get("/v1/users/me/status").await.must(200)["setting"]["status"], "invisible");
     laptop.must(json!({"type": "status", "status": "away", "settings_seen": 2})).await;
+}
+
+#[tokio::test]
+async fn neither_own_writes_nor_turning_invisible_are_a_conflict() {
+    let [alice] = server().people(["alice"]);
+    let mut laptop = alice.connect("setting=true&watch=none").await;
+    told(&mut laptop).await;
+    let statuses = ["away", "dnd", "away", "away", "invisible", "online", "dnd"];
+    for (id, status) in (100..).zip(statuses) {
+        laptop.send(&json!({"type": "status", "id": id, "status": status, "settings_seen": 1})).await;
+    }
+    for id in (100..).take(statuses.len()) {
+        let response = laptop.until(|frame| frame["id"] == id).await;
+        assert_eq!(response["type"], "ok", "{response}");
+    }
+    alice.set_status(json!({"status": "away", "text": "elsewhere"})).await;
+    laptop.must(json!({"type": "status", "status": "invisible", "text": "hidden", "settings_seen": 1})).await;
 }
