@@ -83,7 +83,7 @@ async fn a_repeated_idempotency_key_takes_effect_once_even_after_a_restart() {
     let cluster = bench.start().await;
     let keyed = |term| {
         let mut command = bench.command(&user(1), put_status(1));
-        command.key = Some(RequestKey { key: "k1".into(), digest: [7; 32], stamp: None });
+        command.key = Some(RequestKey::new("k1", [7; 32]));
         command.term = term;
         command
     };

@@ -122,7 +122,7 @@ async fn the_sweep_corrects_future_timestamps_without_any_client_write() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_idempotency_key_and_the_mark_of_a_deletion_are_dropped_when_they_expire() {
     let single_home = with_history().await;
-    let key = Some(RequestKey { key: "a-key".into(), digest: [1; 32], stamp: None });
+    let key = Some(RequestKey::new("a-key", [1; 32]));
     serve(&single_home.home, None, Write { user: alice(), intent: Intent::DeleteUser, key }).await.unwrap();
     let now = || {
         single_home

@@ -98,13 +98,8 @@ pub fn apply(
         return rejected(ledger, command, Rejection::Fenced { made: command.term, applied: term });
     }
     let now = ledger.advance(command.at);
-    if let Some(key) = &command.key {
-        match keys.look_up(key, now) {
-            KeyLookup::New => {}
-            KeyLookup::Repeated(reply) => return Outcome { reply: *reply, ..no_change(ledger, command) },
-            KeyLookup::Reused => return rejected(ledger, command, Rejection::KeyReused),
-            KeyLookup::Overtaken => return rejected(ledger, command, Rejection::Overtaken),
-        }
+    if let Some(reply) = reply_from_keys(keys, command, now) {
+        return Outcome::unchanged(ledger, command, reply);
     }
     let before = record.clone();
     let mut transaction = Transaction {
@@ -147,7 +142,7 @@ pub fn apply(
         *record = None;
         let is_stored = before.is_some() || relations.restoring().is_some();
         if is_stored || command.key.is_some() {
-            keys.evict(0, now);
+            keys.evict(0, now, relations.protocol_version());
         }
         // A deletion removes all rows of the user, so it stores the rest again.
         let keys_changed = is_stored && !keys.is_empty();
@@ -167,6 +162,21 @@ pub fn apply(
     outcome.revision = ledger.revision;
     update_counts(ledger, before.as_ref(), record.as_ref());
     outcome
+}
+
+/// The reply to a command whose idempotency key keeps it from being executed.
+fn reply_from_keys(keys: &KeyTable, command: &Command, now: UnixMs) -> Option<Result<CommandReply, Rejection>> {
+    let key = command.key.as_ref()?;
+    match keys.look_up(key, now) {
+        KeyLookup::New => {
+            let after_ms = keys.wait_ms(key, now);
+            (after_ms > 0 && !command.intent.is_protective()).then_some(Err(Rejection::TooManyKeys { after_ms }))
+        }
+        KeyLookup::Repeated(reply) => Some(*reply),
+        KeyLookup::ResponseGone => Some(Err(Rejection::ResponseGone)),
+        KeyLookup::Reused => Some(Err(Rejection::KeyReused)),
+        KeyLookup::Overtaken => Some(Err(Rejection::Overtaken)),
+    }
 }
 
 /// Adds the tombstones and the key of a command, or drops what has expired.
@@ -199,7 +209,7 @@ fn update_keys(
     if let Some(key) = &command.key {
         // The key of a deletion is kept after the user is gone. If the client repeats the deletion later, it must not
         // delete a user who has come back meanwhile.
-        keys.remember(key, now, outcome.reply.clone());
+        keys.remember(key, now, outcome.reply.clone(), relations.protocol_version());
         outcome.keys_changed = true;
     }
 }

@@ -24,6 +24,7 @@ use crate::{
     restored::RestorePart,
     restrictions::RestrictionChange,
     scheduled::ScheduledContent,
+    status::ManualStatus,
     status_write::StatusWrite,
     webhook::WebhookUpdate,
 };
@@ -371,6 +372,11 @@ impl Intent {
                 | Self::DeleteUser
                 | Self::DeleteInactive { .. }
         )
+    }
+
+    /// Whether this locks a user or a session out, or hides a user. The limit of idempotency keys never rejects it.
+    pub(crate) fn is_protective(&self) -> bool {
+        self.revokes_sessions() || matches!(self, Self::PutStatus(write) if write.status == ManualStatus::Invisible)
     }
 
     /// The intent for a client's update of its live session. There is none for an empty update.

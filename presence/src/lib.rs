@@ -45,6 +45,7 @@ pub mod scheduled;
 pub mod status;
 mod status_write;
 pub mod time_in_status;
+mod used_keys;
 pub mod visibility;
 pub mod webhook;
 

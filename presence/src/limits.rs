@@ -89,9 +89,13 @@ pub const HISTORY_DROP_MAX: u64 = 256;
 pub const HISTORY_DROP_WITH_ENTRY: u64 = 4;
 /// How long an idempotency key is remembered.
 pub const KEY_LIFETIME_MS: u64 = 600_000;
-/// How many idempotency keys a user has at once.
-pub const KEYS_MAX: usize = 16;
-/// For how many node processes a user's highest evicted write stamp is kept: every member, before and after a restart.
+/// For how many idempotency keys of a user the response is kept. A response has up to several KiB.
+pub const KEY_RESPONSES_MAX: usize = 16;
+/// How many idempotency keys a user may send within their lifetime, and services as many for that user: 13 a second, in 64 KiB.
+pub const USED_KEYS_MAX: usize = 8_192;
+/// How many more are remembered for writes that are never rejected, such as bans. Repeating a further one only restricts the user again.
+pub const USED_KEYS_RESERVE: usize = 1_024;
+/// Before protocol version 11, for how many node processes a user's highest evicted write stamp is kept: every member, before and after a restart.
 pub const EVICTED_STAMPS_MAX: usize = 2 * MEMBERS_MAX;
 /// How many tombstones of sessions a user keeps, unless one command has revoked more. One is needed only until its connection is closed.
 pub const SESSION_TOMBSTONES_MAX: usize = 256;

@@ -84,7 +84,7 @@ pub enum Rejection {
     /// The user is banned, or the token of the request is revoked.
     #[error(transparent)]
     Denied(Denial),
-    /// The key of this write, or of a later one from the same node, was evicted. Another copy of it may have taken effect.
+    /// Before protocol version 11: the key of this write, or of a later one from the same node, was evicted.
     #[error("the write was overtaken by too many others of the same user")]
     Overtaken,
     /// The end of a scheduled status is invalid.
@@ -93,6 +93,15 @@ pub enum Rejection {
     /// The manual status is not the one that the write [replaces](crate::StatusWrite::replaces).
     #[error("the manual status changed while this write was in transit")]
     StatusChanged,
+    /// A request with this idempotency key was executed, and its response is no longer kept.
+    #[error("the idempotency key was already used, and its response is no longer kept")]
+    ResponseGone,
+    /// The sender has used [too many](crate::limits::USED_KEYS_MAX) idempotency keys for this user.
+    #[error("too many idempotency keys for this user")]
+    TooManyKeys {
+        /// When it may use another, ms.
+        after_ms: u64,
+    },
 }
 
 /// What a limit counts.

@@ -89,3 +89,6 @@ pub const PROTOCOL_WITH_TWO_VOTERS: u16 = 11;
 
 /// The first protocol version in which a state records the terms of its log.
 pub const PROTOCOL_WITH_TERM_HISTORY: u16 = 11;
+
+/// The first protocol version in which an idempotency key is remembered for longer than its response.
+pub const PROTOCOL_WITH_USED_KEYS: u16 = 11;

@@ -47,6 +47,11 @@ pub(crate) fn status_fingerprint(encoded: &[u8]) -> u64 {
     hash(u64::from_le_bytes(*b"statuses"), encoded, 0)
 }
 
+/// The same for an idempotency key.
+pub(crate) fn key_fingerprint(key: &str) -> u64 {
+    hash(u64::from_le_bytes(*b"requests"), key.as_bytes(), 0)
+}
+
 /// The partition of `user` in a cluster with `partitions` partitions. It never changes.
 #[must_use]
 pub fn partition_of(user: &UserId, partitions: u16) -> PartitionId {

@@ -284,7 +284,8 @@ impl Call {
 
     /// The idempotency key, if there is one.
     pub(crate) fn key(&self) -> Result<Option<RequestKey>, Problem> {
-        idempotency::key_of(&self.parts.headers, &self.parts.method, self.parts.uri.path(), self.body())
+        let key = idempotency::key_of(&self.parts.headers, &self.parts.method, self.parts.uri.path(), self.body())?;
+        Ok(key.map(|key| RequestKey { is_service: self.identity().service, ..key }))
     }
 }
 

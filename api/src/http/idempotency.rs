@@ -23,7 +23,7 @@ pub(crate) fn key_of(
         && (1..=KEY_MAX_BYTES).contains(&key.len())
         && key.as_bytes().iter().all(u8::is_ascii_graphic);
     match key.to_str() {
-        Ok(key) if valid => Ok(Some(RequestKey { key: key.into(), digest: digest(method, path, body), stamp: None })),
+        Ok(key) if valid => Ok(Some(RequestKey::new(key, digest(method, path, body)))),
         _ => Err(Problem::invalid("Idempotency-Key", "must be sent once, with 1 to 64 visible ASCII characters")),
     }
 }

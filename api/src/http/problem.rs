@@ -224,7 +224,9 @@ impl From<ServiceError> for Problem {
         match error {
             ServiceError::UnknownSession => Self::new(Code::UnknownSession, detail),
             ServiceError::UserDeleted => Self::new(Code::UserDeleted, detail),
-            ServiceError::KeyReused | ServiceError::Conflict(_) => Self::new(Code::Conflict, detail),
+            ServiceError::KeyReused | ServiceError::ResponseGone | ServiceError::Conflict(_) => {
+                Self::new(Code::Conflict, detail)
+            }
             ServiceError::Denied(Denial::Banned) => Self::new(Code::Banned, detail),
             ServiceError::Denied(Denial::Revoked | Denial::Undated) => Self::new(Code::ClaimRejected, detail),
             ServiceError::NotInRoom | ServiceError::InvalidEnd(_) => Self::new(Code::InvalidRequest, detail),
@@ -232,7 +234,7 @@ impl From<ServiceError> for Problem {
             ServiceError::LimitExceeded { .. } | ServiceError::TooManyGroups { .. } => {
                 Self::new(Code::LimitExceeded, detail)
             }
-            ServiceError::RateLimited { after_ms } => {
+            ServiceError::RateLimited { after_ms } | ServiceError::TooManyKeys { after_ms } => {
                 Self { after_ms: Some(after_ms), ..Self::new(Code::RateLimited, detail) }
             }
             ServiceError::Unavailable { after_ms, .. } => {

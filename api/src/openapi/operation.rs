@@ -146,8 +146,8 @@ impl RouteDescription {
             "^[!-~]+$",
             1,
             limits::KEY_MAX_BYTES,
-            "Makes retries safe for 10 minutes: the request takes effect once, and each retry returns the \
-             original response.",
+            "Makes retries safe for 10 minutes: the request takes effect once. A retry returns the original \
+             response, or 409 once that is no longer kept.",
         );
         self.parameter(ParameterIn::Header, "Idempotency-Key", key).fails_with(Code::Conflict)
     }

@@ -23,6 +23,15 @@ pub enum ServiceError {
     /// The idempotency key was used for another request; nothing changed.
     #[error("the idempotency key was already used for a different request")]
     KeyReused,
+    /// A request with this idempotency key was executed; nothing changed now.
+    #[error("the idempotency key was already used, and its response is no longer kept; read the current state instead")]
+    ResponseGone,
+    /// The caller has used too many idempotency keys for this user; nothing changed.
+    #[error("rate limit exceeded: too many idempotency keys for this user; wait, or send the request without one")]
+    TooManyKeys {
+        /// When it may use another, ms.
+        after_ms: u64,
+    },
     /// The connection has missed a change of the manual status; nothing changed.
     #[error("the manual status changed while this write was in transit; check it, and send the write again")]
     StatusChanged,

@@ -122,7 +122,7 @@ fn id(index: u64) -> LogId {
 
 /// An entry with one command. Commands of user 6 have request keys.
 fn entry(index: u64, user: u64, intent: Intent) -> RaftEntry {
-    let key = (user == 6).then(|| RequestKey { key: format!("{index}").into(), digest: [6; 32], stamp: None });
+    let key = (user == 6).then(|| RequestKey::new(format!("{index}"), [6; 32]));
     let user = UserId::new(&format!("user{user}")).unwrap();
     let commands = vec![Command { user, term: 1, at: index, key, intent }];
     let entry =

@@ -49,8 +49,8 @@ pub enum InjectedBug {
     NodeLossesIgnored,
     /// A home does not read the tombstone of an announced session that has ended, so a revoked one counts as expired.
     TombstonesIgnored,
-    /// Writes have no stamp, so a node's retry takes effect again once its key is evicted.
-    WritesNotStamped,
+    /// A node's retry of a write has another idempotency key, so it takes effect again.
+    RetryChangesKey,
     /// A node without a replica keeps using a deposed leader that it still reaches.
     SuccessorNotSearched,
 }
@@ -78,7 +78,7 @@ pub const ALL: [(&str, InjectedBug); 23] = [
     ("gateways-not-awaited", InjectedBug::GatewaysNotAwaited),
     ("node-losses-ignored", InjectedBug::NodeLossesIgnored),
     ("tombstones-ignored", InjectedBug::TombstonesIgnored),
-    ("writes-not-stamped", InjectedBug::WritesNotStamped),
+    ("retry-changes-key", InjectedBug::RetryChangesKey),
     ("successor-not-searched", InjectedBug::SuccessorNotSearched),
 ];
 

@@ -13,6 +13,8 @@ impl From<HomeError> for ServiceError {
         match error {
             HomeError::Rejected(Rejection::UnknownSession | Rejection::OldAttachment) => Self::UnknownSession,
             HomeError::Rejected(Rejection::KeyReused) => Self::KeyReused,
+            HomeError::Rejected(Rejection::ResponseGone) => Self::ResponseGone,
+            HomeError::Rejected(Rejection::TooManyKeys { after_ms }) => Self::TooManyKeys { after_ms },
             HomeError::Rejected(Rejection::StatusChanged) => Self::StatusChanged,
             HomeError::Rejected(Rejection::Denied(denial)) => Self::Denied(denial),
             HomeError::Rejected(Rejection::LimitExceeded { what, max }) => Self::capacity(what, max),

@@ -102,7 +102,7 @@ impl Attempts {
             HomeError::NoHome
             | HomeError::Busy
             | HomeError::Full
-            | HomeError::Rejected(Rejection::Fenced { .. } | Rejection::Overtaken)
+            | HomeError::Rejected(Rejection::Fenced { .. } | Rejection::ResponseGone | Rejection::TooManyKeys { .. })
                 if self.may_have_applied =>
             {
                 HomeError::OutcomeUnknown
@@ -301,11 +301,9 @@ impl Homes {
         })
     }
 
-    /// Gives a write with an idempotency key the next stamp.
+    /// Gives a write with an idempotency key the next stamp, by which a home recognizes a retry even after its clock has jumped.
     fn stamp(&self, key: Option<&mut RequestKey>) {
-        let Some(key) = key.filter(|_| !injected_bugs::is_active(InjectedBug::WritesNotStamped)) else {
-            return;
-        };
+        let Some(key) = key else { return };
         let mut latest = self.stamp.lock();
         latest.get_or_insert_with(|| WriteStamp { origin: rand::random(), sequence: 0 }).sequence += 1;
         key.stamp = *latest;
@@ -340,25 +338,22 @@ impl Homes {
             match attempt {
                 // A home that is transferring its leadership confirms nothing, and its successor is about to.
                 Attempt::Responded(_) if is_unconfirmed && !is_overdue => {}
-                // No other copy exists, so it is safe to send it as a new write.
-                Attempt::Responded(Err(HomeError::Rejected(Rejection::Overtaken))) if !tries.may_have_applied => {
-                    if is_overdue {
-                        return Err(HomeError::Busy);
-                    }
-                    self.stamp(request.key_mut());
-                    continue;
-                }
                 Attempt::Responded(reply) => return reply.map_err(|error| tries.conclude(error)),
                 Attempt::NoResponse if !tries.is_idempotent => return Err(HomeError::OutcomeUnknown),
                 Attempt::NoResponse => tries.may_have_applied = request.is_write(),
                 Attempt::NoLeader => {}
+            }
+            if injected_bugs::is_active(InjectedBug::RetryChangesKey)
+                && let Some(key) = request.key_mut()
+            {
+                key.key = format!("{}+", key.key).into();
             }
             if is_overdue {
                 return self.without_home(partition, token, &request).await.map_err(|error| tries.conclude(error));
             }
             // Look again after a while: a way to the home may appear without a change of role.
             let _ = tokio::time::timeout(Duration::from_millis(HOME_POLL_MS), role.changed()).await;
-            // After a long pause of this process, the home may have forgotten both the key and the stamp.
+            // After a long pause of this process, the home may have forgotten the key.
             if tries.may_have_applied && tries.left().is_zero() {
                 return Err(HomeError::OutcomeUnknown);
             }

@@ -14,8 +14,8 @@ use rollcall_node::{
     routing::to_home::{HomeCall, Target, ToHome},
 };
 use rollcall_presence::{
-    Activity, Device, RequestKey, RoomId, SessionId, SessionSpec, SessionUpdate, UserId, Viewer, limits::KEYS_MAX,
-    partition_of, partition_of_room,
+    Activity, Device, RequestKey, RoomId, SessionId, SessionSpec, SessionUpdate, UserId, Viewer,
+    limits::KEY_RESPONSES_MAX, partition_of, partition_of_room,
 };
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -189,7 +189,7 @@ async fn a_write_whose_response_is_lost_is_not_retried() {
 /// Sends a write with an idempotency key to node 2, and calls `meanwhile` after its first attempt has failed. Returns whether it was
 /// acknowledged, and how often it was relayed.
 async fn write_with_key(stage: &Stage, user: &UserId, meanwhile: impl FnOnce()) -> (bool, usize) {
-    let key = RequestKey { key: "once".into(), digest: [7; 32], stamp: None };
+    let key = RequestKey::new("once", [7; 32]);
     let interrupting = async {
         tokio::time::sleep(Duration::from_millis(500)).await; // the clock is paused
         meanwhile();
@@ -219,12 +219,12 @@ async fn a_write_with_a_key_is_repeated_on_the_direct_path() {
 }
 
 fn key(name: impl ToString) -> Option<RequestKey> {
-    Some(RequestKey { key: name.to_string().into(), digest: [7; 32], stamp: None })
+    Some(RequestKey::new(name.to_string(), [7; 32]))
 }
 
-/// Makes enough writes at node `at` to evict the key of the first.
-async fn evict_keys(stage: &Stage, at: usize, user: &UserId) {
-    for n in 0..=KEYS_MAX {
+/// Makes enough writes at node `at` to evict the response of the first.
+async fn evict_responses(stage: &Stage, at: usize, user: &UserId) {
+    for n in 0..=KEY_RESPONSES_MAX {
         stage.service(at).write(&Caller::EXEMPT, user, status("later"), key(n)).await.unwrap();
     }
 }
@@ -234,7 +234,7 @@ fn is_unknown<T>(result: &Result<T, ServiceError>) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_nodes_retry_has_no_effect_after_its_key_was_evicted() {
+async fn a_nodes_retry_has_no_effect_after_its_response_was_evicted() {
     let stage = Stage::new().await;
     let ((user, session), caller) = (http_session(&stage).await, Caller::EXEMPT);
     let heartbeat = |at, activity, key| {
@@ -246,7 +246,7 @@ async fn a_nodes_retry_has_no_effect_after_its_key_was_evicted() {
     let mut both = Box::pin(futures::future::join(write, heartbeat(2, Activity::Idle, key("heartbeat"))));
     assert!(tokio::time::timeout(Duration::from_millis(500), &mut both).await.is_err()); // the clock is paused
     heartbeat(0, Activity::Active, None).await.unwrap();
-    evict_keys(&stage, 0, &user).await;
+    evict_responses(&stage, 0, &user).await;
     stage.make_home(partition_of(&user, PARTITIONS), 1);
     let (written, beaten) = both.await;
     assert_eq!([is_unknown(&written), is_unknown(&beaten)], [true; 2], "{written:?} {beaten:?}");
@@ -262,7 +262,7 @@ async fn a_first_attempt_succeeds_although_many_writes_have_overtaken_it() {
     let mut write = stage.service(2).write(&caller, &user, status("slow"), key("slow"));
     assert!(tokio::time::timeout(Duration::from_millis(75), &mut write).await.is_err()); // the clock is paused
     stage.make_home(partition_of(&user, PARTITIONS), 0);
-    evict_keys(&stage, 2, &user).await;
+    evict_responses(&stage, 2, &user).await;
     write.await.unwrap();
     assert_eq!(stage.service(0).status(&caller, &user).await.unwrap().0.text.as_deref(), Some("slow"));
     stage.end().await;

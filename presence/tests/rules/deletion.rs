@@ -1,4 +1,4 @@
-//! Only a group mark and expiring tombstones are left of a deleted user, and a user who returns starts anew with higher versions.
+//! Only a group mark and expiring keys and tombstones are left of a deleted user, and a user who returns starts anew with higher versions.
 
 use crate::{
     step::{Step, Wish, any_history, history_of, key, living, user},
@@ -43,7 +43,8 @@ proptest! {
         if stored.record.is_some() {
             let mut left = world.users[who].without_mark();
             for name in 0..=u8::MAX {
-                prop_assert_eq!(left.keys.look_up(&key((name, 0)), done.outcome.at), KeyLookup::New);
+                let found = left.keys.look_up(&key((name, 0)), done.outcome.at);
+                prop_assert!(matches!(found, KeyLookup::New | KeyLookup::ResponseGone), "{:?}", found);
             }
             left.keys.drop_expired(done.outcome.at + KEY_LIFETIME_MS);
             prop_assert_eq!(&left, &Stored::default());

@@ -1,15 +1,18 @@
 //! A repeated request with an idempotency key has one effect and one response. Another request with the same key has none.
 
 use crate::{
+    encoding::golden_bytes::golden,
     step::{Step, Wish, any_history, history_of, key, living, user, wish},
     world::{TERM, World},
 };
 use proptest::prelude::*;
 use rollcall_presence::{
-    Command, CommandReply, Intent, KeyTable, Rejection, RequestKey, SessionSpec, codec,
+    Command, CommandReply, Intent, KeyTable, ManualStatus, Meta, PROTOCOL_VERSION, Rejection, RequestKey, SessionSpec,
+    StatusWrite, codec,
     idempotency::KeyLookup,
-    limits::{KEY_LIFETIME_MS, KEYS_MAX},
+    limits::{KEY_LIFETIME_MS, KEY_RESPONSES_MAX, USED_KEYS_MAX, USED_KEYS_RESERVE},
     request_key::WriteStamp,
+    restrictions::RestrictionChange,
 };
 
 /// A key that no random history uses.
@@ -73,13 +76,14 @@ proptest! {
 }
 
 #[test]
-fn the_latest_sixteen_keys_are_remembered() {
+fn the_latest_sixteen_keys_keep_their_responses() {
     let mut keys = KeyTable::default();
-    for name in 0..=u8::try_from(KEYS_MAX).unwrap() {
-        keys.remember(&key((name, 1)), u64::from(name), Ok(CommandReply::Total(u32::from(name))));
+    for name in 0..=u8::try_from(KEY_RESPONSES_MAX).unwrap() {
+        keys.remember(&key((name, 1)), u64::from(name), Ok(CommandReply::Total(u32::from(name))), PROTOCOL_VERSION);
     }
-    assert_eq!(keys.look_up(&key((0, 1)), 20), KeyLookup::New);
-    for name in 1..=u8::try_from(KEYS_MAX).unwrap() {
+    assert_eq!(keys.look_up(&key((0, 1)), KEY_LIFETIME_MS - 1), KeyLookup::ResponseGone);
+    assert_eq!(keys.look_up(&key((0, 1)), KEY_LIFETIME_MS + 1_000), KeyLookup::New);
+    for name in 1..=u8::try_from(KEY_RESPONSES_MAX).unwrap() {
         let KeyLookup::Repeated(response) = keys.look_up(&key((name, 1)), 20) else { panic!("{name} is forgotten") };
         assert_eq!(*response, Ok(CommandReply::Total(u32::from(name))));
         assert_eq!(keys.look_up(&key((name, 2)), 20), KeyLookup::Reused);
@@ -107,29 +111,31 @@ fn stamped(name: u8, origin: u64, sequence: u64) -> RequestKey {
 }
 
 #[test]
-fn an_evicted_stamp_rejects_only_earlier_writes_of_the_same_node() {
+fn under_protocol_10_an_evicted_stamp_rejects_only_earlier_writes_of_the_same_node() {
     let mut keys = KeyTable::default();
-    let others = (2..).take(KEYS_MAX).map(|name| stamped(name, 2, name.into()));
+    let others = (2..).take(KEY_RESPONSES_MAX).map(|name| stamped(name, 2, name.into()));
     for key in [stamped(0, 1, 9), stamped(1, 1, 8)].into_iter().chain(others) {
-        keys.remember(&key, 0, Ok(CommandReply::Done));
+        keys.remember(&key, 0, Ok(CommandReply::Done), 10);
     }
     assert_eq!(keys.look_up(&stamped(0, 1, 9), 0), KeyLookup::Overtaken);
     assert_eq!(keys.look_up(&stamped(1, 1, 8), 0), KeyLookup::Overtaken);
     assert_eq!(keys.look_up(&stamped(KEY, 1, 10), 0), KeyLookup::New);
     assert_eq!(keys.look_up(&stamped(KEY, 2, 0), 0), KeyLookup::New);
+    assert!(codec::encode(&keys).starts_with(&[250, 1, 1, 9, 0, 0, 16]));
+    assert_eq!(codec::decode(&codec::encode(&keys)), Ok(keys.clone()));
     assert!(keys.drop_expired(KEY_LIFETIME_MS) && keys.is_empty());
 }
 
 #[test]
 fn a_jump_of_the_time_expires_a_key_for_its_client_but_not_for_its_node() {
     let mut keys = KeyTable::default();
-    keys.remember(&stamped(0, 1, 9), 0, Ok(CommandReply::Done));
+    keys.remember(&stamped(0, 1, 9), 0, Ok(CommandReply::Done), PROTOCOL_VERSION);
     assert_eq!(keys.look_up(&stamped(0, 1, 9), KEY_LIFETIME_MS), KeyLookup::Repeated(Box::new(Ok(CommandReply::Done))));
     assert_eq!(keys.look_up(&stamped(0, 1, 10), KEY_LIFETIME_MS), KeyLookup::New);
 }
 
 #[test]
-fn a_deletion_keeps_stamps_and_tombstones_with_pinned_bytes() {
+fn a_deletion_keeps_used_keys_and_tombstones_with_pinned_bytes() {
     let (mut world, session) = (World::new(), rollcall_presence::SessionId::new("s").unwrap());
     world.clock = 5;
     let intent = SessionSpec::WebSocket(
@@ -146,8 +152,62 @@ fn a_deletion_keeps_stamps_and_tombstones_with_pinned_bytes() {
     world.take(0, open.clone());
     let keys = world.put(0, Intent::DeleteUser).after.keys;
     assert!(keys.is_revoked(&session));
-    assert_eq!(codec::encode(&keys), [250, 1, 7, 9, 5, 1, 1, b's', 5, 0]);
-    assert_eq!(codec::decode(&codec::encode(&keys)), Ok(keys));
+    golden(&keys, "fb 01 05 00 08 50c069ada771f1f7 fa 00 01 0173 05 00");
+    let of_service = RequestKey { is_service: true, ..stamped(1, 7, 9) };
+    golden(&of_service, &format!("0120 000709 046b657931 {}", "01".repeat(32)));
     let retry = world.take(0, open);
-    assert_eq!((retry.outcome.reply, retry.after.record), (Err(Rejection::Overtaken), None));
+    assert_eq!((retry.outcome.reply, retry.after.record), (Err(Rejection::ResponseGone), None));
+}
+
+/// A world whose first user has sent `count` keys, one every millisecond until now.
+fn with_used_keys(count: usize) -> World {
+    let mut world = World::new();
+    for number in 0..count {
+        world.clock += 1;
+        let key = RequestKey::new(number.to_string(), [0; 32]);
+        world.users[0].keys.remember(&key, world.clock, Ok(CommandReply::Done), PROTOCOL_VERSION);
+    }
+    world
+}
+
+fn send(world: &mut World, key: RequestKey, intent: Intent) -> Result<(), Rejection> {
+    let command = Command { user: user(0), term: TERM, at: world.clock, key: Some(key), intent };
+    world.take(0, command).outcome.reply.map(drop)
+}
+
+#[test]
+fn a_user_at_the_limit_of_keys_waits_for_the_oldest_and_a_service_does_not() {
+    let mut world = with_used_keys(USED_KEYS_MAX - 1);
+    assert_eq!(send(&mut world, key((1, 1)), Intent::ClearStatus), Ok(()));
+    let before = timeless(&world);
+    let Err(Rejection::TooManyKeys { after_ms }) = send(&mut world, key((2, 1)), Intent::ClearStatus) else {
+        panic!("no limit")
+    };
+    assert_eq!(timeless(&world), before);
+    assert_eq!(send(&mut world, key((1, 1)), Intent::ClearStatus), Ok(()), "a retry gets its response");
+    assert_eq!(send(&mut world, RequestKey::new("0", [0; 32]), Intent::ClearStatus), Err(Rejection::ResponseGone));
+    assert_eq!(send(&mut world, RequestKey { is_service: true, ..key((3, 1)) }, Intent::ClearStatus), Ok(()));
+    world.clock += after_ms - 1;
+    assert_eq!(send(&mut world, key((2, 1)), Intent::ClearStatus), Err(Rejection::TooManyKeys { after_ms: 1 }));
+    world.clock += 1;
+    assert_eq!(send(&mut world, key((2, 1)), Intent::ClearStatus), Ok(()));
+}
+
+#[test]
+fn protective_writes_pass_the_limit_and_their_keys_fill_only_a_reserve() {
+    let invisible = Intent::PutStatus(StatusWrite::new(ManualStatus::Invisible, None, Meta::empty(), None));
+    let revoke = RestrictionChange::Revoke { issued_before: None, keep_s: 60 };
+    let intents =
+        [invisible, Intent::Restrict(RestrictionChange::Ban(None)), Intent::Restrict(revoke), Intent::DeleteUser];
+    for (count, remembered) in
+        [(USED_KEYS_MAX, KeyLookup::ResponseGone), (USED_KEYS_MAX + USED_KEYS_RESERVE, KeyLookup::New)]
+    {
+        let mut world = with_used_keys(count);
+        for (name, intent) in (0..).zip(intents.clone()) {
+            assert_eq!(send(&mut world, key((name, 1)), intent), Ok(()), "{name}");
+        }
+        let keys = &world.users[0].keys;
+        assert_eq!(keys.look_up(&key((0, 1)), world.clock), remembered);
+        assert_eq!(codec::decode(&codec::encode(keys)).as_ref(), Ok(keys));
+    }
 }

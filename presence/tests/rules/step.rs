@@ -68,7 +68,7 @@ pub(crate) fn resume_hash(index: u8) -> [u8; 32] {
 }
 
 pub(crate) fn key((name, digest): (u8, u8)) -> RequestKey {
-    RequestKey { key: format!("key{name}").into(), digest: [digest; 32], stamp: None }
+    RequestKey::new(format!("key{name}"), [digest; 32])
 }
 
 pub(crate) fn meta(json: &str) -> Meta {

@@ -43,7 +43,7 @@ const NODE_BUGS: [Expectation; injected_bugs::ALL.len()] = [
     ("gateways-not-awaited", &["no-false-exit"]),
     ("node-losses-ignored", &["fresh-room-reads"]),
     ("tombstones-ignored", &["closes-with-revoked"]),
-    ("writes-not-stamped", &["once"]),
+    ("retry-changes-key", &["once"]),
     ("successor-not-searched", &["majority-serves"]),
 ];
 
@@ -117,7 +117,7 @@ fn candidates((bug, checks): &Expectation) -> Vec<u64> {
         "node-losses-ignored" => has_room_reads,
         "resume-ignores-lists" => |seed| Features::of(seed).missed_blocks,
         "tombstones-ignored" => |seed| Features::of(seed).lockouts,
-        "writes-not-stamped" => |seed| Features::of(seed).keys,
+        "retry-changes-key" => |seed| Features::of(seed).keys,
         "successor-not-searched" => {
             |seed| cuts_links(seed) && !has_five_replicas(seed) && Features::of(seed).deposed_leader
         }

@@ -257,7 +257,7 @@ impl Client {
     }
 
     async fn propose(&self, home: &Home, user: &UserId, key: Option<&str>, intent: Intent) -> WriteOutcome {
-        let key = key.map(|key| RequestKey { key: key.into(), digest: [7; 32], stamp: None });
+        let key = key.map(|key| RequestKey::new(key, [7; 32]));
         let at = self.world.clock(home.node);
         let command = Command { user: user.clone(), term: home.term, at, key, intent };
         let answered = home.cluster.partition(home.id).propose(command).await;

@@ -119,12 +119,13 @@ fn users(mut body: &[u8], overwrite: bool, now: UnixMs) -> Result<Vec<RestoredUs
     Ok(users)
 }
 
-/// A user has few keys, so only two parts get one: the first must not begin again, and the last has the outcome. The others are ignored
+/// A user has few stored responses, so only two parts get a key: the first must not begin again, and the last has the outcome. The others are ignored
 /// when they are repeated.
 fn key_of_part(key: &RequestKey, part: &RestorePart) -> Option<RequestKey> {
     // No client's key contains a space.
     let name = format!("{} {} {}", key.key, part.part, u8::from(part.overwrite));
-    (part.part == 0 || part.last.is_some()).then(|| RequestKey { key: name.into(), digest: key.digest, stamp: None })
+    (part.part == 0 || part.last.is_some())
+        .then(|| RequestKey { is_service: true, ..RequestKey::new(name, key.digest) })
 }
 
 /// Restores the parts of a user. Returns the result of the last part, if it is among them.

@@ -288,6 +288,8 @@ fn a_rejection() {
     golden(&Rejection::UnsupportedProtocol(9), "0509");
     golden(&Rejection::Overtaken, "07");
     golden(&Rejection::StatusChanged, "09");
+    golden(&Rejection::ResponseGone, "0a");
+    golden(&Rejection::TooManyKeys { after_ms: 7 }, "0b07");
 }
 
 #[test]
@@ -334,8 +336,8 @@ fn the_causes_of_protocol_version_10() {
 fn a_key_table() {
     let mut keys = KeyTable::default();
     golden(&keys, "00");
-    keys.remember(&key((1, 0xaa)), 5, Ok(CommandReply::Total(2)));
-    keys.remember(&key((2, 0xbb)), 6, Err(Rejection::UnknownSession));
+    keys.remember(&key((1, 0xaa)), 5, Ok(CommandReply::Total(2)), 10);
+    keys.remember(&key((2, 0xbb)), 6, Err(Rejection::UnknownSession), 10);
     golden(
         &keys,
         "02046b657931aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa0500 \

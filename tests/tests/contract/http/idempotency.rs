@@ -115,7 +115,7 @@ async fn a_key_is_scoped_to_the_user_regardless_of_the_caller() {
 }
 
 #[tokio::test]
-async fn the_latest_sixteen_keys_are_remembered() {
+async fn a_retry_gets_its_response_for_sixteen_keys_and_then_a_conflict() {
     let [alice] = server().people(["alice"]);
     let body = Some(json!({"device": "web"}));
     let first = keyed(&alice, "key-0", "POST", SESSIONS, body.clone()).await.must(201);
@@ -128,8 +128,19 @@ async fn the_latest_sixteen_keys_are_remembered() {
         let path = format!("/v1/users/me/contacts/c{number}");
         let _ = keyed(&alice, &format!("key-{number}"), "PUT", &path, None).await.must(204);
     }
-    let fresh = keyed(&alice, "key-0", "POST", SESSIONS, body).await.must(201);
-    assert_ne!(fresh["session"], first["session"], "sixteen later ones have pushed it out");
+    let detail = keyed(&alice, "key-0", "POST", SESSIONS, body).await.problem(409, "conflict");
+    assert!(detail.contains("no longer kept"), "{detail}");
+    assert_eq!(session_count(&alice).await, 1);
+}
+
+#[tokio::test]
+async fn a_retry_does_not_bring_a_deleted_user_back() {
+    let [alice] = server().people(["alice"]);
+    let (service, path) = (server().service(), format!("/v1/users/{}", alice.id));
+    let set = async || keyed(&service, "k", "PUT", &format!("{path}/status"), Some(json!({"status": "dnd"}))).await;
+    let _ = set().await.must(200);
+    let _ = service.delete(&path).await.must(204);
+    set().await.problem(409, "conflict");
 }
 
 #[tokio::test]

@@ -256,3 +256,27 @@ async fn the_optional_address_rate_limit_returns_429_but_exempts_health_checks()
         let _ = exchange(&server.address, &from("198.51.100.7", "/healthz"), b"").await.must(200);
     }
 }
+
+#[tokio::test]
+async fn a_user_who_has_used_up_their_idempotency_keys_can_still_turn_invisible() {
+    const STATUS: &str = "/v1/users/alice/status";
+    let launch = Server::launch().set("cluster.partitions", 1).set("limits.user_writes_per_s", 0);
+    let server = launch.set("limits.user_requests_per_s", 0).start();
+    let (alice, service) = (server.client("alice", "user"), server.service());
+    let put = async |client: &rollcall_tests::Client, key: usize, path: &str, body: serde_json::Value| {
+        client.send("PUT", path, &[("idempotency-key", &key.to_string())], Some(&body)).await
+    };
+    let away = || json!({"status": "away"});
+    for round in 0..128 {
+        let writes = (0..64).map(|at| put(&alice, round * 64 + at, STATUS, away()));
+        assert!(futures::future::join_all(writes).await.iter().all(|reply| reply.status == 200));
+    }
+    let limited = put(&alice, 8_192, STATUS, away()).await;
+    assert!(
+        limited.problem(429, "rate_limited").contains("idempotency keys") && limited.header("retry-after").is_some()
+    );
+    let _ = put(&service, 8_193, STATUS, away()).await.must(200);
+    let _ = put(&alice, 8_194, STATUS, json!({"status": "invisible"})).await.must(200);
+    put(&alice, 0, STATUS, away()).await.problem(409, "conflict");
+    assert_eq!(alice.get(STATUS).await.must(200)["setting"]["status"], "invisible");
+}

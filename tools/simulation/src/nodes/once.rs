@@ -1,12 +1,12 @@
 //! Checks how often each write took effect. A write is recognized by its marker: a unique text or metadata.
 //!
 //! A node's own retries never apply a request twice. A client's retry is a new request, and may take effect again only if the write has no
-//! key, or if the home may have forgotten the key.
+//! key, or if the key may have expired.
 
 use super::workload::Workload;
 use crate::lock;
 use rollcall_api::service::ServiceError;
-use rollcall_presence::{CommandReply, Intent, Meta, Outcome, PublicPresence, UserId, limits::KEYS_MAX};
+use rollcall_presence::{CommandReply, Intent, Meta, Outcome, PublicPresence, UserId};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -23,13 +23,12 @@ pub(super) struct Attempts {
 }
 
 impl Attempts {
-    /// What is wrong with the write's `effects`. Each is given as the number of the user's keyed writes before it.
-    fn violation(self, effects: &[usize], keys_may_expire: bool) -> Option<(&'static str, String)> {
-        let (count, possible) = (effects.len(), self.possible);
-        let is_remembered = |pair: &[usize]| self.has_key && !keys_may_expire && pair[1] - pair[0] <= KEYS_MAX;
+    /// What is wrong with a write that took effect `count` times.
+    fn violation(self, count: usize, keys_may_expire: bool) -> Option<(&'static str, String)> {
+        let possible = self.possible;
         if count > possible {
             Some(("once", format!("took effect {count} times, but only {possible} of its requests may have")))
-        } else if effects.windows(2).any(is_remembered) {
+        } else if count > 1 && self.has_key && !keys_may_expire {
             Some(("once", "took effect again although the home had to remember its key".into()))
         } else {
             (self.is_acknowledged && count == 0).then(|| ("acknowledged-is-kept", "was never committed".into()))
@@ -54,9 +53,9 @@ fn heartbeat_markers(presence: &PublicPresence) -> Vec<String> {
     shown.filter(|marker| marker.starts_with(HEARTBEAT)).map(str::to_owned).collect()
 }
 
-/// The effects of each marker in the outcomes of one user.
-fn effects<'a>(outcomes: impl Iterator<Item = &'a Outcome>) -> BTreeMap<String, Vec<usize>> {
-    let (mut effects, mut shown, mut keyed) = (BTreeMap::<_, Vec<_>>::new(), Vec::new(), 0);
+/// How often each marker took effect in the outcomes of one user.
+fn effects<'a>(outcomes: impl Iterator<Item = &'a Outcome>) -> BTreeMap<String, usize> {
+    let (mut effects, mut shown) = (BTreeMap::new(), Vec::new());
     for outcome in outcomes {
         let mut markers = Vec::new();
         if let Ok(CommandReply::Status { setting, .. }) = &outcome.reply {
@@ -66,8 +65,7 @@ fn effects<'a>(outcomes: impl Iterator<Item = &'a Outcome>) -> BTreeMap<String, 
             let before = std::mem::replace(&mut shown, heartbeat_markers(presence));
             markers.extend(shown.iter().filter(|marker| !before.contains(marker)).cloned());
         }
-        markers.into_iter().for_each(|marker| effects.entry(marker).or_default().push(keyed));
-        keyed += usize::from(outcome.keys_changed);
+        markers.into_iter().for_each(|marker| *effects.entry(marker).or_default() += 1);
     }
     effects
 }
@@ -110,21 +108,20 @@ pub(super) fn check(workload: &Workload) {
         let effects = effects(commits.outcomes(user).map(|(_, outcome)| outcome));
         let keys_may_expire = commits.outlasts_keys(user);
         for (marker, attempts) in writes {
-            let effects = effects.get(marker).map(Vec::as_slice).unwrap_or_default();
-            if let Some((check, what)) = attempts.violation(effects, keys_may_expire) {
+            let count = effects.get(marker).copied().unwrap_or_default();
+            if let Some((check, what)) = attempts.violation(count, keys_may_expire) {
                 workload.world.record_violation(check, format!("{marker} of {user} {what}"));
             }
         }
     }
 }
 
-/// Tests the check at the limit of the key table.
+/// Tests the check itself.
 pub(super) fn self_test() -> Result<(), String> {
-    let fails = |possible, effects: &[usize]| {
-        Attempts { possible, is_acknowledged: true, has_key: true }.violation(effects, false).is_some()
+    let fails = |possible, count, keys_may_expire| {
+        Attempts { possible, is_acknowledged: true, has_key: true }.violation(count, keys_may_expire).is_some()
     };
-    let evicted = [0, KEYS_MAX + 1];
-    match [fails(1, &[0]), fails(2, &evicted), fails(1, &evicted), fails(2, &[0, KEYS_MAX]), fails(1, &[])] {
+    match [fails(1, 1, false), fails(2, 2, true), fails(1, 2, true), fails(2, 2, false), fails(1, 0, false)] {
         [false, false, true, true, true] => Ok(()),
         found => Err(format!("once: {found:?}")),
     }

@@ -20,7 +20,7 @@ pub(super) const RETRY_MS: Range<u64> = 200..500;
 
 impl Workload {
     pub(super) fn new_key(&self) -> RequestKey {
-        RequestKey { key: format!("key{}", self.unique()).into(), digest: [0; 32], stamp: None }
+        RequestKey::new(format!("key{}", self.unique()), [0; 32])
     }
 
     fn optional_key(&self) -> Option<RequestKey> {

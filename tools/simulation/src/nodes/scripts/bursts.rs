@@ -1,6 +1,6 @@
-//! A user who sends more keyed writes at once than the home remembers keys: manual statuses, and heartbeats that carry state.
+//! A user who sends more keyed writes at once than the home keeps responses: manual statuses, and heartbeats that carry state.
 //!
-//! The response to the first write of a burst is often delayed, so that its node retries it after the others have evicted its key.
+//! The response to the first write of a burst is often delayed, so that its node retries it after the others have evicted its response.
 
 use crate::nodes::{
     http_client,
@@ -13,7 +13,7 @@ use futures::future::join_all;
 use rollcall_api::service::Caller;
 use rollcall_presence::{
     Activity, Intent, ManualStatus, Meta, SessionId, SessionStatus, SessionStatusKind, SessionUpdate, StatusWrite,
-    UserId, limits::KEYS_MAX, partition_of,
+    UserId, limits::KEY_RESPONSES_MAX, partition_of,
 };
 use rollcall_testkit::network::LinkFault;
 use std::{
@@ -61,7 +61,7 @@ async fn burst(workload: &Workload, user: &UserId, session: &SessionId) {
         workload.pause(HEAD_START_MS).await;
         world.net.heal(number);
         let server = || home.clone().or_else(|| workload.any_server());
-        join_all((0..=KEYS_MAX).map(|_| write(workload, server(), user, session))).await;
+        join_all((0..=KEY_RESPONSES_MAX).map(|_| write(workload, server(), user, session))).await;
     };
     tokio::join!(write(workload, first, user, session), others);
     workload.count("bursts");
