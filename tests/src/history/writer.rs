@@ -226,7 +226,9 @@ impl RecordedWriter {
         let asking = self.client.try_send(request.method, &request.path, &headers, request.body.as_ref());
         match timeout(ANSWER_MAX, asking).await {
             Ok(Ok(reply)) => {
-                if request.kind == OpKind::SetStatus && !matches!(reply.status, 200 | 503) {
+                // A retry gets this once many later writes have evicted its response. The write then has an unknown outcome.
+                let was_executed = reply.status == 409 && reply.body.contains("no longer kept");
+                if request.kind == OpKind::SetStatus && !matches!(reply.status, 200 | 503) && !was_executed {
                     self.recorder.record_foreign(format!("{reply:?}"));
                 }
                 let outcome = match reply.status {

@@ -33,13 +33,6 @@ fn check_pages(history: &History, pages: &Pages, verdict: &mut Verdict) {
                 verdict.unchecked += 1;
                 continue;
             }
-            // A repeated attempt counts as a new write if the server had already forgotten its idempotency key.
-            RequestOutcome::Ok | RequestOutcome::Unknown
-                if history_entries::came_again(history, op, &named).is_some() =>
-            {
-                verdict.unchecked += 1;
-                continue;
-            }
             RequestOutcome::Ok if count != 1 => Some(format!("acknowledged, recorded {count} times")),
             RequestOutcome::Unknown if count > 1 => Some(format!("outcome unknown, recorded {count} times")),
             RequestOutcome::Fail if count > 0 => Some(format!("rejected, recorded {count} times")),
@@ -57,8 +50,6 @@ fn check_pages(history: &History, pages: &Pages, verdict: &mut Verdict) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::{Op, ReadEntry};
-    use crate::invariants::history_entries::KEYS_KEPT;
     use crate::invariants::sample::{broken_by, holding};
 
     #[test]
@@ -78,27 +69,6 @@ mod tests {
             h.pages[0].entries.insert(2, again);
         });
         assert!(told.contains("acknowledged, recorded 2 times"), "{told}");
-    }
-
-    #[test]
-    fn a_retry_after_its_idempotency_key_expired_is_a_separate_write() {
-        for (others, holds) in [(KEYS_KEPT, true), (KEYS_KEPT - 1, false)] {
-            let mut history = holding();
-            let serial = history.pages[0].entries[1].text.clone();
-            let at = history.ops.iter().position(|op| op.serial == serial).expect("a write");
-            history.ops[at].attempts = 2;
-            let (op, entry) = (history.ops[at].clone(), history.pages[0].entries[1].clone());
-            for n in 0..others {
-                let (serial, version) = (Some(format!("later-{n}")), 1_000 + n as u64);
-                let start = op.end + n as u64;
-                history.pages[0].entries.push(ReadEntry { text: serial.clone(), version, ..entry.clone() });
-                history.ops.push(Op { serial, version: Some(version), start, end: start + 1, ..op.clone() });
-            }
-            history.pages[0].entries.push(ReadEntry { version: 2_000, ..entry });
-            // The later writes of the original history would count, too.
-            history.ops.retain(|other| other.start < op.end || other.version >= Some(1_000));
-            assert_eq!(exactly_once_history(&history).holds(), holds, "{others}");
-        }
     }
 
     #[test]

@@ -11,7 +11,7 @@
 
 use crate::{
     history::{History, Micros, Op, OpKind, RequestOutcome},
-    invariants::{Verdict, history_entries},
+    invariants::Verdict,
 };
 use std::collections::BTreeMap;
 use todc_utils::{Action, History as Actions, Specification, WGLChecker};
@@ -62,17 +62,14 @@ struct Timed {
 pub fn linearizability(history: &History) -> Verdict {
     let mut verdict = Verdict::of("each user is linearizable");
     for (user, ops) in history.ops_by_user() {
-        let (known, unknown) = timed(history, &ops);
+        let (known, unknown) = timed(&ops);
         Windows { user, known, unknown, window: Vec::new(), first: 0, open: true }.check(&mut verdict);
     }
     verdict
 }
 
-/// Splits a user's requests into those with an answer, ordered by their start, and writes without one. If a repeated write took effect
-/// twice because its idempotency key was forgotten, the second time counts as a write without an answer.
-fn timed(history: &History, ops: &[&Op]) -> (Vec<Timed>, Vec<Timed>) {
-    let pages = ops.first().and_then(|op| history.pages.iter().find(|pages| pages.user == op.user));
-    let named = pages.map(history_entries::by_serial).unwrap_or_default();
+/// Splits a user's requests into those with an answer, ordered by their start, and writes without one.
+fn timed(ops: &[&Op]) -> (Vec<Timed>, Vec<Timed>) {
     let mut numbers: BTreeMap<String, Text> = BTreeMap::new();
     let mut number = |text: Option<&str>| match text {
         Some(text) => {
@@ -95,9 +92,6 @@ fn timed(history: &History, ops: &[&Op]) -> (Vec<Timed>, Vec<Timed>) {
             _ => continue,
         };
         let timed = Timed { step, start: op.start, end: op.latest() };
-        if let Some(again) = history_entries::came_again(history, op, &named) {
-            unknown.push(Timed { start: again, end: Micros::MAX, ..timed });
-        }
         if op.outcome == RequestOutcome::Unknown { unknown.push(timed) } else { known.push(timed) }
     }
     known.sort_by_key(|op| op.start);
@@ -198,7 +192,7 @@ fn actions(first: Text, ops: &[Timed]) -> Actions<UserStep> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::sample::{broken_by, holding, pages, presence, read, write};
+    use crate::invariants::sample::{broken_by, holding, presence, read, write};
 
     /// A read from `start_ms` on that returns Alice's text with this number.
     fn shows(number: u32, start_ms: Micros) -> Op {
@@ -234,24 +228,6 @@ mod tests {
         assert!(linearizability(&history).holds());
         history.ops.push(shows(2, 8_000));
         assert!(!linearizability(&history).holds(), "back to what it had overwritten");
-    }
-
-    #[test]
-    fn a_write_retried_after_its_idempotency_key_expired_may_be_read_again() {
-        for (others, holds) in [(history_entries::KEYS_KEPT, true), (history_entries::KEYS_KEPT - 1, false)] {
-            let mut history = History::default();
-            let count = u32::try_from(others).expect("a few");
-            for number in 0..=count {
-                let version = Some(u64::from(number) + 1);
-                let op = write(number, u64::from(number) * 1_000, RequestOutcome::Ok, version, "n1");
-                history.ops.push(Op { attempts: 2, ..op });
-            }
-            history.ops.extend([shows(0, 500), shows(0, u64::from(count) * 1_000 + 500)]);
-            let texts: Vec<String> = (0..=count).chain([0]).map(|number| format!("s-a-{number}")).collect();
-            let entries = (1..).zip(&texts).map(|(version, text)| (version, "dnd", Some(text.as_str()), "status_set"));
-            history.pages.push(pages("alice", &entries.collect::<Vec<_>>()));
-            assert_eq!(linearizability(&history).holds(), holds, "{others}");
-        }
     }
 
     #[test]
