@@ -96,6 +96,8 @@ pub enum WebhookUpdate {
     FinishSync(u64),
     /// Stores the prefix of the users that are sent. Replacing another prefix requires a reset.
     SetUsers(Box<str>),
+    /// Registers the webhook unless it is known. It starts with a reset and the users' current presences.
+    RegisterWithReset,
 }
 
 impl WebhookUpdate {
@@ -104,7 +106,7 @@ impl WebhookUpdate {
     pub fn apply(&self, state: &mut WebhookState, progress: Option<u64>, revision: u64) -> u64 {
         let progress = progress.unwrap_or_else(|| self.register(state, revision));
         match *self {
-            Self::Register { .. } | Self::SetUsers(_) => {}
+            Self::Register { .. } | Self::RegisterWithReset | Self::SetUsers(_) => {}
             Self::SaveProgress { revision, .. } => return progress.max(revision),
             Self::SetBehind(since) => state.behind_since = since,
             Self::RequireReset => state.require_reset(),
@@ -132,8 +134,8 @@ impl WebhookUpdate {
             state.resets.made = 1;
             return 0;
         }
-        // The partition was restored or recovered. The webhook may be an old one whose progress was lost.
-        if revision >= RESTORED_VERSION_GAP {
+        // With such a revision, the partition was restored or recovered. The webhook may be an old one whose progress was lost.
+        if *self == Self::RegisterWithReset || revision >= RESTORED_VERSION_GAP {
             state.require_reset();
         }
         revision

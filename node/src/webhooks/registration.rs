@@ -23,6 +23,7 @@ const START_TIMEOUT: Duration = Duration::from_millis(HOME_WAIT_MS);
 pub(super) struct Registration {
     context: Arc<Context>,
     webhook: String,
+    events: WebhookEvents,
     /// Whether the cluster had never stored a user when this node started.
     pub(super) is_new_cluster: bool,
     /// Whether every partition has confirmed a registration.
@@ -32,11 +33,15 @@ pub(super) struct Registration {
 impl Registration {
     /// Makes the first attempt.
     pub(super) async fn start(context: &Arc<Context>, stream: &Stream) -> Self {
-        // A room webhook starts with a reset in every cluster. Its senders request that.
         let is_new_cluster =
             stream.events == WebhookEvents::Presence && timeout(START_TIMEOUT, is_unused(context)).await == Ok(true);
-        let mut registration =
-            Self { context: context.clone(), webhook: stream.name.clone(), is_new_cluster, is_complete: false };
+        let mut registration = Self {
+            context: context.clone(),
+            webhook: stream.name.clone(),
+            events: stream.events,
+            is_new_cluster,
+            is_complete: false,
+        };
         // `run` repeats what is unfinished.
         let _ = timeout(START_TIMEOUT, registration.register()).await;
         registration
@@ -60,8 +65,12 @@ impl Registration {
             is_new_cluster = reset > 0;
         }
         let partitions: Vec<PartitionId> = context.homes.partitions().iter().map(|home| home.id()).collect();
-        let updates =
-            stream::iter(partitions).map(|id| update(context, id, webhook, WebhookUpdate::Register { is_new_cluster }));
+        // Every new webhook starts with a reset. That of a room webhook is requested by its senders.
+        let registration = match self.events {
+            WebhookEvents::Presence if !is_new_cluster => WebhookUpdate::RegisterWithReset,
+            _ => WebhookUpdate::Register { is_new_cluster },
+        };
+        let updates = stream::iter(partitions).map(|id| update(context, id, webhook, registration.clone()));
         let responses: Vec<Option<u64>> = updates.buffer_unordered(UPDATE_CONCURRENCY).collect().await;
         self.is_complete |= responses.iter().all(Option::is_some);
     }

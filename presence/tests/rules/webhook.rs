@@ -8,7 +8,7 @@ use rollcall_presence::{
 };
 
 #[test]
-fn an_unknown_webhook_starts_with_a_reset_only_in_a_new_or_restored_cluster() {
+fn a_plain_registration_starts_with_a_reset_only_in_a_new_or_restored_cluster() {
     let register = |is_new_cluster, progress, revision| {
         let mut state = WebhookState::default();
         let progress = WebhookUpdate::Register { is_new_cluster }.apply(&mut state, progress, revision);
@@ -18,6 +18,15 @@ fn an_unknown_webhook_starts_with_a_reset_only_in_a_new_or_restored_cluster() {
     assert_eq!(register(false, None, 7), (7, false));
     assert_eq!(register(false, None, RESTORED_VERSION_GAP), (RESTORED_VERSION_GAP, true));
     assert_eq!(register(true, Some(3), RESTORED_VERSION_GAP), (3, false), "a known webhook is left alone");
+}
+
+#[test]
+fn a_registration_with_a_reset_pauses_only_an_unknown_webhook() {
+    for (progress, expected) in [(None, (7, true, Some(1))), (Some(3), (3, false, None))] {
+        let mut state = WebhookState::default();
+        let progress = WebhookUpdate::RegisterWithReset.apply(&mut state, progress, 7);
+        assert_eq!((progress, state.is_paused, state.reports.pending()), expected);
+    }
 }
 
 #[test]
@@ -47,6 +56,7 @@ fn webhook_updates_and_state_have_pinned_bytes() {
         (WebhookUpdate::FinishListing(0), "0800"),
         (WebhookUpdate::ScheduleSync, "09"),
         (WebhookUpdate::FinishSync(0), "0a00"),
+        (WebhookUpdate::RegisterWithReset, "0c"),
     ] {
         update.apply(&mut state, Some(0), 0);
         golden(&Intent::UpdateWebhook { webhook: "w".into(), update }, &format!("120177{bytes}"));

@@ -75,7 +75,7 @@ impl WebhookStore {
 
     /// Stores an update that any node may have sent. Returns the number of the pending reset, or 0.
     pub(crate) async fn serve_webhook_update(&self, webhook: &str, update: WebhookUpdate) -> Result<u64, HomeError> {
-        let is_registration = matches!(update, WebhookUpdate::Register { .. });
+        let is_registration = matches!(update, WebhookUpdate::Register { .. } | WebhookUpdate::RegisterWithReset);
         if is_registration {
             self.table.register(webhook, self.replica.clock.monotonic_ms());
         }

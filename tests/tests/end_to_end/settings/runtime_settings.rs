@@ -2,7 +2,7 @@
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
-use crate::webhooks::delivery::{only_webhook, resets, taken};
+use crate::webhooks::delivery::{await_online, only_webhook, resets, taken};
 use futures::future::join_all;
 use rollcall_tests::{Client, ProcessCluster, Receiver, Server, eventually};
 use serde_json::json;
@@ -100,7 +100,7 @@ async fn a_webhook_is_added_moved_and_removed_without_losing_an_event() {
     save(&server, &secret, &first.secret).await;
     assert!(allows_origin(&server).await);
     let _alice = sign_in("alice").await;
-    eventually("the first event", async || taken(&first).contains_key("alice").then_some(())).await;
+    await_online(&first, 1, &["alice", "earlier"]).await;
 
     save(&server, &file, &to_gone).await;
     let _bob = sign_in("bob").await;

@@ -1,4 +1,4 @@
-//! When a webhook's receiver is reset: in a new cluster, after a restore and after a recovery, but not for a new webhook.
+//! When a webhook's receiver is reset: for a new webhook, in a new cluster, after a restore and after a recovery.
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
@@ -44,18 +44,17 @@ async fn a_rebuilt_cluster_and_every_restore_and_recovery_reset_the_receiver() {
 }
 
 #[tokio::test]
-async fn a_new_webhook_in_an_existing_cluster_starts_with_the_changes_from_then_on() {
+async fn a_new_webhook_in_an_existing_cluster_starts_with_a_reset_and_those_who_are_online() {
     let receiver = Receiver::start(|_, _| true).await;
     let folder = tempfile::tempdir().expect("a folder");
     let mut server = launch().start();
     server.client("earlier", "user").open("web", "active").await;
     server.relaunch(|launch| launch.set("webhooks", only_webhook(&receiver, folder.path())));
     server.restart();
-    let later = server.client("later", "user");
-    later.set_status(json!({"status": "online"})).await;
-    later.open("web", "active").await;
-    await_online(&receiver, 0, &["later"]).await;
-    assert_eq!(resets(&receiver), 0);
+    await_online(&receiver, 1, &["earlier"]).await;
+    assert_eq!(receiver.posted()[0].body["type"], "presence.reset");
+    server.client("later", "user").open("web", "active").await;
+    await_online(&receiver, 1, &["earlier", "later"]).await;
 }
 
 #[tokio::test]
