@@ -300,7 +300,8 @@ pub trait Connection: Send + 'static {
     fn rooms(&self) -> Vec<RoomId>;
 
     /// Names the rooms that only a group permits, each with that group, in place of those named before. Once the user is not in the
-    /// group, the service removes the connection from the room, even if it is not polled or is in its grace period.
+    /// group, the service removes the connection from the room, even if it is not polled or is in its grace period. While the service
+    /// cannot confirm the group, it withholds the room's changes.
     fn require_groups(&mut self, rooms: Vec<(RoomId, GroupId)>);
 
     /// Follows a group, or returns its roster again. The changes after the returned roster are delivered.

@@ -247,6 +247,8 @@ pub const MEMBER_PAGE_SCAN_MAX: usize = 4_096;
 pub const MEMBER_WRITE_CONCURRENCY: usize = 256;
 /// How long a node acts on a viewer's groups after it sent a poll that the viewer's home confirmed, ms. The contract allows a second.
 pub const GROUP_LEASE_MS: u64 = 1_000;
+/// The same for the rooms that a group permits, ms. It outlasts a failover of the viewer's home, so that one does not pause them.
+pub const GROUP_ROOM_LEASE_MS: u64 = 5_000;
 /// How often that lease is renewed, by a cursor check or a short poll, ms. It outlasts two such intervals and 500 ms of delay.
 pub const FEED_WAIT_MS: u64 = 250;
 /// How long a poll waits for a change while cursor checks renew the lease, ms: half of what a peer link allows.

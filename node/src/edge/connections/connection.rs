@@ -75,7 +75,7 @@ pub struct LiveConnection {
     /// Set once the user has a snooze or a schedule, if the client is sent those.
     pub(crate) dnd: Option<Box<DndFrames>>,
     /// Set once a room has depended on a group.
-    group_guard: Option<GroupGuard>,
+    group_guard: Option<Box<GroupGuard>>,
     /// Held until the contacts are watched, if the connection was opened to watch them.
     pub(crate) opening: Option<Box<Opening>>,
     /// Held until they are watched.
@@ -331,7 +331,10 @@ impl Connection for LiveConnection {
                     self.following = Some(Box::pin(follow(self.node.clone(), self.outbox.clone(), changes)));
                     None
                 }
-                OutboxItem::List(PendingList::Room(room)) => room.delivery(self.at.number),
+                OutboxItem::List(PendingList::Room(room)) => {
+                    let must_wait = self.group_guard.as_mut().is_some_and(|guard| guard.withholds(&room, &self.outbox));
+                    if must_wait { None } else { room.delivery(self.at.number) }
+                }
                 OutboxItem::List(PendingList::Roster(group)) => {
                     self.groups.delivery(&self.node.rosters, &self.outbox, &group)
                 }
@@ -340,6 +343,7 @@ impl Connection for LiveConnection {
                 }
                 OutboxItem::Review => {
                     self.groups.review(&self.node.rosters, &self.outbox);
+                    self.group_guard.iter_mut().for_each(|guard| guard.review(&self.outbox));
                     None
                 }
             };
@@ -471,8 +475,8 @@ impl Connection for LiveConnection {
     }
 
     fn require_groups(&mut self, rooms: Vec<(RoomId, GroupId)>) {
-        match &self.group_guard {
-            Some(guard) => guard.require(rooms),
+        match &mut self.group_guard {
+            Some(guard) => guard.require(rooms, &self.outbox),
             None if rooms.is_empty() => {}
             None => self.group_guard = Some(GroupGuard::start(&self.node, self.at.number, self.user(), rooms)),
         }

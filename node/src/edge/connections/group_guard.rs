@@ -1,39 +1,58 @@
-//! Removes a connection from the rooms of a group that its user has left.
+//! Removes a connection from the rooms of a group that its user has left, and withholds their updates while it may have.
 //!
-//! This takes a task of its own: the connection's task is blocked while its client does not read, and is gone during the grace period.
+//! The removal takes a task of its own: the connection's task is blocked while its client does not read, and is gone during the grace period.
 
 use crate::{
     base::limits::ROOMS_CHECK_MS,
     edge::{
         local_rooms::events::{ExitCause, MemberKey},
         node::Node,
-        outboxes::outbox::Outbox,
+        outboxes::outbox::{Outbox, PendingList, RoomDeliveries},
     },
 };
 use futures::future::join_all;
 use rollcall_cluster::spawn_boxed;
 use rollcall_presence::{GroupId, RoomId, UserId, Viewer};
-use std::{future::poll_fn, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, future::poll_fn, sync::Arc, time::Duration};
 use tokio::{sync::watch, time::sleep};
 
 /// The rooms that only a group permits, each with that group.
-type Required = Vec<(RoomId, GroupId)>;
+type Required = BTreeMap<RoomId, GroupId>;
 
 /// A connection's handle on its task. Once this is dropped, the task ends with the last member that it guards.
-pub(crate) struct GroupGuard(watch::Sender<Required>);
+pub(crate) struct GroupGuard {
+    required: watch::Sender<Required>,
+    /// The rooms whose updates wait until the user's home confirms the group. A room is not marked again before its updates are taken.
+    withheld: BTreeMap<RoomId, Arc<dyn RoomDeliveries>>,
+}
 
 impl GroupGuard {
     /// Guards the connection with this number.
-    pub(crate) fn start(node: &Arc<Node>, number: u64, user: &UserId, rooms: Required) -> Self {
-        let (sender, required) = watch::channel(rooms);
+    pub(crate) fn start(node: &Arc<Node>, number: u64, user: &UserId, rooms: Vec<(RoomId, GroupId)>) -> Box<Self> {
+        let (sender, required) = watch::channel(Required::from_iter(rooms));
         let feed = Outbox::new(Viewer { user: user.clone(), service: false });
         spawn_boxed(GuardTask { node: node.clone(), number, feed, required }.run());
-        Self(sender)
+        Box::new(Self { required: sender, withheld: BTreeMap::new() })
     }
 
     /// Replaces the rooms.
-    pub(crate) fn require(&self, rooms: Required) {
-        self.0.send_replace(rooms);
+    pub(crate) fn require(&mut self, rooms: Vec<(RoomId, GroupId)>, outbox: &Outbox) {
+        self.required.send_replace(Required::from_iter(rooms));
+        self.review(outbox);
+    }
+
+    /// Whether the updates of `room` must wait for a [review](Self::review).
+    pub(crate) fn withholds(&mut self, room: &Arc<dyn RoomDeliveries>, outbox: &Outbox) -> bool {
+        let must_wait = self.required.borrow().get(room.id()).is_some_and(|group| !outbox.may_receive_rooms_of(group));
+        if must_wait {
+            self.withheld.insert(room.id().clone(), room.clone());
+        }
+        must_wait
+    }
+
+    /// Has the withheld rooms checked again, because the user's groups have changed or were confirmed.
+    pub(crate) fn review(&mut self, outbox: &Outbox) {
+        std::mem::take(&mut self.withheld).into_values().for_each(|room| outbox.mark_list(PendingList::Room(room)));
     }
 }
 
@@ -62,7 +81,7 @@ impl GuardTask {
 
     fn has_members(&self) -> bool {
         let rooms = self.node.registry.rooms().rooms_of(self.number, |_| true);
-        self.required.borrow().iter().any(|(id, _)| rooms.contains(id))
+        self.required.borrow().keys().any(|id| rooms.contains(id))
     }
 
     fn forbidden(&self) -> Vec<RoomId> {

@@ -23,6 +23,10 @@ use std::{
 struct MarkedRoom(Arc<Mutex<PartitionMembers>>, RoomId);
 
 impl RoomDeliveries for MarkedRoom {
+    fn id(&self) -> &RoomId {
+        &self.1
+    }
+
     fn delivery(&self, number: u64) -> Option<Delivery> {
         self.0.lock().take_delivery(&self.1, number)
     }

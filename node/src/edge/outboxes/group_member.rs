@@ -3,7 +3,7 @@
 use crate::{
     base::{
         injected_bugs::{self, InjectedBug},
-        limits::GROUP_LEASE_MS,
+        limits::{GROUP_LEASE_MS, GROUP_ROOM_LEASE_MS},
     },
     time::clock::Clock,
     wire::member_feed::MemberState,
@@ -98,11 +98,14 @@ impl Times {
         Self { monotonic: clock.monotonic_ms(), wall: clock.unix_ms() }
     }
 
+    fn elapsed_ms(self, clock: &dyn Clock) -> u64 {
+        let now = Self::now(clock);
+        now.monotonic.saturating_sub(self.monotonic).max(now.wall.saturating_sub(self.wall))
+    }
+
     /// How much is left of a lease that began at this time, ms.
     pub(crate) fn lease_left_ms(self, clock: &dyn Clock) -> u64 {
-        let now = Self::now(clock);
-        let passed = now.monotonic.saturating_sub(self.monotonic).max(now.wall.saturating_sub(self.wall));
-        GROUP_LEASE_MS.saturating_sub(passed)
+        GROUP_LEASE_MS.saturating_sub(self.elapsed_ms(clock))
     }
 }
 
@@ -125,6 +128,12 @@ impl Lease {
 
     pub(crate) fn is_valid(&self) -> bool {
         self.remaining_ms() > 0 || injected_bugs::is_active(InjectedBug::GroupLeaseIgnored)
+    }
+
+    /// Whether it still permits the rooms of a group, which it does for longer.
+    pub(super) fn is_valid_for_rooms(&self) -> bool {
+        let began = self.began.lock();
+        began.is_some_and(|began| began.elapsed_ms(&*self.clock) < GROUP_ROOM_LEASE_MS)
     }
 
     /// Renews the lease from the time at which a poll was `sent`. Returns `true` if it had run out, so that a connection may have withheld

@@ -7,7 +7,7 @@ use super::{
     slot::WatchSlot,
 };
 use rollcall_api::service::GroupScope;
-use rollcall_presence::UserId;
+use rollcall_presence::{GroupId, UserId};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// The users that a connection has begun and ceased to need from the member feed.
@@ -59,6 +59,14 @@ impl Outbox {
     /// The viewer's own state with the groups that its token may use, once its home has responded.
     pub(crate) fn own_member(&self) -> Option<OwnMember> {
         self.inner.lock().groups.as_ref()?.own.clone()
+    }
+
+    /// Whether the viewer's home has confirmed recently that the viewer is in `group`. If not, a review follows once it does.
+    pub(crate) fn may_receive_rooms_of(&self, group: &GroupId) -> bool {
+        // A renewal follows the change of the groups, and that needs this lock.
+        let inner = self.inner.lock();
+        let own = inner.groups.as_ref().and_then(|groups| groups.own.as_ref());
+        own.is_some_and(|own| own.member.is_in(group) && own.lease.is_valid_for_rooms())
     }
 
     /// Applies the viewer's own state, or the renewal of its lease.

@@ -53,6 +53,8 @@ pub(crate) struct OutboxState {
 
 /// A room, as the outboxes of its connections see it.
 pub(crate) trait RoomDeliveries: std::fmt::Debug + Send + Sync {
+    fn id(&self) -> &RoomId;
+
     /// Takes what the connection with this number has to be sent.
     fn delivery(&self, number: u64) -> Option<Delivery>;
 }

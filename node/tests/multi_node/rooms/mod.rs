@@ -2,6 +2,7 @@
 
 pub(crate) mod fencing;
 mod grace;
+mod groups;
 mod leaves;
 mod members;
 mod rejoins;
