@@ -313,7 +313,7 @@ type Privacy struct {
 	Devices Audience `json:"devices"`
 }
 
-// PrivacyUpdate: The new privacy settings. An omitted field defaults to `contacts`.
+// PrivacyUpdate: The privacy settings to change. A field that is omitted or null keeps its value.
 type PrivacyUpdate struct {
 	// Who can see this user's devices.
 	Devices Audience `json:"devices,omitzero"`
