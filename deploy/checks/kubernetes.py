@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import secrets
 import signal
 import sys
@@ -21,6 +22,7 @@ from checks.machines import Machines
 from checks.pod import SUBNET, Pod
 from checks.upgrades import assert_upgraded, previous_artifacts, wait_for_advice
 from commands import ROOT, offline_helm, run, until
+from release import workspace
 
 NODES = [f"rollcall-{ordinal}" for ordinal in range(3)]
 PAUSE_S = 15
@@ -36,7 +38,8 @@ class Cluster:
         [self.chart] = artifacts.glob("rollcall-[0-9]*.tgz")
         self.plane = ControlPlane(work / "control-plane")
         self.helm, self.kubectl = self.plane.helm, self.plane.kubectl
-        self.machines = Machines(self.plane, Image(artifacts, work / "image"), work / "machines")
+        self.image = Image(artifacts, work / "image")
+        self.machines = Machines(self.plane, self.image, work / "machines")
         self.pods = self.machines.pods
 
     def install(self, *options: str, status: int = 0) -> str:
@@ -261,6 +264,23 @@ def pacing(cluster: Cluster) -> None:
     cluster.kubectl("delete", "--filename=-", input=text)
 
 
+def check_with_new_binary(cluster: Cluster) -> None:
+    """Runs the manual's commands that come before the rollout. They must check the settings, and replace no pod."""
+    page = (ROOT / "docs/operations/upgrade.md").read_text()
+    steps = page.partition("### Helm")[2].partition("helm upgrade")[0]
+    copy = re.search(r"kubectl cp \./rollcall (\S+):(\S+)", steps)
+    assert copy, "the manual replaces a pod before the new binary has checked the settings"
+    old = [cluster.pods[name] for name in NODES]
+    pod, binary = cluster.pods[copy[1]], Path(copy[2])
+    pod.copy(cluster.image.files / "usr/bin/rollcall", binary)
+    assert pod.exec(str(binary), "--version").split()[1] == workspace.version()
+    commands = re.findall(rf"kubectl exec {pod.name} -- (.*{binary}.*)", steps)
+    assert "the settings are valid" in "".join(pod.exec(*command.split()) for command in commands)
+    assert binary.name not in pod.exec("ls", str(binary.parent)), "the copy remains on the volume"
+    assert not any(each.deleted or each.restarts for each in old), "the check stopped a node"
+    passed("the new binary checks the settings in a pod of the previous release")
+
+
 def previous_release(cluster: Cluster) -> None:
     """The steps of docs/operations/upgrade.md, after a stalled rollout has been rolled back."""
     artifacts = previous_artifacts()
@@ -294,6 +314,7 @@ def previous_release(cluster: Cluster) -> None:
     with load.running():
         cluster.kubectl("create", "job", "before-upgrade", "--from=cronjob/rollcall-backup")
         cluster.kubectl("wait", "job/before-upgrade", "--for=condition=Complete", "--timeout=90s")
+        check_with_new_binary(cluster)
         stall()
         cluster.helm("rollback", "rollcall")
         wait(upgraded=False)

@@ -3,6 +3,8 @@
 import base64
 import re
 import subprocess
+import tarfile
+import tempfile
 import time
 from pathlib import Path
 from typing import Any
@@ -178,6 +180,14 @@ class Pod:
             time.sleep(0.1)
         options = {"gracePeriodSeconds": 0, "preconditions": {"uid": self.metadata["uid"]}}
         self.plane.api.request("DELETE", self.path, json=options)
+
+    def copy(self, source: Path, target: Path) -> None:
+        """Like `kubectl cp`, which pipes an archive into the container's tar."""
+        with tempfile.TemporaryFile() as file:
+            with tarfile.open(fileobj=file, mode="w") as archive:
+                archive.add(source, target.name)
+            file.seek(0)
+            run(*self.enter, "tar", "-xmf", "-", "-C", target.parent, env=self.env, stdin=file)
 
     def exec(self, *command: str) -> str:
         return run(*self.enter, *command, env=self.env, stderr=subprocess.PIPE)
