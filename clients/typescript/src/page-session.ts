@@ -109,7 +109,7 @@ export class PageSession implements PageEvents {
     if (this.wasCached) {
       // The user may have signed out on another page.
       this.#parts.connection.tokens.discard();
-      this.#parts.status.onPageRestored();
+      this.#parts.status.dropSettled(true);
     }
     this.stored();
     this.#parts.activity.clock.onPageShow();

@@ -4,7 +4,6 @@ import { isPage } from './page.js';
 import { offerToNextPage } from './prerender.js';
 
 const INPUT_KEY = 'rollcall.input';
-const INVISIBLE_KEY = 'rollcall.invisible';
 const POLLING_KEY = 'rollcall.polling ';
 
 /** What the next page needs to continue a session. */
@@ -63,24 +62,6 @@ export const releasePosition = (client: object) => clients.delete(client);
 export const takeInput = () => take(INPUT_KEY)?.split(' ').map(Number) ?? [];
 export const storeInput = (lastInput: number, end: number) => store(INPUT_KEY, [lastInput, end].join(' '));
 
-/** The user's unconfirmed `invisible`. Unlike a session, it stays stored until it is confirmed or replaced. */
-export function readInvisible(subject: string | undefined): object | undefined {
-  try {
-    const json = subject && isPage() && sessionStorage.getItem(INVISIBLE_KEY + subject);
-    return json ? (JSON.parse(json) as object) : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
-/** Removes it without a `body`. Returns whether one is stored. */
-export function storeInvisible(subject: string | undefined, body: object | undefined): boolean {
-  if (!subject || !isPage()) return false;
-  if (body) store(INVISIBLE_KEY + subject, body);
-  else take(INVISIBLE_KEY + subject);
-  return !!readInvisible(subject);
-}
-
 /** Whether this tab has found that WebSockets to `server` are blocked. */
 export function readPolling(server: string): boolean {
   const isPolling = !!take(POLLING_KEY + server);
@@ -113,9 +94,9 @@ function take(key: string): string | null {
   }
 }
 
-function store(key: string, value: string | object): void {
+function store(key: string, value: string): void {
   try {
-    sessionStorage.setItem(key, typeof value === 'string' ? value : JSON.stringify(value));
+    sessionStorage.setItem(key, value);
   } catch {
     // The next page opens a new session.
   }

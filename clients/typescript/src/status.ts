@@ -3,9 +3,9 @@ import type { Connection, Request } from './connection.js';
 import { closed, toError, type RollcallError } from './errors.js';
 import { toMyStatus, type MyStatus } from './presence.js';
 import type { ResponseFrame, WireSetting } from './protocol.js';
-import { readInvisible, storeInvisible } from './resume.js';
 import { conflict, isEditWhileInvisible, isResultOf, isUnseen, type Seen } from './status-conflict.js';
 import { StatusFlush, unconfirmed, type StatusCall } from './status-flush.js';
+import { fromEntry, readInvisible, removeInvisible, storeInvisible, toEntry } from './stored-invisible.js';
 
 /** The first protocol version with `dismiss` and `settings_seen`. */
 export const DISMISS_PROTOCOL = 10;
@@ -24,8 +24,12 @@ interface Pending {
   body: StatusBody;
   /** Unset if the write is sent in any case. */
   seen: Seen | undefined;
-  /** Whether the tab's next page would send it. */
+  /** What the storage holds for it if it turns the user invisible. */
+  entry: string;
+  /** Whether it was stored for other pages to send. Unset until the user is known. */
   isStored?: boolean;
+  /** Whether another page has stored it. */
+  isRestored: boolean;
   /** An unconfirmed `invisible` that it has replaced, and that is sent if this status fails. */
   fallback: Pending | undefined;
   resolve: (done: void | Promise<void>) => void;
@@ -57,8 +61,9 @@ export class ManualStatus {
     return this.#pending?.status;
   }
 
-  /** `isRestored`: an earlier page of this tab has turned the user invisible. */
-  set(body: StatusBody, isRestored = false): Promise<void> {
+  /** `restored` is the entry with which another page has turned the user invisible. */
+  set(body: StatusBody, restored?: string): Promise<void> {
+    const [entry, isRestored] = [restored ?? toEntry(body), !!restored];
     const { text, meta = {}, expires_in_s } = body;
     const expires_at = expires_in_s ? this.#connection.now() + expires_in_s * 1_000 : null;
     const status = toMyStatus({ ...body, text: text === '' ? null : (text ?? null), meta, expires_at });
@@ -69,8 +74,9 @@ export class ManualStatus {
     const seen = known && (body.status !== 'invisible' || isEdit) ? known : undefined;
     const fallback = turnsInvisible(earlier) ? earlier : earlier?.fallback;
     const done = new Promise<void>((resolve, reject) => {
-      this.#setPending((this.#newest = { status, body, seen, fallback, resolve, reject }));
+      this.#pending = this.#newest = { status, body, seen, entry, isRestored, fallback, resolve, reject };
     });
+    this.#store();
     if (earlier !== fallback) earlier?.resolve(done);
     if (body.status === 'invisible') this.#connection.hold();
     this.#send();
@@ -91,26 +97,37 @@ export class ManualStatus {
     this.#send();
   }
 
-  /** Whether an `invisible` has to be sent before a session opens. It may be from an earlier page of this tab. */
+  /** Whether an `invisible` has to be sent before a session opens. It may be from another page or tab. */
   prepareHiding(): boolean {
-    const stored = this.#pending ? undefined : readInvisible(this.#connection.subject());
-    if (stored)
-      this.set({ ...stored, status: 'invisible' }, true).catch((error: unknown) => this.#reportRestored(error));
     // The app may have set its status before the user was known.
-    else if (this.#pending) this.#setPending(this.#pending);
+    if (this.#pending?.isStored === undefined) this.#store();
+    this.dropSettled();
+    const subject = this.#connection.subject();
+    const entry = readInvisible(subject);
+    // Each write replaces the entry, so any other than its own is newer.
+    if (entry && entry !== this.#pending?.entry) {
+      const body = fromEntry(entry);
+      if (!body) storeInvisible(subject);
+      else this.set({ ...body, status: 'invisible' }, entry).catch((error: unknown) => this.#reportRestored(error));
+    }
     return turnsInvisible(this.#pending);
   }
 
-  /** The request for that `invisible`, unless the app has replaced it. */
+  /** The request for that `invisible`, unless it has been replaced, or sent by another tab. */
   hidingRequest(): Request | undefined {
+    this.dropSettled();
     return this.#pending && turnsInvisible(this.#pending) ? this.#toRequest(this.#pending) : undefined;
   }
 
-  /** While the page was in the back/forward cache, a later one may have sent its `invisible`. */
-  onPageRestored(): void {
+  /**
+   * Drops an `invisible` that another page has sent or replaced. The page's own counts only if it `wasCached` in the
+   * back/forward cache: otherwise, an app that clears the storage would undo the user's choice.
+   */
+  dropSettled(wasCached = false): void {
     const pending = this.#pending;
-    if (!pending?.isStored || readInvisible(this.#connection.subject())) return;
-    this.#setPending(undefined);
+    if (!pending?.isStored || !(wasCached || pending.isRestored)) return;
+    if (readInvisible(this.#connection.subject()) === pending.entry) return;
+    this.#pending = undefined;
     this.#connection.release();
     for (let each: Pending | undefined = pending; each; each = each.fallback) each.resolve();
   }
@@ -125,6 +142,7 @@ export class ManualStatus {
   flush(): void {
     const token = this.#connection.tokens.current;
     if (!token) return;
+    this.dropSettled();
     const [newest, subject] = [this.#newest, this.#connection.subject()];
     const flush = new StatusFlush(this.#connection, token);
     const write = async (pending: Pending, call: StatusCall) => {
@@ -134,7 +152,7 @@ export class ManualStatus {
       }
       if (newest !== this.#newest) throw unconfirmed();
       await call({ method: 'PUT', body: this.#toSend(pending) });
-      if (newest === this.#newest) storeInvisible(subject, undefined);
+      removeInvisible(subject, pending.entry);
     };
     let done: Promise<void> | undefined;
     for (let each = this.#pending; each; each = each.fallback) {
@@ -146,7 +164,7 @@ export class ManualStatus {
     this.#pending = undefined;
   }
 
-  /** A stored `invisible` stays, for the user's next connection in this tab. */
+  /** A stored `invisible` stays, for the user's next connection in any tab. */
   onClosed(): void {
     for (let each = this.#pending; each; each = each.fallback) each.reject(closed());
     this.#pending = undefined;
@@ -154,10 +172,19 @@ export class ManualStatus {
     this.#connection.release();
   }
 
-  #setPending(pending: Pending | undefined): void {
-    this.#pending = pending;
-    const isStored = storeInvisible(this.#connection.subject(), turnsInvisible(pending) ? pending?.body : undefined);
-    if (pending) pending.isStored = isStored;
+  /** The pending status is the user's newest choice, so it replaces the stored `invisible`. */
+  #store(): void {
+    const [pending, subject] = [this.#pending, this.#connection.subject()];
+    if (!pending || !subject) return;
+    storeInvisible(subject, turnsInvisible(pending) ? pending.entry : undefined);
+    pending.isStored = readInvisible(subject) === pending.entry;
+  }
+
+  /** `next` takes the place of a write that is confirmed or has failed. */
+  #settle({ entry }: Pending, next?: Pending): void {
+    removeInvisible(this.#connection.subject(), entry);
+    this.#pending = next;
+    this.#store();
   }
 
   #update(status: MyStatus): void {
@@ -194,7 +221,7 @@ export class ManualStatus {
         else this.#retry = setTimeout(() => this.#send(), response.after_ms);
         return;
       }
-      this.#setPending(undefined);
+      this.#settle(pending);
       this.#connection.release();
       // A write that changes nothing is not reported.
       if (this.value && !this.value.expiresAt && isResultOf(this.value, pending.status)) this.#own = [];
@@ -212,13 +239,13 @@ export class ManualStatus {
   }
 
   #fail(pending: Pending, error: RollcallError): void {
-    this.#setPending(pending.fallback);
+    this.#settle(pending, pending.fallback);
     if (pending.fallback) this.#send();
     else this.#connection.release();
     pending.reject(error);
   }
 
-  /** No call is waiting for the `invisible` of an earlier page. */
+  /** No call is waiting for the `invisible` of another page. */
   #reportRestored(error: unknown): void {
     if ((error as RollcallError).code !== 'closed') this.#connection.report(error as RollcallError);
   }

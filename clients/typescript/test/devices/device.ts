@@ -1,4 +1,4 @@
-// One tab with the real client and the menu's logic. Each page runs in a new realm, and only the tab's storage outlasts it.
+// One tab with the real client and the menu's logic. Each page runs in a new realm, and only the browser's storage outlasts it.
 import { build } from 'esbuild';
 import { Script } from 'node:vm';
 import type { Options, Rollcall } from '../../src/index.js';
@@ -30,11 +30,20 @@ export async function buildApp(sources: string): Promise<Script> {
   return new Script(outputFiles[0]?.text ?? '');
 }
 
+function newStorage() {
+  const items = new Map<string, string>();
+  return {
+    getItem: (key: string) => items.get(key) ?? null,
+    setItem: (key: string, value: string) => items.set(key, value),
+    removeItem: (key: string) => items.delete(key),
+  };
+}
+
 export class Device {
   readonly network = new Network();
   isSuspended = false;
   page: Page;
-  readonly #storage = new Map<string, string>();
+  readonly #storages = { sessionStorage: newStorage(), localStorage: newStorage() };
 
   constructor(
     readonly name: string,
@@ -76,11 +85,7 @@ export class Device {
     const globals = {
       ...{ AbortController, URL, atob, clearTimeout, console, performance, queueMicrotask, window },
       document: Object.assign(new EventTarget(), { visibilityState: 'visible' }),
-      sessionStorage: {
-        getItem: (key: string) => this.#storage.get(key) ?? null,
-        setItem: (key: string, value: string) => this.#storage.set(key, value),
-        removeItem: (key: string) => this.#storage.delete(key),
-      },
+      ...this.#storages,
       setTimeout: (task: () => void, ms?: number) => setTimeout(deliver, ms, task).unref(),
       fetch: this.network.fetch,
       WebSocket: this.network.socketClass(deliver),

@@ -1,6 +1,6 @@
 // @vitest-environment happy-dom
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { Rollcall } from '../../src/index.js';
+import type { Rollcall, StatusOptions } from '../../src/index.js';
 import type { WireSetting } from '../../src/protocol.js';
 import { connected, pass, soon } from '../support/client.js';
 import { Mock } from '../support/mock.js';
@@ -16,14 +16,15 @@ beforeEach(() => {
   server = new Mock();
   open = [];
   sessionStorage.clear();
+  localStorage.clear();
 });
 afterEach(() => {
   for (const rollcall of open) rollcall.close();
   vi.useRealTimers();
 });
 
-async function page(sub = 'me') {
-  const { rollcall } = await connected(server, {
+async function page(sub = 'me', to = server) {
+  const { rollcall } = await connected(to, {
     getToken: () => mint('key', { sub, exp: Date.now() / 1_000 + 3_600 }),
     fetch: () => Promise.reject(new Error('offline')),
   });
@@ -148,4 +149,84 @@ test('the next page sends no invisible of another user, and none that was replac
   void outcome(first.setStatus('away'));
   await page();
   expect(connections(1)).toEqual(['session', 'session']);
+});
+
+/** Opens a tab without a connection. Returns a function that turns invisible in it, and closes it. */
+async function offlineTab() {
+  const unreachable = new Mock();
+  const tab = await page('me', unreachable);
+  unreachable.down.add('one.test');
+  unreachable.session.end();
+  return (options?: StatusOptions) => {
+    void outcome(tab.setStatus('invisible', options));
+    tab.close();
+    sessionStorage.clear();
+  };
+}
+
+test('an invisible outlasts its tab, for the same user only', async () => {
+  (await offlineTab())({ text: 'hidden' });
+  await page('other');
+  expect([connections(0), server.setting.status]).toEqual([['session'], 'online']);
+  await page();
+  await pass(1);
+  expect(connections(1)).toEqual(['invisible', 'session']);
+  expect([server.setting.text, localStorage.length]).toEqual(['hidden', 0]);
+});
+
+test.each([
+  [3_600, [{ status: 'invisible', expires_in_s: 3_000 }]],
+  [600, []],
+])('an invisible of %d s from a closed tab ends when the user said', async (expiresIn, expected) => {
+  (await offlineTab())({ expiresIn });
+  await pass(600_000);
+  await page();
+  await pass(1);
+  expect(server.sessions.flatMap((each) => each.sent('status'))).toMatchObject(expected);
+  expect(localStorage.length).toBe(0);
+});
+
+test('an older status of another tab does not replace the invisible of a closed tab', async () => {
+  const [other, hideAndClose] = [await page(), await offlineTab()];
+  cut();
+  void outcome(other.setStatus('away'));
+  hideAndClose();
+  await restore();
+  expect([connections(1), server.setting.status]).toEqual([['invisible', 'session'], 'invisible']);
+});
+
+test('the confirmation of an older status leaves the invisible of a closed tab stored', async () => {
+  const [other, hideAndClose] = [await page(), await offlineTab()];
+  server.rejects.status = [{ code: 'unavailable', detail: 'no quorum', after_ms: 3_000 }];
+  const result = outcome(other.setStatus('away'));
+  hideAndClose();
+  await pass(3_000);
+  expect(await result).toBe('saved');
+  await page();
+  await pass(1);
+  expect(server.setting.status).toBe('invisible');
+});
+
+test('a tab does not repeat the invisible of a closed tab after a newer choice in a third one', async () => {
+  const [slow, hideAndClose] = [new Mock(), await offlineTab()];
+  await page('me', slow);
+  slow.down.add('one.test');
+  slow.session.end();
+  hideAndClose();
+  await pass(BACKOFF_MS);
+  const third = await page();
+  await pass(1);
+  await third.setStatus('away');
+  slow.down.clear();
+  await pass(BACKOFF_MS);
+  expect([slow.session.url.searchParams.has('session'), slow.setting.status]).toEqual([false, 'online']);
+});
+
+test("an app that clears the storage does not drop its page's invisible", async () => {
+  const rollcall = await page();
+  cut();
+  const result = outcome(rollcall.setStatus('invisible'));
+  localStorage.clear();
+  await restore();
+  expect([await result, server.setting.status]).toEqual(['saved', 'invisible']);
 });

@@ -13,6 +13,7 @@ beforeEach(() => {
   server = new Mock();
   server.protocol = 10;
   sessionStorage.clear();
+  localStorage.clear();
 });
 afterEach(() => {
   rollcall.close();

@@ -36,6 +36,7 @@ afterEach(async () => {
   document.body.replaceChildren();
   await pass(2_000);
   sessionStorage.clear();
+  localStorage.clear();
   vi.useRealTimers();
   vi.unstubAllGlobals();
   vi.restoreAllMocks();

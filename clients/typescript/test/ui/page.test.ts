@@ -13,6 +13,7 @@ beforeEach(() => {
   server = new Mock();
   open = [];
   sessionStorage.clear();
+  localStorage.clear();
 });
 afterEach(() => {
   for (const rollcall of open) rollcall.close();
