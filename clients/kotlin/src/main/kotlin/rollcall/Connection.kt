@@ -22,7 +22,6 @@ import kotlinx.coroutines.withTimeoutOrNull
 import kotlinx.serialization.json.JsonObject
 import okhttp3.HttpUrl
 import okhttp3.MediaType.Companion.toMediaType
-import okhttp3.OkHttpClient
 import okhttp3.Request
 import okhttp3.RequestBody.Companion.toRequestBody
 import kotlin.math.abs
@@ -89,7 +88,7 @@ internal class Connection(
     private val urls: List<HttpUrl>,
     private val device: String,
     private val pingInterval: Duration?,
-    private val http: OkHttpClient,
+    private val network: Network,
     val tokens: Tokens,
     val scope: CoroutineScope,
     private val listener: Listener,
@@ -127,7 +126,6 @@ internal class Connection(
     @Volatile var protocol = 0
         private set
 
-    private val sockets = http.withoutResponseTimeouts()
     private val networkChanges = MutableStateFlow(0L)
     private val framesReceived = MutableStateFlow(0L)
 
@@ -158,7 +156,7 @@ internal class Connection(
     }
 
     fun networkChanged() {
-        http.connectionPool.evictAll()
+        network.pool.evictAll()
         networkChanges.value++
     }
 
@@ -188,10 +186,10 @@ internal class Connection(
     suspend fun call(method: String, body: JsonObject? = null, token: String? = null, path: HttpUrl.Builder.() -> Unit): String {
         val content = body?.toString()?.toRequestBody("application/json".toMediaType())
         try {
-            return http.newCall(request(token ?: tokens.forHttp(), path).method(method, content).build()).await()
+            return network.calls.newCall(request(token ?: tokens.forHttp(), path).method(method, content).build()).await()
         } catch (e: RollcallException) {
             if (e.code == "unauthenticated") tokens.onRejected()
-            if (e.code == "unreachable") http.connectionPool.evictAll()
+            if (e.code == "unreachable") network.pool.evictAll()
             throw e
         }
     }
@@ -263,7 +261,7 @@ internal class Connection(
             resume?.let { addQueryParameter("resume", it) }
             for ((name, value) in parameters) addQueryParameter(name, value)
         }
-        val socket = Socket(sockets, handshake.build())
+        val socket = Socket(network.sockets, handshake.build())
         try {
             if (resume != null) unansweredResumes++
             val welcome = awaitWelcome(socket)
@@ -351,7 +349,7 @@ internal class Connection(
         } while (receivesWithin(if (isSlow) SLOW_TIMEOUT else PONG_TIMEOUT))
         missedPong = true
         // The network may have changed without notice, which also breaks the idle connections.
-        http.connectionPool.evictAll()
+        network.pool.evictAll()
         throw Reconnect(firstBackoff = BACKOFF_AFTER_TIMEOUT)
     }
 

@@ -5,10 +5,12 @@ import kotlinx.serialization.SerialName
 import kotlinx.serialization.Serializable
 import okhttp3.Call
 import okhttp3.Callback
+import okhttp3.ConnectionPool
 import okhttp3.Dispatcher
 import okhttp3.HttpUrl
 import okhttp3.OkHttpClient
 import okhttp3.Response
+import okhttp3.WebSocket
 import java.io.IOException
 import java.net.HttpURLConnection
 import java.util.concurrent.SynchronousQueue
@@ -35,23 +37,23 @@ internal val defaultHttpClient by lazy {
     OkHttpClient.Builder().dispatcher(dispatcher).readTimeout(READ_TIMEOUT_MS, TimeUnit.MILLISECONDS).build()
 }
 
-internal fun OkHttpClient.withReadTimeout(): OkHttpClient {
-    if (readTimeoutMillis in 1..READ_TIMEOUT_MS) return this
-    return newBuilder().readTimeout(READ_TIMEOUT_MS, TimeUnit.MILLISECONDS).build()
+/** What a client needs of OkHttp. */
+internal class Network(val calls: Call.Factory, val sockets: WebSocket.Factory, val pool: ConnectionPool)
+
+/** Uses copies of the app's client, which share its connections and threads. */
+internal fun OkHttpClient.toNetwork(): Network {
+    // A subclass always follows redirects, and a copy would lose its overrides, such as one that pins a certificate.
+    require(javaClass == OkHttpClient::class.java) {
+        "httpClient must come from OkHttpClient.Builder: a subclass would follow redirects with the token. " +
+            "Use an interceptor instead of an override."
+    }
+    val readTimeoutMs = readTimeoutMillis.toLong().takeIf { it in 1..READ_TIMEOUT_MS } ?: READ_TIMEOUT_MS
+    // The target of a redirect could receive the token.
+    val calls = newBuilder().followRedirects(false).readTimeout(readTimeoutMs, TimeUnit.MILLISECONDS).build()
+    // Handshakes have their own timeouts.
+    val sockets = calls.newBuilder().readTimeout(0, TimeUnit.MILLISECONDS).callTimeout(0, TimeUnit.MILLISECONDS).build()
+    return Network(calls, sockets, connectionPool)
 }
-
-/** The target of a redirect could receive the token. */
-internal fun OkHttpClient.withoutRedirects() = configured { followRedirects(false) }
-
-/** For handshakes, which have their own timeouts. */
-internal fun OkHttpClient.withoutResponseTimeouts() = configured {
-    readTimeout(0, TimeUnit.MILLISECONDS)
-    callTimeout(0, TimeUnit.MILLISECONDS)
-}
-
-/** A subclass is kept, because a copy would lose its overrides. */
-private fun OkHttpClient.configured(block: OkHttpClient.Builder.() -> Unit): OkHttpClient =
-    if (javaClass == OkHttpClient::class.java) newBuilder().apply(block).build() else this
 
 /** Executes the call and returns the body of a successful response. */
 internal suspend fun Call.await(): String = suspendCancellableCoroutine { continuation ->

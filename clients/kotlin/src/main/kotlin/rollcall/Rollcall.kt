@@ -43,22 +43,32 @@ private const val ERRORS_MAX = 64
  * A client for one user. After [connect], it reconnects automatically and keeps its flows up to date until [close].
  *
  * All methods are thread-safe, and none blocks. Suspending methods throw [RollcallException]. From Java, use [JavaRollcall].
- *
- * @param urls The server's base URL, or several for failover.
- * @param device The device type that watchers see, such as `mobile`.
- * @param pingInterval Asks for fewer pings, to save battery. Both sides then notice a dead connection later.
- * @param httpClient Your app's client, for its certificates, proxy and threads.
- * @param dispatcher Runs the client and `getToken`.
- * @param getToken Fetches a JWT from your backend, always for the same user. It is called again before the token expires.
  */
-public class Rollcall(
-    vararg urls: String,
-    device: String = "unknown",
-    pingInterval: Duration? = null,
-    httpClient: OkHttpClient = defaultHttpClient,
-    dispatcher: CoroutineDispatcher = Dispatchers.IO,
+public class Rollcall internal constructor(
+    urls: List<String>,
+    device: String,
+    pingInterval: Duration?,
+    network: Network,
+    dispatcher: CoroutineDispatcher,
     getToken: suspend (TokenRequest) -> String,
 ) : AutoCloseable {
+    /**
+     * @param urls The server's base URL, or several for failover.
+     * @param device The device type that watchers see, such as `mobile`.
+     * @param pingInterval Asks for fewer pings, to save battery. Both sides then notice a dead connection later.
+     * @param httpClient Your app's client, for its certificates, proxy and threads. It must not be of a subclass.
+     * @param dispatcher Runs the client and `getToken`.
+     * @param getToken Fetches a JWT from your backend, always for the same user. It is called again before the token expires.
+     */
+    public constructor(
+        vararg urls: String,
+        device: String = "unknown",
+        pingInterval: Duration? = null,
+        httpClient: OkHttpClient = defaultHttpClient,
+        dispatcher: CoroutineDispatcher = Dispatchers.IO,
+        getToken: suspend (TokenRequest) -> String,
+    ) : this(urls.toList(), device, pingInterval, httpClient.toNetwork(), dispatcher, getToken)
+
     init {
         require(urls.isNotEmpty()) { "Pass at least one URL, such as https://presence.example.com." }
         require(device.matches(Regex("[a-z0-9_-]{1,32}"))) { "device must be 1 to 32 characters of a-z, 0-9, _ and -." }
@@ -70,8 +80,7 @@ public class Rollcall(
     private val confined = CoroutineScope(SupervisorJob() + dispatcher.limitedParallelism(1))
     private val reported = MutableSharedFlow<RollcallException>(0, ERRORS_MAX, BufferOverflow.DROP_OLDEST)
     private val tokens: Tokens = Tokens(getToken, dispatcher, ::joinedRooms, ::end)
-    private val http = httpClient.withReadTimeout().withoutRedirects()
-    internal val connection = Connection(urls.map(::parseUrl), device, pingInterval, http, tokens, confined, Router())
+    internal val connection = Connection(urls.map(::parseUrl), device, pingInterval, network, tokens, confined, Router())
     private val statusWriter = StatusWriter(connection, ::closedError)
     private val dndState = DndState(connection)
     private val session = Session(connection, statusWriter)

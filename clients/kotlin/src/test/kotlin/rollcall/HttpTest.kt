@@ -18,6 +18,7 @@ import java.util.concurrent.TimeUnit
 import kotlin.concurrent.thread
 import kotlin.test.Test
 import kotlin.test.assertEquals
+import kotlin.test.assertFailsWith
 import kotlin.test.assertTrue
 
 private const val PREFACE_BYTES = 24L
@@ -63,6 +64,13 @@ class HttpTest {
             }
             sockets.forEach { it.close() }
         }
+    }
+
+    @Test
+    fun `a subclass of OkHttpClient is rejected, because it would follow redirects`() {
+        val subclass = object : OkHttpClient() {}
+        assertTrue(subclass.followRedirects)
+        assertFailsWith<IllegalArgumentException> { Rollcall("http://127.0.0.1:1", httpClient = subclass) { "" } }
     }
 
     @Test

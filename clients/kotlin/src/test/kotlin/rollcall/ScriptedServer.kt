@@ -12,7 +12,7 @@ import kotlinx.serialization.json.JsonPrimitive
 import kotlinx.serialization.json.jsonObject
 import okhttp3.Call
 import okhttp3.Callback
-import okhttp3.OkHttpClient
+import okhttp3.ConnectionPool
 import okhttp3.Protocol
 import okhttp3.Request
 import okhttp3.Response
@@ -37,7 +37,9 @@ fun tokenOf(claims: String) = "header.${jsonOf(claims).toString().encodeUtf8().b
 fun presenceOf(user: String, version: Int = 1) = "{'user':'$user','status':'online','version':$version}"
 
 /** The far end of the sockets of one [client]. JSON is written with single quotes. */
-class ScriptedServer(private val test: TestScope, pingInterval: Duration?) : OkHttpClient() {
+class ScriptedServer(private val test: TestScope, pingInterval: Duration?) :
+    Call.Factory,
+    WebSocket.Factory {
     val scope = test.backgroundScope
     val sockets = mutableListOf<Peer>()
     val socket get() = sockets.last()
@@ -51,7 +53,8 @@ class ScriptedServer(private val test: TestScope, pingInterval: Duration?) : OkH
     /** The fields of every HTTP response. */
     var httpResponse = ""
     private val virtualTime = StandardTestDispatcher(test.testScheduler)
-    val client = Rollcall("ws://127.0.0.1", pingInterval = pingInterval, httpClient = this, dispatcher = virtualTime) {
+    private val network = Network(this, this, ConnectionPool())
+    val client = Rollcall(listOf("ws://127.0.0.1"), "unknown", pingInterval, network, virtualTime) {
         tokenRequests += it
         getToken()
     }
@@ -63,7 +66,7 @@ class ScriptedServer(private val test: TestScope, pingInterval: Duration?) : OkH
 
     override fun newWebSocket(request: Request, listener: WebSocketListener) = Peer(request, listener).also { sockets += it }
 
-    override fun newCall(request: Request): Call = object : Call by super.newCall(request) {
+    override fun newCall(request: Request): Call = object : Call by defaultHttpClient.newCall(request) {
         override fun enqueue(responseCallback: Callback) {
             calls += "${request.method} ${request.url.pathSegments.last()}"
             val response = Response.Builder().request(request).protocol(Protocol.HTTP_1_1).code(200).message("")
