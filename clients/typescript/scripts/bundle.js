@@ -39,7 +39,8 @@ async function bundle(entry) {
     minify: true,
     format: 'esm',
     target: 'es2022',
-
+    // Leaves out what only React Native needs.
+    define: { 'globalThis.navigator.product': '"Gecko"' },
     // Otherwise the imports that order the entry point's modules would be dropped.
     ignoreAnnotations: true,
     mangleProps: new RegExp(`^(${internalNames.join('|')})$`),

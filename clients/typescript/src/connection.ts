@@ -6,6 +6,7 @@ import { Gate } from './gate.js';
 import { Identity, type Account } from './identity.js';
 import { PollingSocket } from './polling.js';
 import type { ResponseFrame, Goodbye, ErrorFrame, ServerFrame, Welcome } from './protocol.js';
+import { runtimeFetch } from './redirects.js';
 import { newResumeToken } from './resume.js';
 import { FETCH_MAX_MS, fetchTimeout, TIMER_MAX_MS, Tokens, type TokenRequest } from './tokens.js';
 import type { TransportOptions, WebSocketLike } from './transport.js';
@@ -367,7 +368,7 @@ export class Connection {
     const url = endpointUrl('http', this.#baseUrl(skip), path, request.query ?? {});
     const json = request.body ? JSON.stringify(request.body) : null;
     const headers = { authorization: `Bearer ${token}`, ...(json && { 'content-type': 'application/json' }) };
-    const send = this.#options.fetch ?? fetch;
+    const send = this.#options.fetch ?? runtimeFetch();
     let response, body;
     try {
       // A redirect's target must not get the token.

@@ -3,6 +3,7 @@ import { endpointUrl, hostOf } from './address.js';
 import { RollcallError } from './errors.js';
 import { isPage } from './page.js';
 import { PollingSocket, type Handshake } from './polling.js';
+import { runtimeWebSocket } from './redirects.js';
 import { readPolling, storePolling } from './resume.js';
 import { requestJson, TRANSPORTS, type TransportOptions, type WebSocketLike } from './transport.js';
 
@@ -144,7 +145,7 @@ export class Fallback {
 
   #openWebSocket({ base, query, token, proposedResume }: Handshake): WebSocketLike {
     const address = endpointUrl('ws', base, '/v1/connect', query);
-    const WebSocket = this.#options.WebSocket ?? (globalThis as Partial<typeof globalThis>).WebSocket;
+    const WebSocket = this.#options.WebSocket ?? runtimeWebSocket();
     if (!WebSocket) {
       throw new RollcallError(
         'no_websocket',

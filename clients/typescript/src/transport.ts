@@ -1,4 +1,5 @@
 // What the client needs of the runtime to reach a server.
+import { runtimeFetch } from './redirects.js';
 
 /** The part of `WebSocket` that this client uses. */
 export interface WebSocketLike {
@@ -55,7 +56,7 @@ export interface JsonRequest {
 
 /** Sends a request. It never rejects. */
 export async function requestJson<T>(
-  { fetch: send = globalThis.fetch }: TransportOptions,
+  { fetch: send = runtimeFetch() }: TransportOptions,
   url: string,
   { body, headers = {}, timeoutMs, isLarge, abort = new AbortController(), keepalive = false }: JsonRequest,
 ): Promise<JsonResponse<T>> {
