@@ -267,5 +267,5 @@ func testPrivacy(t fixture, c *rollcall.Client) {
 	set := must(c.Privacy.Set(t.ctx, user, rollcall.PrivacyUpdate{LastSeen: nobody}))
 	t.equal(set, rollcall.Privacy{LastSeen: nobody, Devices: contacts})
 	must(c.Privacy.Set(t.ctx, user, rollcall.PrivacyUpdate{Devices: nobody}))
-	t.equal(must(c.Privacy.Get(t.ctx, user)), rollcall.Privacy{LastSeen: contacts, Devices: nobody})
+	t.equal(must(c.Privacy.Get(t.ctx, user)), rollcall.Privacy{LastSeen: nobody, Devices: nobody})
 }

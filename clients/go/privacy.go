@@ -13,7 +13,7 @@ func (s PrivacyService) Get(ctx context.Context, user string) (Privacy, error) {
 	return call[Privacy](ctx, s.c, http.MethodGet, userRoute(user).join("privacy"), nil)
 }
 
-// Set replaces both settings. An empty one is reset to [AudienceContacts].
+// Set changes the given settings, and returns both. An empty one stays unchanged.
 func (s PrivacyService) Set(ctx context.Context, user string, privacy PrivacyUpdate) (Privacy, error) {
 	return call[Privacy](ctx, s.c, http.MethodPut, userRoute(user).join("privacy"), privacy)
 }

@@ -300,11 +300,11 @@ def test_the_history_is_newest_first_and_can_be_limited_to_a_time_range(rollcall
         list(rollcall.presences.history(user, since=datetime.now()))
 
 
-def test_setting_the_privacy_resets_an_omitted_field(rollcall: Rollcall) -> None:
+def test_setting_the_privacy_keeps_an_omitted_field(rollcall: Rollcall) -> None:
     user = someone("auth0|alice")
     assert rollcall.privacy.set(user, last_seen="nobody") == {"last_seen": "nobody", "devices": "contacts"}
     rollcall.privacy.set(user, devices="nobody")
-    assert rollcall.privacy.get(user) == {"last_seen": "contacts", "devices": "nobody"}
+    assert rollcall.privacy.get(user) == {"last_seen": "nobody", "devices": "nobody"}
 
 
 def test_a_status_dismisses_only_the_entries_that_it_names(rollcall: Rollcall) -> None:

@@ -14,7 +14,7 @@ export class PrivacySettings {
     return this.#transport.call('GET', `${userPath(user)}/privacy`);
   }
 
-  /** Replaces both settings. An omitted one is reset to `contacts`. */
+  /** Changes the given settings, and returns both. An omitted one stays unchanged. */
   async set(user: string, { last_seen, devices }: Partial<Privacy>): Promise<Privacy> {
     return this.#transport.call('PUT', `${userPath(user)}/privacy`, { body: { last_seen, devices } });
   }

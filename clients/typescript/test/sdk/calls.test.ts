@@ -413,10 +413,10 @@ test('the history is newest first, and can be limited to a time range', async ()
   await expect(read({ since: new Date('invalid') })).rejects.toThrow(RangeError);
 });
 
-test('setting the privacy resets an omitted field', async () => {
+test('setting the privacy keeps an omitted field', async () => {
   const user = someone('auth0|alice');
   const set = await rollcall.privacy.set(user, { last_seen: 'nobody' });
   expect(set).toEqual({ last_seen: 'nobody', devices: 'contacts' });
   await rollcall.privacy.set(user, { devices: 'nobody' });
-  expect(await rollcall.privacy.get(user)).toEqual({ last_seen: 'contacts', devices: 'nobody' });
+  expect(await rollcall.privacy.get(user)).toEqual({ last_seen: 'nobody', devices: 'nobody' });
 });

@@ -2,6 +2,7 @@
 
 from typing import cast
 
+from .._bodies import without_none
 from .._ids import user_path
 from ..schemas import Audience, Privacy
 from .transport import AsyncTransport
@@ -14,7 +15,7 @@ class AsyncPrivacySettings:
     async def get(self, user: str) -> Privacy:
         return cast(Privacy, await self._transport.call("GET", f"{user_path(user)}/privacy"))
 
-    async def set(self, user: str, *, last_seen: Audience = "contacts", devices: Audience = "contacts") -> Privacy:
-        """Replaces both settings. An omitted one is reset to `contacts`."""
-        body = {"last_seen": last_seen, "devices": devices}
+    async def set(self, user: str, *, last_seen: Audience | None = None, devices: Audience | None = None) -> Privacy:
+        """Changes the given settings, and returns both. An omitted one stays unchanged."""
+        body = without_none(last_seen=last_seen, devices=devices)
         return cast(Privacy, await self._transport.call("PUT", f"{user_path(user)}/privacy", body))
