@@ -79,7 +79,7 @@ struct ServerTests {
             let profiles = ["alice", "not valid"].map { client.profile(of: $0) }
             let presences = ["alice", "not valid"].map { client.presence(of: $0) }
             try await eventually { profiles[0].value != nil && presences[0].value?.status == .online }
-            try await client.setProfile(name: "Alice 😀", meta: ["picture": "https://example.com/a.png"])
+            try await client.setProfile(name: "Alice 😀", meta: ["picture": "data:image/png,a"])
             try await eventually { profiles[0].value?.name == "Alice 😀" }
             try await client.deleteProfile()
             #expect(try await client.fetchProfiles(of: ["alice"]) == [Profile(user: "alice")])

@@ -99,7 +99,7 @@ class JavaTest {
         Map<String, ?> state = Map.of("at", Arrays.asList(1L, 0.5, "1", true, null, Map.of()));
         try (var carol = client("carol"); var here = carol.join("chat"); var there = bob.join("chat", state)) {
             carol.connect().get();
-            retry(() -> bob.setProfile("Bob", Map.of("picture", "b.png", "phone", "1")));
+            retry(() -> bob.setProfile("Bob", Map.of("picture", "data:image/png,b", "phone", "1")));
             while (!here.getTyping().equals(List.of("bob"))) {
                 there.keystroke();
                 Thread.sleep(50);
@@ -112,7 +112,7 @@ class JavaTest {
                 await(observed::onSnapshot, (RoomSnapshot it) -> it.getTotal() == 2 && it.getMe() == null);
             }
 
-            var shared = new Profile("bob", "Bob", JsonMaps.toJson(Map.of("picture", "b.png")));
+            var shared = new Profile("bob", "Bob", JsonMaps.toJson(Map.of("picture", "data:image/png,b")));
             assertEquals(List.of(shared), retry(() -> carol.fetchProfiles(List.of("bob"), "chat")));
             await(listener -> carol.onProfile("bob", "chat", listener), (Profile it) -> it.equals(shared));
             await(listener -> carol.onProfile("bob", listener), (Profile it) -> it.getName() == null);
