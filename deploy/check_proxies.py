@@ -13,8 +13,9 @@ import time
 import tomllib
 import uuid
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
+from io import BufferedReader
 from pathlib import Path
 
 import jwt
@@ -33,6 +34,7 @@ FILES = {"haproxy": "haproxy.cfg", "nginx": "nginx.conf"}
 RESPONSE_TIMEOUTS = {"haproxy": ("timeout client", "timeout server"), "nginx": ("proxy_read_timeout",)}
 TUNNEL_TIMEOUT = {"haproxy": "timeout tunnel", "nginx": "proxy_read_timeout"}
 UNIT_S = {"s": 1, "m": 60, "h": 3_600}
+CLAIMED_ADDRESS = "203.0.113.7"
 UPGRADE = {
     "Connection": "Upgrade",
     "Upgrade": "websocket",
@@ -154,21 +156,36 @@ def check_paths(program: str, port: int, node_port: int) -> Iterator[str]:
                 yield f"{path} is forwarded, but is not for users"
 
 
-def check_abandoned_handshake(port: int, node: socket.socket) -> Iterator[str]:
-    """Closes a handshake once it has reached `node`, a listener that never responds."""
-    client = http.client.HTTPConnection("127.0.0.1", port, timeout=TIMEOUT_S)
-    client.request("GET", "/v1/connect", headers=UPGRADE)
+@contextmanager
+def accepted_handshake(node: socket.socket) -> Iterator[tuple[http.client.HTTPMessage, BufferedReader]]:
+    """Yields the headers of the next handshake that reaches `node`, and the rest of its connection."""
     node.settimeout(TIMEOUT_S)
     with node.accept()[0] as held, held.makefile("rb") as request:
         held.settimeout(TIMEOUT_S)
         assert request.readline().startswith(b"GET /v1/connect "), "the handshake did not reach the node"
-        http.client.parse_headers(request)
+        yield http.client.parse_headers(request), request
+
+
+def check_abandoned_handshake(port: int, node: socket.socket) -> Iterator[str]:
+    """Closes a handshake once it has reached `node`, a listener that never responds."""
+    client = http.client.HTTPConnection("127.0.0.1", port, timeout=TIMEOUT_S)
+    client.request("GET", "/v1/connect", headers=UPGRADE)
+    with accepted_handshake(node) as (_, request):
         client.close()
         try:
             with suppress(ConnectionResetError):
                 request.read()
         except TimeoutError:
             yield "an abandoned handshake stays open toward the node"
+
+
+def check_client_address(port: int, node: socket.socket, expected: str) -> Iterator[str]:
+    """Sends a request that names another address. `node` must get the `expected` addresses."""
+    with closing(http.client.HTTPConnection("127.0.0.1", port, timeout=TIMEOUT_S)) as client:
+        client.request("GET", "/v1/connect", headers=UPGRADE | {"X-Forwarded-For": CLAIMED_ADDRESS})
+        with accepted_handshake(node) as (headers, _):
+            if (actual := ", ".join(headers.get_all("X-Forwarded-For", []))) != expected:
+                yield f"the node gets X-Forwarded-For: {actual}, not {expected}"
 
 
 def check_timeouts(program: str, config: str) -> Iterator[str]:
@@ -193,6 +210,15 @@ def check_proxy(program: str, node_port: int, ops_port: int, key: str) -> Iterat
         running(program, config, node.getsockname()[1], ops_port) as port,
     ):
         yield from check_abandoned_handshake(port, node)
+        # Such a client can be in the nodes' http.trusted_proxies, as the host of a Compose project is.
+        yield from check_client_address(port, node, "127.0.0.1")
+    if program == "haproxy":
+        behind_proxies = config.replace("\nglobal\n", '\nglobal\n    setenv TRUSTED_PROXIES "192.0.2.1 127.0.0.0/8"\n')
+        with (
+            socket.create_server(("127.0.0.1", 0)) as node,
+            running(program, behind_proxies, node.getsockname()[1], ops_port) as port,
+        ):
+            yield from check_client_address(port, node, f"{CLAIMED_ADDRESS}, 127.0.0.1")
 
 
 def check_pages() -> Iterator[str]:

@@ -83,7 +83,8 @@ def wait_for_proxy(client: httpx.Client) -> None:
 
 
 def check_audit_log(project: Project, client: httpx.Client) -> None:
-    client.post("/v1/cluster/backup/confirm").raise_for_status()
+    """The log has the client's real address, whichever one the client claims."""
+    client.post("/v1/cluster/backup/confirm", headers={"X-Forwarded-For": "203.0.113.7"}).raise_for_status()
 
     def audited() -> list[str]:
         return re.findall(r'action="confirmBackup".* client=(\S+)', project.compose("logs", *NODES))
