@@ -206,7 +206,7 @@ def settings():
         make_keys(keys)
         for nodes in (compose_nodes(), pods("kubernetes")):
             for values in nodes.values():
-                assert "ROLLCALL_HTTP__OPS_LISTEN" in values, "clients would reach /metrics"
+                assert "ROLLCALL_HTTP__OPS_LISTEN" in values, "Prometheus would need a token"
                 here = {name: value.replace("/etc/rollcall", str(keys)) for name, value in values.items()}
                 run(ROLLCALL, "config", "--check", env=here)
         run(ROLLCALL, "config", "--check", "--config", HERE / "rollcall.toml")

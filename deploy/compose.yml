@@ -23,7 +23,7 @@ x-node: &node
   security_opt: ["no-new-privileges:true"]
 
 x-settings: &settings
-  # Health checks and metrics, on a port that HAProxy does not forward clients to.
+  # Health checks and metrics, without a token. The port is not published, and HAProxy does not forward clients to it.
   ROLLCALL_HTTP__OPS_LISTEN: 0.0.0.0:7790
   ROLLCALL_PEER__LISTEN: 0.0.0.0:7701
   # The same on every node: n1 bootstraps the cluster once all three have started.
