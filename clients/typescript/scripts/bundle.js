@@ -26,7 +26,7 @@ const servedTranslations = {
  * @returns {string}
  */
 function shortName(index) {
-  const letters = 'etsinrolahcudpfm';
+  const letters = 'tesnoriaculhdpgmbvf';
   const rest = Math.floor(index / letters.length);
   return letters.charAt(index % letters.length) + (rest ? shortName(rest - 1) : '');
 }
@@ -43,16 +43,24 @@ async function bundle(entry) {
     define: { 'globalThis.navigator.product': '"Gecko"' },
     // Otherwise the imports that order the entry point's modules would be dropped.
     ignoreAnnotations: true,
-    mangleProps: new RegExp(`^(${internalNames.join('|')})$`),
     plugins: [servedTranslations],
     write: false,
   });
-  // After gzip, Terser saves another 3 %.
-  const { code = '' } = await minify(outputFiles[0]?.text ?? '', {
+  // After gzip, Terser saves another 3 %. It saves a little more if it shortens the names in a run of its own.
+  const compressed = await minify(outputFiles[0]?.text ?? '', {
     module: true,
     ecma: 2022,
-    compress: { passes: 2, lhs_constants: false },
-    mangle: { nth_identifier: { get: shortName } },
+    compress: { passes: 3, lhs_constants: false, sequences: false },
+    mangle: false,
+  });
+  const names = { nth_identifier: { get: shortName } };
+  // With `builtins`, a listed name is shortened even if some browser API has it too.
+  const properties = { ...names, regex: new RegExp(`^(${internalNames.join('|')})$`), builtins: true };
+  const { code = '' } = await minify(compressed.code ?? '', {
+    module: true,
+    ecma: 2022,
+    compress: false,
+    mangle: { ...names, properties },
   });
   return `// @generated. Rollcall, MIT OR Apache-2.0.\n${code}\n`;
 }

@@ -89,7 +89,7 @@ export class PollingSocket implements WebSocketLike {
   async #receive(pollMs: number): Promise<void> {
     for (let after = 0, failures = 0, waitMs = pollMs; !this.#closeCode;) {
       const began = Date.now();
-      const { status, body } = await this.#post<{ frames: object[]; close: number | null }>('receive', {
+      const { status, body } = await this.#post<{ frames: object[]; close: number | null }>('/v1/poll/receive', {
         body: JSON.stringify({ connection: this.#connection, after, wait_ms: waitMs }),
         timeoutMs: waitMs + SLACK_MS * 2 ** failures,
         isLarge: true,
@@ -126,7 +126,7 @@ export class PollingSocket implements WebSocketLike {
       if (!frames.length && !close) break;
       const head = JSON.stringify({ connection: this.#connection, after: this.#accepted, close });
       const text = `{"frames":[${frames.join()}],${head.slice(1)}`;
-      const { status, body } = await this.#post<{ accepted: number }>('send', {
+      const { status, body } = await this.#post<{ accepted: number }>('/v1/poll/send', {
         body: text,
         timeoutMs: SLACK_MS * 2 ** failures,
         keepalive: !!close && size < BATCH_MAX_CHARACTERS,
@@ -145,8 +145,8 @@ export class PollingSocket implements WebSocketLike {
     if (this.#sender === sender) this.#sender = undefined;
   }
 
-  #post<T>(route: string, request: JsonRequest) {
-    return requestJson<T>(this.#options, endpointUrl('http', this.#base, `/v1/poll/${route}`, {}), request);
+  #post<T>(path: string, request: JsonRequest) {
+    return requestJson<T>(this.#options, endpointUrl('http', this.#base, path, {}), request);
   }
 
   async #mayRetry(status: number, failures: number): Promise<boolean> {

@@ -5,15 +5,19 @@ import type { FetchLike, WebSocketLike } from './transport.js';
 
 type WebSocketClass = new (url: string, protocols: string[]) => WebSocketLike;
 
+/** scripts/bundle.js replaces `navigator.product` with a constant, which leaves the checks out of the browser's bundle. */
+interface Runtime {
+  navigator?: { product?: string };
+  WebSocket?: WebSocketClass;
+}
+
 /** The runtime's `fetch`, which follows no redirect with a token. */
-export const runtimeFetch = (): FetchLike => (isReactNative() ? checkedFetch : globalThis.fetch);
+export const runtimeFetch = (): FetchLike =>
+  (globalThis as Runtime).navigator?.product === 'ReactNative' ? checkedFetch : globalThis.fetch;
 
 /** The same for its `WebSocket`, if it has one. */
 export const runtimeWebSocket = (): WebSocketClass | undefined =>
-  isReactNative() ? CheckedSocket : (globalThis as Partial<typeof globalThis>).WebSocket;
-
-/** scripts/bundle.js replaces this property with a constant, which leaves the rest of this file out of the browser's bundle. */
-const isReactNative = () => (globalThis as { navigator?: { product?: string } }).navigator?.product === 'ReactNative';
+  (globalThis as Runtime).navigator?.product === 'ReactNative' ? CheckedSocket : (globalThis as Runtime).WebSocket;
 
 /** The query can have a resume token. */
 const withoutQuery = (url: string) => url.replace(/\?.*/, '');

@@ -2,6 +2,7 @@
 // storage when they duplicate a tab. Two tabs would then take the same session from each other.
 import { isPage } from './page.js';
 import { offerToNextPage } from './prerender.js';
+import { withStorage } from './storage.js';
 
 const INPUT_KEY = 'rollcall.input';
 const POLLING_KEY = 'rollcall.polling ';
@@ -70,7 +71,6 @@ export function readPolling(server: string): boolean {
 }
 
 export function storePolling(server: string, isPolling: boolean): void {
-  if (!isPage()) return;
   if (isPolling) store(POLLING_KEY + server, 'true');
   else take(POLLING_KEY + server);
 }
@@ -81,23 +81,14 @@ export function newResumeToken(): string | undefined {
   return bytes && Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
 }
 
-function take(key: string): string | null {
-  // Node.js has a session storage too, which all clients of the process would share.
-  if (!isPage()) return null;
-  try {
+function take(key: string): string | null | undefined {
+  return withStorage(() => {
     const value = sessionStorage.getItem(key);
     sessionStorage.removeItem(key);
     return value;
-  } catch {
-    // There is no storage, or the page may not use it.
-    return null;
-  }
+  });
 }
 
 function store(key: string, value: string): void {
-  try {
-    sessionStorage.setItem(key, value);
-  } catch {
-    // The next page opens a new session.
-  }
+  withStorage(() => sessionStorage.setItem(key, value));
 }
