@@ -21,20 +21,23 @@ type StatusUpdate struct {
 	ShowOffline bool          // keeps Text and Meta visible while the user is offline
 	// Dismiss names the running scheduled statuses to dismiss, and needs a 0.6.0 cluster. Nil dismisses all, and an empty slice none.
 	Dismiss []string
+	// ClearOfflineText removes the text that others still see of an invisible user. They can notice that.
+	ClearOfflineText bool
 }
 
 // statusFields are the fields that HTTP calls and stream frames share.
 type statusFields struct {
-	Status      string   `json:"status,omitzero"`
-	Text        string   `json:"text,omitzero"`
-	Meta        Meta     `json:"meta,omitzero"`
-	ExpiresIn   int64    `json:"expires_in_s,omitzero"`
-	ShowOffline bool     `json:"show_offline,omitzero"`
-	Dismiss     []string `json:"dismiss,omitzero"`
+	Status           string   `json:"status,omitzero"`
+	Text             string   `json:"text,omitzero"`
+	Meta             Meta     `json:"meta,omitzero"`
+	ExpiresIn        int64    `json:"expires_in_s,omitzero"`
+	ShowOffline      bool     `json:"show_offline,omitzero"`
+	Dismiss          []string `json:"dismiss,omitzero"`
+	ClearOfflineText bool     `json:"clear_offline_text,omitzero"`
 }
 
 func (u StatusUpdate) fields() statusFields {
-	return statusFields{string(u.Status), u.Text, u.Meta, seconds(u.ExpiresIn), u.ShowOffline, u.Dismiss}
+	return statusFields{string(u.Status), u.Text, u.Meta, seconds(u.ExpiresIn), u.ShowOffline, u.Dismiss, u.ClearOfflineText}
 }
 
 // apply changes a session's values as the server does.

@@ -11,6 +11,7 @@ import './last-values.js';
 import './phones.js';
 import './redirects.js';
 import './dnd.js';
+import './offline-text.js';
 import './presence.js';
 import './rooms.js';
 import './observing.js';

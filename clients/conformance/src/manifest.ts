@@ -17,6 +17,7 @@ const CAPABILITIES = [
   'gateway',
   'status_order',
   'dnd',
+  'offline_text',
   'observe',
   'scheduled',
   'room_users',

@@ -77,6 +77,7 @@ final class App {
           Status.values.byName(request.field('status')),
           text: request.field('text'),
           showOffline: request.json['show_offline'] == true,
+          clearOfflineText: request.json['clear_offline_text'] == true,
         );
         unawaited(
           result.onError<RollcallException>((rejection, _) {

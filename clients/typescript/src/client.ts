@@ -48,6 +48,8 @@ export interface StatusOptions {
   showOffline?: boolean | undefined;
   /** The IDs of the running scheduled statuses to dismiss, at most 16. Default, and below protocol version 10: all. */
   dismiss?: readonly string[] | undefined;
+  /** Removes the text that others still see of an invisible user. They can notice that. */
+  clearOfflineText?: boolean | undefined;
 }
 
 const NO_FRIENDS: readonly Presence[] = [];
@@ -255,7 +257,8 @@ export class Rollcall {
     return this.#parts.connection.gate.pass(() => this.#setStatus(status, options), status === 'invisible');
   }
 
-  #setStatus(status: SettableStatus, { text, meta, expiresIn, showOffline, dismiss }: StatusOptions): Promise<void> {
+  #setStatus(status: SettableStatus, options: StatusOptions): Promise<void> {
+    const { text, meta, expiresIn, showOffline, dismiss, clearOfflineText } = options;
     if (this.connectionState === 'disconnected') return Promise.reject(closed());
     const done = this.#parts.status.set({
       status,
@@ -266,6 +269,7 @@ export class Rollcall {
       // The server accepts only whole seconds.
       expires_in_s: expiresIn && Math.ceil(expiresIn),
       dismiss,
+      ...(clearOfflineText && { clear_offline_text: true }),
     });
     this.#parts.connection.onUsed();
     return done;

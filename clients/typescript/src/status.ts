@@ -17,6 +17,7 @@ export interface StatusBody {
   show_offline?: boolean;
   expires_in_s?: number | undefined;
   dismiss?: readonly string[] | undefined;
+  clear_offline_text?: boolean;
 }
 
 interface Pending {
@@ -63,18 +64,20 @@ export class ManualStatus {
 
   /** `restored` is the entry with which another page has turned the user invisible. */
   set(body: StatusBody, restored?: string): Promise<void> {
-    const [entry, isRestored] = [restored ?? toEntry(body), !!restored];
+    const earlier = this.#pending;
+    // The call that this one replaces shares its result, so its removal has to take effect too.
+    if (earlier?.body.clear_offline_text) body = { ...body, clear_offline_text: true };
+    const entry = restored ?? toEntry(body);
     const { text, meta = {}, expires_in_s } = body;
     const expires_at = expires_in_s ? this.#connection.now() + expires_in_s * 1_000 : null;
     const status = toMyStatus({ ...body, text: text === '' ? null : (text ?? null), meta, expires_at });
-    const earlier = this.#pending;
     const known = this.value && { last: this.value, own: [...this.#own] };
     const isEdit =
-      !isRestored && !turnsInvisible(earlier) && known && isEditWhileInvisible(status, known, earlier?.status);
+      !restored && !turnsInvisible(earlier) && known && isEditWhileInvisible(status, known, earlier?.status);
     const seen = known && (body.status !== 'invisible' || isEdit) ? known : undefined;
     const fallback = turnsInvisible(earlier) ? earlier : earlier?.fallback;
     const done = new Promise<void>((resolve, reject) => {
-      this.#pending = this.#newest = { status, body, seen, entry, isRestored, fallback, resolve, reject };
+      this.#pending = this.#newest = { status, body, seen, entry, isRestored: !!restored, fallback, resolve, reject };
     });
     this.#store();
     if (earlier !== fallback) earlier?.resolve(done);

@@ -148,6 +148,8 @@ final class Rollcall {
   /// With [showOffline], [text] and [meta] stay visible while the user is offline. Of the scheduled statuses that are
   /// running, it dismisses only those whose IDs are in [dismiss], at most 16. Null dismisses all, and so does a cluster
   /// below protocol version 10.
+  ///
+  /// [clearOfflineText] removes the text that others still see of an invisible user. They can notice that.
   Future<void> setStatus(
     Status status, {
     String? text,
@@ -155,10 +157,11 @@ final class Rollcall {
     Duration? expiresIn,
     bool showOffline = false,
     Iterable<String>? dismiss,
+    bool clearOfflineText = false,
   }) => _call(() {
     final value = ManualStatus(status, text: text == '' ? null : text, meta: freeze(meta), showOffline: showOffline);
     _session.onUsed();
-    return _statusWriter.set(value, expiresIn, dismiss?.toList());
+    return _statusWriter.set(value, expiresIn, dismiss?.toList(), clearOfflineText: clearOfflineText);
   });
 
   /// Requests the current value of [dnd] from the server.

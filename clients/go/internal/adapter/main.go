@@ -31,6 +31,7 @@ type request struct {
 	Listed                                                 *bool
 	Setting                                                bool
 	ShowOffline                                            bool  `json:"show_offline"`
+	ClearOfflineText                                       bool  `json:"clear_offline_text"`
 	ExpiresIn                                              int64 `json:"expires_in_s"`
 
 	Entry     string
@@ -104,7 +105,7 @@ func (in *instance) handle(r request) (any, error) {
 	case "get_presence":
 		return client.Presences.Get(ctx, r.User)
 	case "put_status":
-		return client.Status.Set(ctx, r.User, rollcall.StatusUpdate{Status: r.Status, Text: r.Text, ShowOffline: r.ShowOffline})
+		return client.Status.Set(ctx, r.User, r.statusUpdate())
 	case "get_dnd":
 		return client.DND.Get(ctx, r.User)
 	case "snooze":
@@ -227,7 +228,7 @@ func (s *stream) handle(ctx context.Context, r request) (any, error) {
 		return nil, nil
 	case "stream_status", "stream_queue_status":
 		result := start(ctx, func(ctx context.Context) error {
-			return s.SetStatus(ctx, rollcall.StatusUpdate{Status: r.Status, Text: r.Text, ShowOffline: r.ShowOffline})
+			return s.SetStatus(ctx, r.statusUpdate())
 		})
 		if r.Op == "stream_queue_status" {
 			return nil, nil
@@ -322,4 +323,8 @@ func (v *view) snapshot() any {
 	return map[string]any{
 		"presences": latest, "dnd": v.dnd.Load(), "resets": v.resets, "removed": removed, "totals": v.totals, "error": v.code,
 	}
+}
+
+func (r request) statusUpdate() rollcall.StatusUpdate {
+	return rollcall.StatusUpdate{Status: r.Status, Text: r.Text, ShowOffline: r.ShowOffline, ClearOfflineText: r.ClearOfflineText}
 }

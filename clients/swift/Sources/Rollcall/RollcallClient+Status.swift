@@ -40,10 +40,22 @@ extension RollcallClient {
         _ status: Status, text: String? = nil, meta: JSONObject = [:], expiresIn: Duration? = nil, showOffline: Bool = false,
         dismiss: [String]?
     ) async throws {
+        try await setStatus(
+            status, text: text, meta: meta, expiresIn: expiresIn, showOffline: showOffline, dismiss: dismiss,
+            clearOfflineText: false)
+    }
+
+    /// Sets the manual status. `clearOfflineText` removes the text that others still see of an invisible user.
+    ///
+    /// They can notice that.
+    public func setStatus(
+        _ status: Status, text: String? = nil, meta: JSONObject = [:], expiresIn: Duration? = nil, showOffline: Bool = false,
+        dismiss: [String]? = nil, clearOfflineText: Bool
+    ) async throws {
         guard !engine.isClosed else { throw engine.closedError }
         let value = ManualStatus(status: status, text: text == "" ? nil : text, meta: meta, showOffline: showOffline)
         engine.session.onUsed()
-        try await engine.status.set(value, expiresIn: expiresIn, dismiss: dismiss)
+        try await engine.status.set(value, expiresIn: expiresIn, dismiss: dismiss, clearOfflineText: clearOfflineText)
     }
 
     /// Requests the current value of ``dnd`` from the server.

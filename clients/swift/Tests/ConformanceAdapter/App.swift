@@ -61,9 +61,10 @@ final class App {
     private func setStatus(_ request: Request) throws {
         let (status, text, showOffline): (Status, String?, Bool?) =
             try (request.get("status"), request.get("text"), request.get("show_offline"))
+        let clears: Bool? = try request.get("clear_offline_text")
         Task {
             do {
-                try await client.setStatus(status, text: text, showOffline: showOffline == true)
+                try await client.setStatus(status, text: text, showOffline: showOffline == true, clearOfflineText: clears == true)
             } catch {
                 lastError = error as? RollcallError
             }

@@ -20,6 +20,8 @@ export interface StatusOptions {
   showOffline?: boolean | undefined;
   /** The IDs of the running scheduled statuses to dismiss. Default: all. Needs a 0.6.0 cluster. */
   dismiss?: readonly string[] | undefined;
+  /** Removes the text that others still see of an invisible user. They can notice that. */
+  clearOfflineText?: boolean | undefined;
 }
 
 /** Rounds up. JSON would turn NaN into null, which the server treats like an omitted field. */
@@ -35,7 +37,7 @@ export function requiredTime(time: Date | number | null | undefined, name: strin
 }
 
 export function statusBody(status: wire.ManualStatus, options: StatusOptions): object {
-  const { text, meta, expiresIn, showOffline, dismiss } = options;
+  const { text, meta, expiresIn, showOffline, dismiss, clearOfflineText } = options;
   // Older nodes reject `show_offline`, even if it is false.
   return {
     status,
@@ -44,6 +46,7 @@ export function statusBody(status: wire.ManualStatus, options: StatusOptions): o
     expires_in_s: wholeNumber(expiresIn, 'expiresIn'),
     ...(showOffline && { show_offline: true }),
     ...(dismiss && { dismiss }),
+    ...(clearOfflineText && { clear_offline_text: true }),
   };
 }
 

@@ -29,6 +29,7 @@ export interface StatusRequest {
   expires_in_s?: number | null;
   show_offline?: boolean;
   dismiss?: string[];
+  clear_offline_text?: boolean;
 }
 
 export interface SessionOwner {
@@ -140,7 +141,7 @@ export class Account {
   }
 
   setStatus(
-    { status, text, meta, expires_in_s, show_offline = false, dismiss }: StatusRequest,
+    { status, text, meta, expires_in_s, show_offline = false, dismiss, clear_offline_text }: StatusRequest,
     isExpiry = false,
   ): void {
     if (dismiss && dismiss.length > DISMISS_MAX)
@@ -158,6 +159,7 @@ export class Account {
     if (dismisses) this.scheduled.dismiss(dismiss);
     this.#overridden = dismisses && this.setting.text ? this.scheduled.running() : [];
     if (status !== 'invisible') this.#published = this.setting;
+    else if (clear_offline_text) this.#published = { ...this.#published, show_offline: false };
     else if (this.#published.show_offline && this.#published.expires_at)
       deadlines.add(this.#published.expires_at, () => this.#publish());
     this.#cancelExpiry?.();

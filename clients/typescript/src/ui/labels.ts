@@ -59,6 +59,8 @@ export const LABELS = {
   end: 'End',
   /** The text that others can read while the user is invisible. */
   stillShown: (text: string) => `Others still see “${text}”. To change that, become visible first.`,
+  /** The button that removes that text, which can reveal that the user is there. */
+  removeShown: 'Remove it (others can notice)',
   /** There is no connection. One of the reasons below follows. */
   unavailable: 'Presence is unavailable.',
   unavailableOffline: 'You are offline.',

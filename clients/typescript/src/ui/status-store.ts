@@ -108,11 +108,16 @@ export class StatusStore<Input> implements Store<StatusState<Input>> {
 
   /** Ends running entries, and keeps the manual status and its expiry. */
   protected dismiss(dismiss: string[]): void {
+    if (this.latest()?.status !== 'invisible') this.repeat({ dismiss });
+  }
+
+  /** Writes the manual status again, with its expiry and these options. */
+  protected repeat(options: StatusOptions): void {
     const mine = this.latest();
-    if (!mine || mine.status === 'invisible' || mine.status === 'other') return;
+    if (!mine || mine.status === 'other') return;
     const { status, text, meta, showOffline, expiresAt } = mine;
     const expiry = expiresAt ? { expiresIn: secondsUntil(expiresAt, this.now()) } : {};
-    void this.setStatus(status, { text, meta, showOffline, ...expiry, dismiss }, this.#choice?.input);
+    void this.setStatus(status, { text, meta, showOffline, ...expiry, ...options }, this.#choice?.input);
   }
 
   /** Resolves to whether the write is confirmed. `replaced` is a presence that it makes obsolete. */

@@ -45,10 +45,12 @@ export function clientOperations({ urls, token_file, ping_ms, transport }: Reque
     }),
     set_activity: ({ activity }) => client.setActivity(activity),
     set_meta: ({ meta }) => client.setSessionMeta(meta),
-    set_status: ({ status, text, show_offline }) =>
-      void client.setStatus(status, { text, showOffline: show_offline }).catch((cause: unknown) => {
-        if ((cause as RollcallError).code === 'conflict') error = 'conflict';
-      }),
+    set_status: ({ status, text, show_offline, clear_offline_text }) =>
+      void client
+        .setStatus(status, { text, showOffline: show_offline, clearOfflineText: clear_offline_text })
+        .catch((cause: unknown) => {
+          if ((cause as RollcallError).code === 'conflict') error = 'conflict';
+        }),
     get_dnd: () => client.fetchDnd().then(toWire),
     snooze: ({ expires_in_s }) => client.snooze(expires_in_s).then(toWire),
     set_dnd_schedule: ({ schedule }) =>

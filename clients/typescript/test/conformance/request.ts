@@ -23,6 +23,7 @@ export interface Request {
   status: SettableStatus;
   text: string;
   show_offline?: boolean;
+  clear_offline_text?: boolean;
   setting?: boolean;
   expires_in_s: number;
   schedule: DndSchedule | null;

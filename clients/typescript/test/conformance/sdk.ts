@@ -40,8 +40,8 @@ export function sdkOperations({ urls, token_file }: Request): Operations {
   };
   return {
     get_presence: ({ user }) => rollcall.presences.get(user),
-    put_status: ({ user, status, text, show_offline }) =>
-      rollcall.status.set(user, status, { text, showOffline: show_offline }),
+    put_status: ({ user, status, text, show_offline, clear_offline_text }) =>
+      rollcall.status.set(user, status, { text, showOffline: show_offline, clearOfflineText: clear_offline_text }),
     get_dnd: ({ user }) => rollcall.dnd.get(user),
     snooze: ({ user, expires_in_s }) => rollcall.dnd.snooze(user, expires_in_s),
     set_dnd_schedule: ({ user, schedule }) =>
@@ -86,10 +86,10 @@ export function sdkOperations({ urls, token_file }: Request): Operations {
         .get(streamKey)
         ?.stream.setStatus(status)
         .catch(() => {}),
-    stream_status: async ({ streamKey, status, text, show_offline, close }) => {
+    stream_status: async ({ streamKey, status, text, show_offline, clear_offline_text, close }) => {
       const stream = streams.get(streamKey)?.stream;
       await Promise.all([
-        stream?.setStatus(status, { text, showOffline: show_offline }),
+        stream?.setStatus(status, { text, showOffline: show_offline, clearOfflineText: clear_offline_text }),
         close && { stream, gateway }[close]?.close(),
       ]);
     },

@@ -9,9 +9,9 @@ const EVERYTHING = "export * from './src/index.ts'; export * from './src/react.t
 
 // The limits are the current sizes, rounded up, so that growth is a decision.
 test.each([
-  { name: 'the core', contents: CORE, maxBytes: 23_500 },
-  { name: 'the core with hooks', contents: HOOKS, maxBytes: 25_000 },
-  { name: 'everything', contents: EVERYTHING, maxBytes: 43_500 },
+  { name: 'the core', contents: CORE, maxBytes: 24_000 },
+  { name: 'the core with hooks', contents: HOOKS, maxBytes: 25_500 },
+  { name: 'everything', contents: EVERYTHING, maxBytes: 44_250 },
 ])('$name is small in an app that is built for production', async ({ name, contents, maxBytes }) => {
   const { outputFiles } = await build({
     stdin: { contents, resolveDir: '.' },

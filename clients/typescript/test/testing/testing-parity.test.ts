@@ -57,6 +57,8 @@ describe.each(['in-memory', 'real'])('the %s server', (kind) => {
     await until(() => client.dnd()?.active).toBe(false);
     await client.setStatus('invisible', { text: 'secret', showOffline: true });
     await shows('offline', 'Lisbon');
+    await client.setStatus('invisible', { clearOfflineText: true });
+    await shows('offline', null);
     await expect(client.snooze(NaN)).rejects.toMatchObject(INVALID);
     const periods = [{ days: ['mon'], from: '22:00', to: '24:00' }] as const;
     await expect(client.setDndSchedule({ timeZone: 'UTC', periods })).rejects.toMatchObject(INVALID);

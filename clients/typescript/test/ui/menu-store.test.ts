@@ -243,6 +243,30 @@ test('an invisible user sees the text that others can read, and can end nothing'
   expect(await dismissed()).toEqual([]);
 });
 
+test('an invisible user removes the text that others can read, and keeps their status and its expiry', async () => {
+  await client.setStatus('away', { text: 'At the clinic', showOffline: true });
+  await client.setStatus('invisible', { text: 'Private', expiresIn: 600 });
+  const [before, menu] = [server.myStatus(), await openMenu()];
+  await pass(5_000);
+  menu.removeText();
+  await soon();
+  expect([server.presence('ann').text, server.myStatus()]).toEqual([null, before]);
+  expect(menu.state).toMatchObject({ presence: { status: 'invisible', text: null }, draft: {} });
+});
+
+test('a write that replaces an unconfirmed removal of that text removes it too', async () => {
+  await client.setStatus('away', { text: 'At the clinic', showOffline: true });
+  await client.setStatus('invisible');
+  const menu = await openMenu();
+  server.dropConnection();
+  await soon();
+  menu.removeText();
+  menu.edit({ text: 'Private' });
+  menu.save();
+  await reconnect();
+  expect([server.presence('ann').text, server.myStatus().text]).toEqual([null, 'Private']);
+});
+
 test('a text that is saved without a connection keeps an unconfirmed invisibility', async () => {
   const [picker, menu] = [await mount(new PickerStore(client)), await openMenu()];
   server.dropConnection();

@@ -537,7 +537,10 @@ describe.runIf(executablePath)('the team components', () => {
       await button(page, 'Invisible').click();
       await button(page, 'Your status: Invisible').click();
       await page.getByText('Others still see “Sick leave”').waitFor();
-      expect([await rows(), await page.locator('[part=end]').count()]).toEqual([['Sick leave', HOSTILE], 0]);
+      expect([await rows(), await page.locator('[part=end], [part=remove]').count()]).toEqual([
+        ['Sick leave', HOSTILE],
+        0,
+      ]);
       await button(page, 'Online').click();
       await button(page, 'Your status: Do not disturb').click();
       await button(page, 'Online').click();
@@ -547,6 +550,21 @@ describe.runIf(executablePath)('the team components', () => {
       await until(seen).toMatchObject({ status: 'online', text: 'Back at 3' });
       await until(rows).toEqual([]);
       expect([await focused(page), logged]).toEqual(['Online', []]);
+    });
+
+    test('the menu lets an invisible user remove the text that others still see', async () => {
+      const { page, logged, alice } = await open();
+      const write = (body: object) => server.call('PUT', `/v1/users/${alice}/status`, body);
+      await write({ status: 'away', text: 'At the clinic', show_offline: true });
+      await write({ status: 'invisible' });
+      await button(page, 'Your status: Invisible').click();
+      await page.getByText('Others still see “At the clinic”').waitFor();
+      expect(await accessibilityViolations(page)).toEqual([]);
+      await button(page, 'Remove it (others can notice)').click();
+      await page.locator('[part=notice]').waitFor({ state: 'detached' });
+      expect(await server.call('GET', `/v1/users/${alice}/status`)).toMatchObject({ setting: { status: 'invisible' } });
+      expect(await server.call('GET', `/v1/users/${alice}/presence`)).toMatchObject({ status: 'offline', text: null });
+      expect(logged).toEqual([]);
     });
 
     test('without a connection the stack is marked, and a draft that loses to another device is kept', async () => {

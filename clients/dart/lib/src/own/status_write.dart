@@ -13,12 +13,20 @@ const _settingsSeenProtocol = 10;
 
 /// One call that sets the manual status.
 final class StatusWrite {
-  StatusWrite(this.value, this.expiresIn, this.dismiss, this.choicesSeen, {required this.isEdit});
+  StatusWrite(
+    this.value,
+    this.expiresIn,
+    this.dismiss,
+    this.choicesSeen, {
+    required this.isEdit,
+    required this.clearsOfflineText,
+  });
 
   final ManualStatus value;
   final Duration? expiresIn;
   final List<String>? dismiss;
   final bool isEdit;
+  final bool clearsOfflineText;
   final result = Completer<RollcallException?>();
 
   /// The number of choices from elsewhere that the client had received at the time of the call.
@@ -37,6 +45,7 @@ final class StatusWrite {
     if (expiresIn case final duration?) 'expires_in_s': secondsRoundedUp(duration),
     // Nodes before 0.4.0 reject the field.
     if (value.showOffline) 'show_offline': true,
+    if (clearsOfflineText) 'clear_offline_text': true,
     if (protocol >= _dismissProtocol) 'dismiss': ?dismiss,
     if (settingsSeen > 0 && !isAlwaysSent && protocol >= _settingsSeenProtocol) 'settings_seen': settingsSeen,
   };

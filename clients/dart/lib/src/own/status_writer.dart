@@ -63,9 +63,16 @@ final class StatusWriter {
     _source.value = _connection.link?.socket;
   }
 
-  Future<void> set(ManualStatus value, Duration? expiresIn, List<String>? dismiss) async {
+  Future<void> set(
+    ManualStatus value,
+    Duration? expiresIn,
+    List<String>? dismiss, {
+    required bool clearOfflineText,
+  }) async {
     final isEdit = _conflicts.isEdit(value, expiresIn, _pending.value);
-    final write = StatusWrite(value, expiresIn, dismiss, _conflicts.choices, isEdit: isEdit);
+    // Only the newest write is sent, so it takes over the removal.
+    final clears = clearOfflineText || _pending.value.any((write) => write.clearsOfflineText);
+    final write = StatusWrite(value, expiresIn, dismiss, _conflicts.choices, isEdit: isEdit, clearsOfflineText: clears);
     final writes = _pending.value = [..._pending.value, write];
     if (writes.length > _pendingMax) {
       // An `invisible` stays, because the newer statuses may be rejected. One that cannot conflict is preferred.

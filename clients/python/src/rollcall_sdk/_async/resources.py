@@ -143,13 +143,15 @@ class AsyncManualStatuses:
         expires_in: float | None = None,
         show_offline: bool = False,
         dismiss: Iterable[str] | None = None,
+        clear_offline_text: bool = False,
     ) -> Status:
         """Replaces the manual status, for `expires_in` seconds or indefinitely. It does not bring the user online.
 
         With `show_offline`, the text and `meta` stay visible while the user is offline.
         `dismiss` names the running scheduled statuses to dismiss, by default all. It needs a 0.6.0 cluster.
+        `clear_offline_text` removes the text that others still see of an invisible user. They can notice that.
         """
-        body = status_body(status, text, meta, expires_in, show_offline, dismiss)
+        body = status_body(status, text, meta, expires_in, show_offline, dismiss, clear_offline_text)
         return cast(Status, await self._transport.call("PUT", f"{user_path(user)}/status", body))
 
     async def clear(self, user: str) -> Status:

@@ -52,9 +52,11 @@ class Stream:
         expires_in: float | None = None,
         show_offline: bool = False,
         dismiss: Iterable[str] | None = None,
+        clear_offline_text: bool = False,
     ) -> None:
         """Replaces the manual status on all of the user's devices. Call it only for the user's own choice."""
-        await self._call("status", **status_body(status, text, meta, expires_in, show_offline, dismiss))
+        body = status_body(status, text, meta, expires_in, show_offline, dismiss, clear_offline_text)
+        await self._call("status", **body)
 
     async def clear_status(self) -> None:
         await self._call("clear_status")

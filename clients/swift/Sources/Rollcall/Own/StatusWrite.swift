@@ -13,6 +13,7 @@ final class StatusWrite {
     /// Finishes with the error, or with nil after a success.
     let result = Cell<RollcallError?>(nil)
     var isAwaited = true
+    var clearsOfflineText = false
     /// ``StatusConflicts/choices`` at the time of the call.
     var choicesSeen: Int
 
@@ -35,6 +36,7 @@ final class StatusWrite {
         ]
         // Older nodes reject the field, even if it is false.
         if value.showOffline { fields["show_offline"] = true }
+        if clearsOfflineText { fields["clear_offline_text"] = true }
         fields["expires_in_s"] = expiresIn.map { .int($0.secondsRoundedUp) }
         if let dismiss, protocolVersion >= Self.dismissProtocol { fields["dismiss"] = .array(dismiss.map(JSONValue.string)) }
         if settingsSeen > 0 && !isAlwaysSent && protocolVersion >= Self.settingsSeenProtocol {

@@ -31,9 +31,11 @@ final class StatusWriter {
     }
 
     /// Canceling it does not withdraw the status: a view's task often ends just before the client closes.
-    func set(_ value: ManualStatus, expiresIn: Duration?, dismiss: [String]?) async throws {
+    func set(_ value: ManualStatus, expiresIn: Duration?, dismiss: [String]?, clearOfflineText: Bool) async throws {
         let isEdit = conflicts.isEdit(value, expiresIn: expiresIn, waiting: pending)
         let write = StatusWrite(value, expiresIn: expiresIn, dismiss: dismiss, choicesSeen: conflicts.choices, isEdit: isEdit)
+        // Only the newest write is sent, so it takes over the removal.
+        write.clearsOfflineText = clearOfflineText || pending.contains { $0.clearsOfflineText }
         // The first `invisible` stays even if it is abandoned, because the newer status may be rejected.
         // One that cannot conflict is preferred.
         let hiding = pending.first { $0.isAlwaysSent } ?? pending.first { $0.hides }

@@ -68,7 +68,7 @@ export function menuMarkup(
           'div',
           {},
           !hasDetails && h('div', { part: 'header', style: ROW }, avatar(state), details(state, status, labels)),
-          stillShown(state, labels),
+          stillShown(menu, state, labels),
           editor(open, toPresets(inputs.presets, labels)),
           state.schedule && schedule(open, state.schedule),
           choices.length > 0 && h('div', { part: 'section' }, ...choices.map((each) => choice(open, each))),
@@ -99,10 +99,19 @@ function details({ user, presence }: MenuState, status: string, labels: Labels):
   );
 }
 
-/** An invisible user cannot change the text that stays while they are offline, but must know of it. */
-function stillShown({ presence }: MenuState, labels: Labels): Content {
+/** An invisible user must know of the text that stays while they are offline. They can remove it, unless it is scheduled. */
+function stillShown(menu: MenuStore, { presence, schedule }: MenuState, labels: Labels): Content {
   const text = presence?.status === 'invisible' && `${emojiOf(presence)} ${statusTextOf(presence, labels)}`.trim();
-  return text && h('div', { part: 'notice' }, labels.stillShown(isolate(text)));
+  const isScheduled = schedule?.running.some((entry) => entry.showOffline && entry.text);
+  return (
+    text &&
+    h(
+      'div',
+      { part: 'notice' },
+      labels.stillShown(isolate(text)),
+      !isScheduled && button('remove', () => menu.removeText(), {}, labels.removeShown),
+    )
+  );
 }
 
 /** The running scheduled statuses. */

@@ -83,6 +83,12 @@ export class MenuStore extends StatusStore<Draft> {
     this.dismiss([id]);
   }
 
+  /** Removes the text that others still see of an invisible user. The menu stays open, and shows the result. */
+  removeText(): void {
+    this.popover.focus('input');
+    this.repeat({ clearOfflineText: true });
+  }
+
   /** Pauses notifications, or resumes them without `minutes`. The menu stays open, and shows the result. */
   pause(minutes?: number): void {
     this.popover.focus('[part~=pause]');

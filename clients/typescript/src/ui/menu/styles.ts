@@ -53,11 +53,11 @@ const RULES = {
   ':is([part~=item],[part=entry])>span': 'flex:1',
   ':is([part~=item],[part=entry])>i': 'display:flex;justify-content:center;inline-size:1.2em',
   '[part=entry]': 'display:flex;align-items:center;box-sizing:border-box;overflow-wrap:anywhere',
-  '[part=end]': 'padding:.35em .7em;border:1px solid #888a;font-size:.9em',
+  ':is([part=end],[part=remove])': 'padding:.35em .7em;border:1px solid #888a;font-size:.9em',
   '[part=notice]':
-    'margin:1em 1em 0;padding:.6em .7em;border-radius:.4em;background:#bf7d0a29;font-size:.9em;overflow-wrap:anywhere',
+    'display:grid;gap:.6em;margin:1em 1em 0;padding:.6em .7em;border-radius:.4em;background:#bf7d0a29;font-size:.9em;overflow-wrap:anywhere',
   '[part~=duration]': 'padding-inline-start:2.4em',
-  ':is([part~=item],[part=clear],[part=end],[part=preset],[part=emoji-button],[part=emoji-choice]):is(:hover,:focus-visible)': `background:${HOVER}`,
+  ':is([part~=item],[part=clear],[part=end],[part=remove],[part=preset],[part=emoji-button],[part=emoji-choice]):is(:hover,:focus-visible)': `background:${HOVER}`,
   '>[part=error]': 'max-inline-size:21em;margin-block-start:.6em;font-size:.85em',
   // It stays in view in a menu that scrolls.
   'dialog [part=error]': `display:block;position:sticky;inset-block-end:0;padding:.7em 1em;background:color-mix(in srgb,#e5484d 16%,${BACKGROUND})`,

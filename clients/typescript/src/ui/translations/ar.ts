@@ -43,6 +43,7 @@ const labels: Translation = {
   until: (time) => `حتى ${time}`,
   end: 'إنهاء',
   stillShown: (text) => `لا يزال الآخرون يرون «${text}». لتغيير ذلك، ألغِ الإخفاء أولًا.`,
+  removeShown: 'إزالته الآن (قد يلاحظ الآخرون ذلك)',
   unavailable: 'حالة التواجد غير متاحة.',
   unavailableOffline: 'أنت غير متصل.',
   unavailableServer: 'تعذّر الوصول إلى الخادم.',

@@ -43,6 +43,7 @@ const labels: Translation = {
   until: (time) => `Bis ${time}`,
   end: 'Beenden',
   stillShown: (text) => `Andere sehen weiterhin „${text}“. Um das zu ändern, werden Sie zuerst sichtbar.`,
+  removeShown: 'Jetzt entfernen (andere können das bemerken)',
   unavailable: 'Der Anwesenheitsstatus ist nicht verfügbar.',
   unavailableOffline: 'Sie sind offline.',
   unavailableServer: 'Der Server ist nicht erreichbar.',

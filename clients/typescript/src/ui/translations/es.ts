@@ -43,6 +43,7 @@ const labels: Translation = {
   until: (time) => `Hasta: ${time}`,
   end: 'Finalizar',
   stillShown: (text) => `Los demás siguen viendo «${text}». Para cambiarlo, hazte visible primero.`,
+  removeShown: 'Quitarlo ahora (los demás pueden notarlo)',
   unavailable: 'La presencia no está disponible.',
   unavailableOffline: 'No tienes conexión.',
   unavailableServer: 'No se puede conectar con el servidor.',

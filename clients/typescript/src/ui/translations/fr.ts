@@ -44,6 +44,7 @@ const labels: Translation = {
   end: 'Terminer',
   stillShown: (text) =>
     `Les autres voient toujours «\u00a0${text}\u00a0». Pour changer cela, redevenez d’abord visible.`,
+  removeShown: 'Le retirer maintenant (les autres peuvent le remarquer)',
   unavailable: 'La présence n’est pas disponible.',
   unavailableOffline: 'Vous êtes hors ligne.',
   unavailableServer: 'Le serveur est injoignable.',

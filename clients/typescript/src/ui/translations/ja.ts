@@ -44,6 +44,7 @@ const labels: Translation = {
   end: '終了',
   stillShown: (text) =>
     `他の人には引き続き「${text}」と表示されます。変更するには、先にオフライン表示を解除してください。`,
+  removeShown: '今すぐ削除（他の人に気づかれる可能性があります）',
   unavailable: '在席状況を利用できません。',
   unavailableOffline: 'オフラインです。',
   unavailableServer: 'サーバーに接続できません。',

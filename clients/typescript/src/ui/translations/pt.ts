@@ -43,6 +43,7 @@ const labels: Translation = {
   until: (time) => `Até ${time}`,
   end: 'Encerrar',
   stillShown: (text) => `Os outros ainda veem “${text}”. Para mudar isso, fique visível primeiro.`,
+  removeShown: 'Remover agora (os outros podem perceber)',
   unavailable: 'A presença está indisponível.',
   unavailableOffline: 'Você está offline.',
   unavailableServer: 'Não é possível acessar o servidor.',

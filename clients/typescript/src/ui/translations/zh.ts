@@ -43,6 +43,7 @@ const labels: Translation = {
   until: (time) => `至 ${time}`,
   end: '结束',
   stillShown: (text) => `其他人仍会看到“${text}”。如需更改，请先取消隐身。`,
+  removeShown: '立即移除（其他人可能会察觉）',
   unavailable: '在线状态不可用。',
   unavailableOffline: '你已离线。',
   unavailableServer: '无法连接到服务器。',

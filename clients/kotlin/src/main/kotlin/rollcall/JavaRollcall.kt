@@ -111,10 +111,20 @@ public class JavaRollcall private constructor(private val client: Rollcall, exec
         expiresIn: Duration?,
         showOffline: Boolean,
         dismiss: Collection<String>?,
+    ): CompletableFuture<Void?> = setStatus(status, text, meta, expiresIn, showOffline, dismiss, false)
+
+    public fun setStatus(
+        status: Status,
+        text: String?,
+        meta: Map<String, *>,
+        expiresIn: Duration?,
+        showOffline: Boolean,
+        dismiss: Collection<String>?,
+        clearOfflineText: Boolean,
     ): CompletableFuture<Void?> {
         val json = JsonMaps.toJson(meta)
         val lifetime = expiresIn?.toKotlinDuration()
-        return voidFuture { client.setStatus(status, text, json, lifetime, showOffline, dismiss) }
+        return voidFuture { client.setStatus(status, text, json, lifetime, showOffline, dismiss, clearOfflineText) }
     }
 
     public fun fetchDnd(): CompletableFuture<Dnd> = future { client.fetchDnd() }

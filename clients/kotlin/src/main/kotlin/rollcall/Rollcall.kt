@@ -201,9 +201,20 @@ public class Rollcall internal constructor(
         expiresIn: Duration? = null,
         showOffline: Boolean = false,
         dismiss: Collection<String>?,
+    ): Unit = setStatus(status, text, meta, expiresIn, showOffline, dismiss, clearOfflineText = false)
+
+    /** [clearOfflineText] removes the text that others still see of an invisible user. They can notice that. */
+    public suspend fun setStatus(
+        status: Status,
+        text: String? = null,
+        meta: JsonObject = EMPTY,
+        expiresIn: Duration? = null,
+        showOffline: Boolean = false,
+        dismiss: Collection<String>? = null,
+        clearOfflineText: Boolean,
     ) {
         val value = ManualStatus(status, text?.ifEmpty { null }, meta, showOffline = showOffline)
-        val write = statusWriter.add(value, expiresIn?.takeIf { it.isFinite() }, dismiss?.toList())
+        val write = statusWriter.add(value, expiresIn?.takeIf { it.isFinite() }, dismiss?.toList(), clearOfflineText)
         post { session.onUsed() }
         write.await()
     }

@@ -22,6 +22,7 @@ internal class StatusWrite(
     val value: ManualStatus,
     val expiresIn: Duration?,
     private val dismiss: List<String>?,
+    val clearsOfflineText: Boolean,
     var choicesSeen: Long,
     isEdit: Boolean,
 ) {
@@ -48,6 +49,7 @@ internal class StatusWrite(
         put("meta", value.meta)
         // Older nodes reject the field, even if it is false.
         if (value.showOffline) put("show_offline", true)
+        if (clearsOfflineText) put("clear_offline_text", true)
         expiresIn?.let { put("expires_in_s", it.secondsRoundedUp) }
         if (dismiss != null && protocol >= DISMISS_PROTOCOL) put("dismiss", JsonArray(dismiss.map(::JsonPrimitive)))
         if (settingsSeen > 0 && !isAlwaysSent && protocol >= SETTINGS_SEEN_PROTOCOL) put("settings_seen", settingsSeen)

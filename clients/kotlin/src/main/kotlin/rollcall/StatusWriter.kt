@@ -32,9 +32,12 @@ internal class StatusWriter(private val connection: Connection, private val clos
     val isPending get() = !pending.value.isNullOrEmpty()
 
     /** The write outlasts its caller: an app's scope often ends just before [close]. */
-    fun add(value: ManualStatus, expiresIn: Duration?, dismiss: List<String>?): StatusWrite {
+    fun add(value: ManualStatus, expiresIn: Duration?, dismiss: List<String>?, clearOfflineText: Boolean): StatusWrite {
         val choices = conflicts.choices
-        val write = StatusWrite(value, expiresIn, dismiss, choices, conflicts.isEdit(value, expiresIn, pending.value.orEmpty()))
+        val waiting = pending.value.orEmpty()
+        // Only the newest write is sent, so it takes over the removal.
+        val clears = clearOfflineText || waiting.any { it.clearsOfflineText }
+        val write = StatusWrite(value, expiresIn, dismiss, clears, choices, conflicts.isEdit(value, expiresIn, waiting))
         pending.updateAndGet { it?.withoutAbandoned()?.plus(write) } ?: throw closedError()
         return write
     }

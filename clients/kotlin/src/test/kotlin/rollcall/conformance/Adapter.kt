@@ -113,7 +113,8 @@ private class App(options: JsonObject, private val scope: CoroutineScope) {
 
     private suspend fun setStatus(request: JsonObject) = try {
         val showOffline = request.field<Boolean?>("show_offline") == true
-        rollcall.setStatus(request.field("status"), request.field("text"), showOffline = showOffline)
+        val clears = request.field<Boolean?>("clear_offline_text") == true
+        rollcall.setStatus(request.field("status"), request.field("text"), showOffline = showOffline, clearOfflineText = clears)
     } catch (e: RollcallException) {
         error = e
     }
