@@ -50,6 +50,7 @@ async fn next(client: &mut Client, within: Duration) -> Option<&'static str> {
         loop {
             match poll_fn(|cx| client.connection.poll_delivery(cx)).await {
                 Delivery::RoomRemoved(_) => return "removed",
+                Delivery::Goodbye { reason, .. } => panic!("the connection was closed: {reason:?}"),
                 other if format!("{other:?}").contains("secret") => return "state",
                 _ => {}
             }
