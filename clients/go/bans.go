@@ -39,7 +39,7 @@ func (s UserService) Unban(ctx context.Context, user string) error {
 type RevocationOptions struct {
 	// KeepFor is how long old tokens are rejected. Use your longest token lifetime. The default is a day.
 	KeepFor time.Duration
-	// IssuedBefore is the cutoff for iat, at most a minute ahead. The default is the next full second.
+	// IssuedBefore is the cutoff for iat, at most 300 s ahead. The default is the next full second.
 	IssuedBefore time.Time
 }
 

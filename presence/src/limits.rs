@@ -41,8 +41,8 @@ pub const TIME_IN_STATUS_MAX_IDS: usize = 100;
 pub const TIME_ZONE_MAX_BYTES: usize = 64;
 /// How long tokens stay revoked by default, seconds: a day, which outlasts usual tokens.
 pub const REVOCATION_KEEP_S: u64 = 86_400;
-/// How far ahead the cutoff of a revocation may be, ms: enough for an issuer's clock. It cannot be lowered again.
-pub const REVOCATION_AHEAD_MAX_MS: u64 = 60_000;
+/// How far ahead the cutoff of a revocation may be, ms: as far as a token can be. It cannot be lowered again.
+pub const REVOCATION_AHEAD_MAX_MS: u64 = ISSUED_AHEAD_MAX_S * 1_000;
 /// Maximum ids in one bulk call of a list.
 pub const LIST_CHANGE_MAX_IDS: usize = 1_000;
 /// Maximum ids in one query.

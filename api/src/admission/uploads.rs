@@ -3,9 +3,15 @@
 //! A connection may always send a little. Before the node reads more, it reserves the whole size. Until then the rest stays in the
 //! socket, and TCP slows the client down. Reservations are granted in order, and a caller's share limits how much of that queue is theirs.
 
+use futures::{FutureExt as _, future::BoxFuture};
 use parking_lot::Mutex;
 use rollcall_presence::UserId;
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{
+    collections::HashMap,
+    sync::Arc,
+    task::{Context, Poll, ready},
+    time::Duration,
+};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     time::sleep,
@@ -17,7 +23,7 @@ pub(crate) const UNCOUNTED_MAX_BYTES: usize = 4 * 1_024;
 const TOTAL_BYTES: usize = 32 << 20;
 /// The share of one user, bytes: four bodies of the largest size.
 const USER_SHARE_BYTES: usize = 1 << 20;
-/// The share of one service, and of all unidentified callers together, bytes. None of them can keep the others waiting alone.
+/// The share of one service, of all unidentified callers together, and of all request headers, bytes. None of them can keep the others waiting alone.
 const LARGE_SHARE_BYTES: usize = TOTAL_BYTES / 4;
 /// How long an incomplete upload keeps its reservation while others wait for one.
 const GIVE_WAY_AFTER: Duration = Duration::from_secs(1);
@@ -29,6 +35,8 @@ pub(crate) enum Uploader {
     Service(UserId),
     /// The caller has not been identified yet.
     Unknown,
+    /// The headers of a request, which come before its token is read.
+    Headers,
 }
 
 /// The budget of one node. Clones share it.
@@ -46,8 +54,14 @@ struct Budget {
 #[derive(Debug)]
 pub(crate) struct Reservation {
     // The permits come first, because the share is forgotten only if nothing else refers to it.
-    _permits: [Option<OwnedSemaphorePermit>; 2],
+    permits: [Option<OwnedSemaphorePermit>; 2],
     share: Share,
+}
+
+/// A reservation for a stream, which can only poll.
+pub(crate) enum PolledReservation {
+    Waiting(BoxFuture<'static, Reservation>),
+    Granted(Reservation, BoxFuture<'static, ()>),
 }
 
 /// Keeps a caller's share in the budget's table.
@@ -76,7 +90,7 @@ impl UploadBudget {
         // The semaphores are never closed.
         let own = free.acquire_many_owned(count).await.ok();
         let total = share.budget.0.total.clone().acquire_many_owned(count).await.ok();
-        Reservation { _permits: [own, total], share }
+        Reservation { permits: [own, total], share }
     }
 }
 
@@ -84,13 +98,49 @@ impl Reservation {
     /// Ready when an upload that is still incomplete must be abandoned, because others wait for its bytes.
     pub(crate) fn contended(&self) -> impl Future<Output = ()> + use<> {
         let total = self.share.budget.0.total.clone();
+        // A caller's own uploads wait for each other, but strangers must not wait for a stalled one.
+        let is_common = matches!(self.share.uploader, Uploader::Unknown | Uploader::Headers);
+        let common = self.share.used.as_ref().filter(|_| is_common).map(Arc::downgrade).unwrap_or_default();
         async move {
             loop {
                 sleep(GIVE_WAY_AFTER).await;
                 // The first waiter takes whatever is left.
-                if total.available_permits() == 0 {
+                if total.available_permits() == 0 || common.upgrade().is_some_and(|free| free.available_permits() == 0)
+                {
                     return;
                 }
+            }
+        }
+    }
+}
+
+impl PolledReservation {
+    pub(crate) fn new(budget: &UploadBudget, uploader: Uploader, bytes: usize) -> Box<Self> {
+        Box::new(Self::Waiting(budget.clone().reserve(uploader, bytes).boxed()))
+    }
+
+    pub(crate) fn poll_granted(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if let Self::Waiting(reserving) = self {
+            let reservation = ready!(reserving.poll_unpin(cx));
+            let contended = reservation.contended().fuse().boxed();
+            *self = Self::Granted(reservation, contended);
+        }
+        Poll::Ready(())
+    }
+
+    /// The polling form of [`Reservation::contended`].
+    pub(crate) fn poll_contended(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        match self {
+            Self::Waiting(_) => Poll::Pending,
+            Self::Granted(_, contended) => contended.poll_unpin(cx),
+        }
+    }
+
+    /// Releases all but `bytes`, once the real size is known.
+    pub(crate) fn shrink(&mut self, bytes: usize) {
+        if let Self::Granted(reservation, _) = self {
+            for permit in reservation.permits.iter_mut().flatten() {
+                permit.split(permit.num_permits().saturating_sub(bytes));
             }
         }
     }
@@ -133,6 +183,16 @@ mod tests {
         }
         assert!(budget.0.shares.lock().is_empty());
         assert_eq!(budget.0.total.available_permits(), TOTAL_BYTES);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_in_a_common_share_does_a_slow_upload_give_way_to_its_own_caller() {
+        for (uploader, gives_way) in [(Uploader::Unknown, true), (Uploader::Headers, true), (user(0), false)] {
+            let budget = UploadBudget::default();
+            let held = reserve_now(&budget, uploader.clone(), USER_SHARE_BYTES).unwrap();
+            tokio::spawn(budget.reserve(uploader, usize::MAX));
+            assert_eq!(timeout(2 * GIVE_WAY_AFTER, held.contended()).await.is_ok(), gives_way);
+        }
     }
 
     #[tokio::test(start_paused = true)]

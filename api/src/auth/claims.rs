@@ -6,7 +6,7 @@
 use super::permitted_rooms::{PermittedRooms, RoomsClaimError};
 use crate::http::truncated_char::{CUT, is_truncated_char};
 use rollcall_config::Auth;
-use rollcall_presence::{UnixMs, UserId};
+use rollcall_presence::{UnixMs, UserId, limits::ISSUED_AHEAD_MAX_S};
 use serde::{
     Deserialize, Deserializer,
     de::{MapAccess, Visitor},
@@ -16,8 +16,6 @@ use std::{collections::BTreeMap, fmt};
 
 /// The largest difference between clocks that is tolerated, seconds.
 const LEEWAY_S: u64 = 10;
-/// How far ahead a token's `iat` may be, seconds. A revocation misses the tokens that are dated after it.
-const ISSUED_AHEAD_MAX_S: u64 = 300;
 /// How long a token is accepted after its `exp`, seconds: the leeway, and the whole last second.
 pub(crate) const VALID_AFTER_EXP_S: u64 = LEEWAY_S + 1;
 /// The member of `events` that marks a logout token (OpenID Connect Back-Channel Logout 1.0, section 2.4).
@@ -155,7 +153,7 @@ impl<'a> ClaimMap<'a> {
         if self.time("nbf")?.is_some_and(|from| from > now / 1_000 + LEEWAY_S) {
             return reject("nbf", "the token is not valid yet; check the clocks of the issuer and this node");
         }
-        // An `iat` that is not a number counts as missing.
+        // A revocation misses the tokens that are dated after it. An `iat` that is not a number counts as missing.
         let is_dated = self.non_null("iat").is_ok_and(|time| time.is_some_and(|time| time.is_number()));
         if is_dated && self.issued_at()?.is_some_and(|issued| issued > now / 1_000 + ISSUED_AHEAD_MAX_S) {
             return reject("iat", "is more than 300 s in the future; check the clocks of the issuer and this node");

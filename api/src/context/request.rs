@@ -333,7 +333,7 @@ pub(crate) fn require_user_scope(identity: &Identity) -> Result<(), Problem> {
     const DETAIL: &str = "insufficient scope: the key that signed the token grants none of the token's scopes; add them to the \
                           key's scopes in auth.keys";
     const MONITOR: &str =
-        "insufficient scope: `monitor` permits only reading the cluster's status, statistics and events";
+        "insufficient scope: `monitor` permits only reading the cluster's status, statistics, events and metrics";
     if identity.own {
         return Ok(());
     }

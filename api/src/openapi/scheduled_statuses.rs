@@ -68,7 +68,7 @@ pub(crate) fn replace() -> RouteDescription {
     call(Own, "settings", "replaceScheduledStatuses", "Sync a calendar")
         .text(format!(
             "Replaces the entries with a prefix, in one write. It skips an entry with unusable times, and those that start \
-             last if the user would have more than {SCHEDULED_STATUSES_MAX}. A call that changes nothing writes nothing."
+             last if the user would have more than {SCHEDULED_STATUSES_MAX}. A call that changes nothing writes only its idempotency key."
         ))
         .body("ScheduledStatusesRequest", true)
         .idempotent()

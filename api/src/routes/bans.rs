@@ -122,7 +122,7 @@ pub(crate) async fn revoke_tokens(State(api): State<Api>, request: Request) -> H
     let issued_before = body.integer("issued_before", 0, INTEGER_MAX)?;
     body.finish()?;
     if issued_before > Some(now_ms() + REVOCATION_AHEAD_MAX_MS) {
-        return Err(Problem::invalid("issued_before", "must be at most a minute ahead; it is in Unix milliseconds"));
+        return Err(Problem::invalid("issued_before", "must be at most 300 s ahead; it is in Unix milliseconds"));
     }
     if issued_before.is_some_and(|cutoff| PLAUSIBLE_S.contains(&(cutoff as f64))) {
         // It would sign the user off, and revoke nothing.

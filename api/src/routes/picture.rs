@@ -3,17 +3,21 @@
 use crate::http::problem::{Code, Problem};
 use rollcall_presence::Meta;
 use serde::Deserialize;
+use serde_json::Value;
 
-/// Parsing fails if the key is repeated. Readers disagree about which value counts then.
-#[derive(Deserialize)]
-struct WithPicture {
-    picture: Option<String>,
+/// The `picture` in `meta`, or `null`. `None` if the key is repeated: readers disagree about which value counts then.
+pub(super) fn of(meta: &Meta) -> Option<Value> {
+    #[derive(Deserialize)]
+    struct WithPicture {
+        #[serde(default)]
+        picture: Value,
+    }
+    serde_json::from_str::<WithPicture>(meta.as_json()).ok().map(|parsed| parsed.picture)
 }
 
-/// Whether the picture in `meta` makes a viewer request nothing, or only something from one of `origins`.
-pub(super) fn is_permitted(meta: &Meta, origins: &[String]) -> bool {
-    let Ok(WithPicture { picture }) = serde_json::from_str(meta.as_json()) else { return false };
-    let url = picture.unwrap_or_default().to_ascii_lowercase();
+/// Whether `picture` makes a viewer request nothing, or only something from one of `origins`.
+pub(super) fn is_permitted(picture: &Value, origins: &[String]) -> bool {
+    let Some(url) = picture.as_str().map(str::to_ascii_lowercase) else { return picture.is_null() };
     // URL parsers disagree about the host after anything but a slash, such as in `https://a.example\@b.example`.
     let is_from = |origin: &String| {
         origin == "*" || url.strip_prefix(origin).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
@@ -32,7 +36,8 @@ mod tests {
     use super::*;
 
     fn permits(origin: &str, members: &str) -> bool {
-        is_permitted(&crate::http::meta::compact(&format!("{{{members}}}"), 1_000).unwrap(), &[origin.to_owned()])
+        let meta = crate::http::meta::compact(&format!("{{{members}}}"), 1_000).unwrap();
+        of(&meta).is_some_and(|picture| is_permitted(&picture, &[origin.to_owned()]))
     }
 
     #[test]

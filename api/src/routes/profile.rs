@@ -118,14 +118,17 @@ async fn admit_write(api: Api, request: Request) -> Result<Call, Problem> {
 
 /// Rejects a picture that the caller may not choose, unless the profile has it already.
 async fn check_picture(call: &Call, user: &UserId, wanted: &Profile) -> Result<(), Problem> {
-    let origins = &call.api().options().presence.picture_origins;
-    if call.identity().service || picture::is_permitted(&wanted.meta, origins) {
+    if call.identity().service {
+        return Ok(());
+    }
+    let wanted = picture::of(&wanted.meta).ok_or_else(picture::not_permitted)?;
+    if picture::is_permitted(&wanted, &call.api().options().presence.picture_origins) {
         return Ok(());
     }
     let users = std::slice::from_ref(user);
     let stored = call.service().profiles(call.caller(), &call.viewer(), call.group_scope(), users).await?.pop();
-    let picture_of = |profile: Profile| profile.shown_in_rooms().meta;
-    if stored.map(picture_of) == Some(picture_of(wanted.clone())) { Ok(()) } else { Err(picture::not_permitted()) }
+    let is_stored = stored.and_then(|profile| picture::of(&profile.meta)) == Some(wanted);
+    if is_stored { Ok(()) } else { Err(picture::not_permitted()) }
 }
 
 /// `PUT /v1/users/{user}/profile`

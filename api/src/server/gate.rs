@@ -10,12 +10,8 @@
 //! request in the same read. A large head needs a reservation in the node's [upload budget](crate::admission::uploads).
 
 use super::request_head::{self, HeadVerdict, PLACEHOLDER_REQUEST, ParsedHead};
-use crate::admission::uploads::{Reservation, UploadBudget, Uploader};
+use crate::admission::uploads::{PolledReservation, UploadBudget, Uploader};
 use bytes::{Buf, BytesMut};
-use futures::{
-    FutureExt as _,
-    future::{BoxFuture, MaybeDone, maybe_done},
-};
 use std::{
     io,
     pin::Pin,
@@ -97,7 +93,7 @@ pub(crate) struct Gate<S> {
     timer: Option<Pin<Box<Sleep>>>,
     budget: UploadBudget,
     /// The reservation of a large head, from the wait for it until the response.
-    reservation: Option<Box<MaybeDone<BoxFuture<'static, Reservation>>>>,
+    reservation: Option<Box<PolledReservation>>,
 }
 
 impl<S> Gate<S> {
@@ -132,6 +128,9 @@ impl<S> Gate<S> {
     fn admit(&mut self, len: usize, body: Option<u64>) {
         // hyper's buffer would stay as large as the head.
         let is_reusable = body.is_some() && len <= HEAD_UNCOUNTED_MAX_BYTES;
+        if let Some(reservation) = &mut self.reservation {
+            reservation.shrink(2 * len);
+        }
         self.verdicts.put(if is_reusable { HeadVerdict::Valid } else { HeadVerdict::Last });
         self.pass = body.map_or(u64::MAX, |body| body.saturating_add(len as u64));
         (self.timer, self.mode, self.dropped_bytes) = (None, Mode::Buffering, 0);
@@ -150,8 +149,8 @@ impl<S> Gate<S> {
             return Poll::Ready(());
         }
         // The head is copied into hyper's buffer.
-        let reserving = || self.budget.clone().reserve(Uploader::Unknown, 2 * HEAD_MAX_BYTES).boxed();
-        self.reservation.get_or_insert_with(|| Box::new(maybe_done(reserving()))).poll_unpin(cx)
+        let reserving = || PolledReservation::new(&self.budget, Uploader::Headers, 2 * HEAD_MAX_BYTES);
+        self.reservation.get_or_insert_with(reserving).poll_granted(cx)
     }
 
     /// Called when a response is written, which may also be that of the request before an incomplete head.
@@ -293,13 +292,15 @@ impl<S: AsyncRead + Unpin> Gate<S> {
         Poll::Ready(Ok(false))
     }
 
-    /// Called when no bytes arrive. Rejects an incomplete head after its timeout.
+    /// Called when no bytes arrive. Rejects an incomplete head after its timeout, or once others wait for its reservation.
     fn poll_timeout(&mut self, cx: &mut Context<'_>) -> Poll<bool> {
         if self.buffered.is_empty() && self.mode == Mode::Buffering {
             return Poll::Pending;
         }
         let timer = self.timer.get_or_insert_with(|| Box::pin(sleep(self.header_timeout)));
-        ready!(timer.as_mut().poll(cx));
+        if self.reservation.as_mut().is_none_or(|reservation| reservation.poll_contended(cx).is_pending()) {
+            ready!(timer.as_mut().poll(cx));
+        }
         self.reject(
             if self.mode == Mode::Discarding { HeadVerdict::TooLarge } else { HeadVerdict::TimedOut },
             PLACEHOLDER_REQUEST,

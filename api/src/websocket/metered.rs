@@ -3,8 +3,7 @@
 //! tungstenite allocates a frame's whole length as soon as it has read the header. So this stream follows the frame boundaries, and
 //! withholds the last byte of the header that makes a message large.
 
-use crate::admission::uploads::{Reservation, UNCOUNTED_MAX_BYTES, UploadBudget, Uploader};
-use futures::{FutureExt as _, future::BoxFuture};
+use crate::admission::uploads::{PolledReservation, UNCOUNTED_MAX_BYTES, UploadBudget, Uploader};
 use std::{
     io::{self, Cursor},
     mem,
@@ -27,15 +26,6 @@ pub(crate) struct Payer {
     pub(super) message_max_bytes: usize,
 }
 
-enum LargeMessage {
-    Waiting(BoxFuture<'static, Reservation>),
-    /// It is abandoned if the future becomes ready while bytes are missing.
-    Reserved {
-        _reservation: Reservation,
-        contended: BoxFuture<'static, ()>,
-    },
-}
-
 /// Where the stream is within the client's frames.
 #[derive(Default)]
 struct Position {
@@ -56,7 +46,7 @@ pub(super) struct MeteredStream<S> {
     position: Position,
     /// Bytes that were read, but not passed on yet.
     held: Vec<u8>,
-    large: Option<Box<LargeMessage>>,
+    large: Option<Box<PolledReservation>>,
 }
 
 impl<S> MeteredStream<S> {
@@ -66,7 +56,7 @@ impl<S> MeteredStream<S> {
 
     /// Whether a large message has been let through. Nothing behind its end has been, unless the reader has asked for more.
     pub(super) fn has_reservation(&self) -> bool {
-        matches!(self.large.as_deref(), Some(LargeMessage::Reserved { .. }))
+        matches!(self.large.as_deref(), Some(PolledReservation::Granted(..)))
     }
 
     /// Moves the connection into a new stream, at the end of a message. The reservation stays with this one.
@@ -91,7 +81,7 @@ impl<S> MeteredStream<S> {
                     Ok(Some((header, length))) => {
                         let size = position.message_bytes.saturating_add(length);
                         if size > UNCOUNTED_MAX_BYTES as u64 && self.large.is_none() {
-                            self.large = Some(Box::new(payer.reserve(&header, size)));
+                            self.large = Some(payer.reserve(&header, size));
                             return passed;
                         }
                         position.begin_payload(&header, length);
@@ -132,12 +122,12 @@ impl Position {
 
 impl Payer {
     /// Starts to wait for the bytes of a message that has `size` bytes up to the end of this frame.
-    fn reserve(&self, header: &FrameHeader, size: u64) -> LargeMessage {
+    fn reserve(&self, header: &FrameHeader, size: u64) -> Box<PolledReservation> {
         let is_known = header.is_final && matches!(header.opcode, OpCode::Data(_));
         // The frames of a fragmented message are copied together.
         let max = self.message_max_bytes;
         let bytes = if is_known { size.min(max as u64) as usize } else { 2 * max };
-        LargeMessage::Waiting(self.budget.clone().reserve(self.uploader.clone(), bytes).boxed())
+        PolledReservation::new(&self.budget, self.uploader.clone(), bytes)
     }
 }
 
@@ -145,20 +135,16 @@ impl<S: AsyncRead + Unpin> AsyncRead for MeteredStream<S> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let (this, before) = (self.get_mut(), buf.filled().len());
         loop {
-            if let Some(large) = this.large.as_deref_mut()
-                && let LargeMessage::Waiting(reserving) = large
-            {
-                let reservation = ready!(reserving.poll_unpin(cx));
-                let contended = reservation.contended().fuse().boxed();
-                *large = LargeMessage::Reserved { _reservation: reservation, contended };
+            if let Some(large) = &mut this.large {
+                ready!(large.poll_granted(cx));
             }
             if !this.held.is_empty() {
                 let count = this.held.len().min(buf.remaining());
                 buf.put_slice(&this.held[..count]);
                 this.held = this.held.split_off(count);
             } else if Pin::new(&mut this.inner).poll_read(cx, buf)?.is_pending() {
-                if let Some(LargeMessage::Reserved { contended, .. }) = this.large.as_deref_mut() {
-                    ready!(contended.poll_unpin(cx));
+                if let Some(large) = &mut this.large {
+                    ready!(large.poll_contended(cx));
                     return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
                 }
                 return Poll::Pending;
@@ -194,6 +180,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for MeteredStream<S> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures::FutureExt as _;
     use proptest::prelude::*;
     use tokio::io::AsyncReadExt as _;
     use tokio_tungstenite::tungstenite::protocol::frame::{Frame, coding::Data};

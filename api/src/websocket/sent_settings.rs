@@ -86,7 +86,10 @@ impl SentSettings {
         let missed = self.count.saturating_sub(u32::try_from(seen).unwrap_or(u32::MAX));
         let has_seen_invisible = self.invisible.unbounded_shr(missed) & 1 == 1;
         let plain = StatusWrite::new(ManualStatus::Invisible, None, Meta::empty(), None);
-        write.status == ManualStatus::Invisible && (!has_seen_invisible || *write == plain)
+        // An expiry would shorten an invisibility that the user has chosen since.
+        let would_shorten =
+            write.expires_in_s.is_some() && self.foreign > self.count - missed && self.invisible & 1 == 1;
+        write.status == ManualStatus::Invisible && (!has_seen_invisible || *write == plain) && !would_shorten
     }
 }
 
@@ -164,6 +167,14 @@ mod tests {
         assert_eq!(begin(&mut sent, Away, 1), replacing(Dnd));
         sent.complete(&Err(ServiceError::StatusChanged));
         assert_eq!(begin(&mut sent, Away, 1), replacing(Online));
+    }
+
+    #[test]
+    fn a_late_invisible_with_an_expiry_does_not_shorten_a_newer_one() {
+        for (newer, expected) in [(Invisible, Err(ServiceError::StatusChanged)), (Dnd, Ok(()))] {
+            let mut timed = Intent::PutStatus(StatusWrite::new(Invisible, None, Meta::empty(), Some(60)));
+            assert_eq!(sent(&[Online, newer]).begin(&mut timed, Some(1)), expected);
+        }
     }
 
     #[test]

@@ -125,7 +125,8 @@ export class PollingSocket implements WebSocketLike {
       const close = frames.length === this.#unsent.length ? this.#closeCode : undefined;
       if (!frames.length && !close) break;
       const head = JSON.stringify({ connection: this.#connection, after: this.#accepted, close });
-      const text = `{"frames":[${frames.join()}],${head.slice(1)}`;
+      // The server finds the sender of a large body at its start.
+      const text = `${head.slice(0, -1)},"frames":[${frames.join()}]}`;
       const { status, body } = await this.#post<{ accepted: number }>('/v1/poll/send', {
         body: text,
         timeoutMs: SLACK_MS * 2 ** failures,

@@ -7,7 +7,7 @@ import type { Transport } from './transport.js';
 export interface RevocationOptions {
   /** The seconds for which old tokens are rejected. Use your longest token lifetime. Default: a day. */
   keepFor?: number | undefined;
-  /** The cutoff for `iat`, at most a minute ahead. A number is in Unix milliseconds. Default: the next full second. */
+  /** The cutoff for `iat`, at most 300 s ahead. A number is in Unix milliseconds. Default: the next full second. */
   issuedBefore?: Date | number | undefined;
 }
 

@@ -47,7 +47,9 @@ impl UserService for NodeService {
     ) -> ServiceFuture<'a, CommandReply> {
         Box::pin(async move {
             tracing::trace!(target: "rollcall::path", hop = "NodeService::write");
+            // A key must be committed, or a late repetition could undo a newer sync.
             if let Intent::SyncCalendar(calendar) = &intent
+                && key.is_none()
                 && let Some(unchanged) = Box::pin(self.unchanged_calendar(caller, user, calendar)).await?
             {
                 return Ok(CommandReply::Calendar(Box::new(unchanged)));

@@ -1,6 +1,6 @@
 //! A user cannot make viewers load a picture from a host of the user's choice.
 
-use rollcall_tests::{Client, Server};
+use rollcall_tests::{Client, Server, exchange};
 use serde_json::json;
 
 async fn set_picture(client: &Client, name: &str, picture: &str) -> u16 {
@@ -14,6 +14,14 @@ async fn a_user_sets_only_an_inline_picture_the_stored_one_or_one_from_a_listed_
     let mallory = server.client("mallory", "user");
     assert_eq!(set_picture(&mallory, "Mallory", OWN_HOST).await, 403);
     assert_eq!(mallory.get("/v1/users/me/profile").await.must(200), json!({"name": null, "meta": {}}));
+    let repeated = format!(r#"{{"meta":{{"picture":"{OWN_HOST}","picture":null}}}}"#);
+    let head = format!(
+        "PUT /v1/users/me/profile HTTP/1.1\nContent-Type: application/json\nContent-Length: {}\nAuthorization: Bearer {}",
+        repeated.len(),
+        mallory.token
+    );
+    let _ = mallory.put("/v1/users/me/profile", json!({"meta": {"picture": null}})).await.must(200);
+    exchange(&server.address, &head, repeated.as_bytes()).await.problem(403, "forbidden");
     assert_eq!(set_picture(&server.service(), "Mallory", OWN_HOST).await, 200);
     assert_eq!(set_picture(&mallory, "Renamed", OWN_HOST).await, 200);
     assert_eq!(set_picture(&mallory, "Mallory", &format!("{OWN_HOST}?2")).await, 403);

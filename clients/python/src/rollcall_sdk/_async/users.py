@@ -44,7 +44,7 @@ class AsyncUsers:
         Args:
             user: The user ID.
             keep_for: The seconds for which old tokens are rejected. Use your longest token lifetime. Default: a day.
-            issued_before: The cutoff for `iat`, at most a minute ahead. An integer is in Unix milliseconds.
+            issued_before: The cutoff for `iat`, at most 300 s ahead. An integer is in Unix milliseconds.
                 Default: the next full second.
         """
         body = without_none(keep_s=whole_seconds(keep_for), issued_before=unix_ms(issued_before))
