@@ -32,7 +32,7 @@ fn main() -> Result<(), Box<dyn Error>> {
 fn write(name: &str, content: &[u8]) -> Result<(), Box<dyn Error>> {
     let output = PathBuf::from(env::var_os("OUT_DIR").ok_or("OUT_DIR is not set: build with cargo")?);
     fs::write(output.join(name), content)?;
-    let mut gzip = GzEncoder::new(File::create(output.join(format!("{name}.gz")))?, Compression::default());
+    let mut gzip = GzEncoder::new(File::create(output.join(format!("{name}.gz")))?, Compression::best());
     gzip.write_all(content)?;
     gzip.finish()?;
     Ok(())

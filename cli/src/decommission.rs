@@ -6,7 +6,7 @@ use super::{
     client::{self, Credentials, WithHint as _},
     command_line::{NodeOptions, RemoveOptions},
     failure::Failure,
-    health::ClusterHealth,
+    health::{ClusterHealth, NodeHealth},
     retry::{RetryingClient, is_transient},
     stop,
     terminal::note,
@@ -88,9 +88,13 @@ pub(crate) async fn drain(options: &NodeOptions) -> Result<(), Failure> {
                 "the drain of {node} was canceled by `rollcall undrain` or a restart"
             )));
         }
+        let advice = if cluster.ring.replication == 2 {
+            "it still votes, so writes fail while it is stopped. First add a node, or remove it permanently"
+        } else {
+            "stop it, or remove it permanently"
+        };
         note(&format!(
-            "{node} is drained: stop it, or remove it permanently with `rollcall remove {node}`. A restart or \
-             `rollcall undrain {node}` ends the drain"
+            "{node} is drained: {advice} with `rollcall remove {node}`. A restart or `rollcall undrain {node}` ends the drain"
         ));
     }
     Ok(())
@@ -156,7 +160,13 @@ pub(crate) async fn remove(options: &RemoveOptions) -> Result<(), Failure> {
     let gone = |cluster: &ClusterHealth| cluster.node(node).is_none();
     let left = |cluster: &ClusterHealth| {
         let held = cluster.partitions.iter().filter(|partition| partition.replicas.iter().any(|at| at == node)).count();
-        Some(format!("{held} partitions still have a replica on this node"))
+        let advice = match cluster.missing().find(|other| other.name != node) {
+            Some(NodeHealth { name, .. }) if cluster.remaining_without(node) <= 2 => {
+                format!(". Keep it running until you have started or removed {name}, or added a node")
+            }
+            _ => String::new(),
+        };
+        Some(format!("{held} partitions still have a replica on this node{advice}"))
     };
     if wait(options, &client, gone, left).await? {
         note(&format!(

@@ -133,7 +133,7 @@ impl ClusterHealth {
             return Health::Down;
         }
         // Replicas are spread once a node has joined. Until then the others may lack some.
-        let is_settled = self.missing().chain(self.joining()).next().is_none();
+        let is_settled = self.missing().chain(self.joining()).next().is_none() && self.checking_partitions() == 0;
         let is_healthy =
             self.healthy && is_settled && self.under_replicated_partitions() == 0 && self.lagging_partitions() == 0;
         if is_healthy { Health::Healthy } else { Health::Degraded }
@@ -217,23 +217,15 @@ impl ClusterHealth {
             };
             problems.push(format!("all remaining nodes are drained and reject new clients: {advice}"));
         }
-        let missing: Vec<&str> = self.missing().map(|node| node.name.as_str()).collect();
-        if !missing.is_empty() {
-            let names = missing.join(", ");
-            // Removing a node requires a majority.
-            let or = match self.nodes_up {
-                _ if self.needs_repair() => format!("; if they are permanently lost, run `{}`", self.repair_command()),
-                Some(_) if missing.len() * 2 < self.nodes.len() => {
-                    format!(
-                        "; if a node is permanently lost, add a replacement, then run `rollcall remove {}`",
-                        missing[0]
-                    )
-                }
-                _ => String::new(),
-            };
-            problems.push(format!("unreachable: {names}. Start any stopped nodes{or}"));
+        let missing = self.missing_problem();
+        let is_any_missing = missing.is_some();
+        problems.extend(missing);
+        let checking = self.checking_partitions();
+        if checking > 0 {
+            problems
+                .push(format!("partitions with a replica that is checking its stored data after a start: {checking}"));
         }
-        if unavailable_partitions > 0 && self.nodes_up.is_some() {
+        if unavailable_partitions > 0 && self.nodes_up.is_some() && (checking == 0 || is_any_missing) {
             problems.push(format!(
                 "unavailable partitions: {unavailable_partitions}. They recover once a majority of their replicas is running; if \
                  those are permanently lost, see `rollcall repair --help`"
@@ -254,6 +246,21 @@ impl ClusterHealth {
         problems
     }
 
+    /// Names the unreachable nodes, if there are any, and what to do if they are lost.
+    fn missing_problem(&self) -> Option<String> {
+        let missing: Vec<&str> = self.missing().map(|node| node.name.as_str()).collect();
+        let first = missing.first()?;
+        // Removing a node requires a majority.
+        let or = match self.nodes_up {
+            _ if self.needs_repair() => format!("; if they are permanently lost, run `{}`", self.repair_command()),
+            Some(_) if missing.len() * 2 < self.nodes.len() => {
+                format!("; if a node is permanently lost, add a replacement, then run `rollcall remove {first}`")
+            }
+            _ => String::new(),
+        };
+        Some(format!("unreachable: {}. Start any stopped nodes{or}", missing.join(", ")))
+    }
+
     /// Whether the responding node runs a release before 0.7.0, to which upgraded nodes look lost.
     pub(crate) fn is_earlier_release(&self) -> bool {
         let minor = self.version.strip_prefix("0.").and_then(|rest| rest.split('.').next()?.parse::<u32>().ok());
@@ -270,10 +277,7 @@ impl ClusterHealth {
     pub(crate) fn needs_repair(&self) -> bool {
         let is_missing = |name: &&String| self.missing().any(|node| node.name == **name);
         let lacks_quorum = |partition: &PartitionHealth| {
-            let is_built = |name: &&String| {
-                !self.moves.iter().any(|of| of.partition == partition.id && of.to.as_ref() == Some(name))
-            };
-            let built = || partition.replicas.iter().filter(is_built);
+            let built = || partition.replicas.iter().filter(|node| self.is_built(partition, node));
             let missing = built().filter(is_missing).count();
             !partition.healthy && missing > 0 && missing * 2 >= built().count()
         };
@@ -351,6 +355,23 @@ impl ClusterHealth {
         self.partitions.iter().filter(|partition| !partition.healthy).count()
     }
 
+    /// How many partitions have a complete replica on a running node that reports no applied entry.
+    fn checking_partitions(&self) -> usize {
+        let is_checking = |partition: &&PartitionHealth| {
+            let is_up = |node: &String| self.node(node).is_some_and(|node| node.state == "up");
+            partition
+                .applied
+                .iter()
+                .any(|(node, applied)| applied.is_none() && is_up(node) && self.is_built(partition, node))
+        };
+        self.partitions.iter().filter(is_checking).count()
+    }
+
+    /// Whether the replica on `node` is complete. One that is still being built has no vote, and may lack anything.
+    fn is_built(&self, partition: &PartitionHealth, node: &String) -> bool {
+        !self.moves.iter().any(|of| of.partition == partition.id && of.to.as_ref() == Some(node))
+    }
+
     /// How many partitions have a replica that lags too far behind the commit index to replace another one immediately.
     fn lagging_partitions(&self) -> usize {
         let is_lagging = |partition: &&PartitionHealth| {
@@ -362,14 +383,12 @@ impl ClusterHealth {
         self.partitions.iter().filter(is_lagging).count()
     }
 
-    /// How many partitions have fewer replicas than they should. One that is still being built has no vote, and may lack anything.
+    /// How many partitions have fewer replicas than they should.
     fn under_replicated_partitions(&self) -> usize {
         let wanted = self.ring.replication as usize;
-        let is_built = |partition: &PartitionHealth, node: &String| {
-            !self.moves.iter().any(|of| of.partition == partition.id && of.to.as_ref() == Some(node))
+        let built = |partition: &PartitionHealth| {
+            partition.replicas.iter().filter(|node| self.is_built(partition, node)).count()
         };
-        let built =
-            |partition: &PartitionHealth| partition.replicas.iter().filter(|node| is_built(partition, node)).count();
         self.partitions.iter().filter(|partition| built(partition) < wanted).count()
     }
 }
@@ -473,6 +492,19 @@ pub(crate) mod tests {
             drained.problems().iter().any(|problem| problem.contains("rollcall undrain"))
         };
         assert_eq!([json!(3), Value::Null].map(advises_undrain), [true, false]);
+    }
+
+    #[test]
+    fn a_replica_that_is_being_checked_is_named_and_needs_no_repair() {
+        let checking = |is_served: bool| {
+            cluster(|status| {
+                status["partitions"][0]["applied"] = json!({"n1": 7, "n2": 7, "n3": null});
+                status["partitions"][0]["healthy"] = is_served.into();
+            })
+        };
+        assert_eq!([true, false].map(|is_served| checking(is_served).health()), [Health::Degraded, Health::Down]);
+        let problems = checking(false).problems().concat();
+        assert!(problems.contains("checking its stored data") && !problems.contains("repair"), "{problems}");
     }
 
     #[test]

@@ -84,7 +84,7 @@ impl KeyTable {
         };
         // A node retries only for seconds, so its copy looks expired only after a jump of the partition's time.
         let is_copy = |reply: &StoredReply| key.stamp.is_some() && reply.request.stamp == key.stamp;
-        match self.replies.iter().find(|r| r.request.is_same_key(key) && (is_current(r.at, now) || is_copy(r))) {
+        match self.replies.iter().find(|r| r.request.key == key.key && (is_current(r.at, now) || is_copy(r))) {
             None if self.used.contains(key, now) => KeyLookup::ResponseGone,
             None if key.stamp.is_some_and(is_overtaken) => KeyLookup::Overtaken,
             None => KeyLookup::New,
@@ -154,7 +154,7 @@ impl KeyTable {
         reply: Result<CommandReply, Rejection>,
         protocol_version: u16,
     ) {
-        self.replies.retain(|r| !r.request.is_same_key(key));
+        self.replies.retain(|r| r.request.key != key.key);
         self.evict(KEY_RESPONSES_MAX - 1, now, protocol_version);
         self.replies.push(StoredReply { request: key.clone(), at: now, reply });
         if protocol_version >= PROTOCOL_WITH_USED_KEYS {

@@ -26,7 +26,7 @@ pub struct RequestKey {
     pub digest: [u8; 32],
     /// Set by the node that routes the request.
     pub stamp: Option<WriteStamp>,
-    /// Whether a service has sent it. A user's own keys are separate, with their own limit, so that they cannot block a service's.
+    /// Whether a service has sent it. A user's own keys do not count against the limit of those.
     pub is_service: bool,
 }
 
@@ -35,11 +35,6 @@ impl RequestKey {
     #[must_use]
     pub fn new(key: impl Into<Box<str>>, digest: [u8; 32]) -> Self {
         Self { key: key.into(), digest, stamp: None, is_service: false }
-    }
-
-    /// Whether both are the same key of the same sender, whatever their requests are.
-    pub(crate) fn is_same_key(&self, other: &Self) -> bool {
-        self.key == other.key && self.is_service == other.is_service
     }
 }
 

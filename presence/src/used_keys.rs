@@ -43,8 +43,7 @@ impl UsedKeys {
 
     pub(crate) fn contains(&self, key: &RequestKey, now: UnixMs) -> bool {
         let fingerprint = key_fingerprint(&key.key).to_le_bytes();
-        let mut own = self.0.iter().filter(|batch| batch.is_service == key.is_service);
-        own.any(|batch| batch.remaining_ms(now) > 0 && batch.keys().contains(&fingerprint))
+        self.0.iter().any(|batch| batch.remaining_ms(now) > 0 && batch.keys().contains(&fingerprint))
     }
 
     /// How long the sender of `key` has at least `count` keys, ms.

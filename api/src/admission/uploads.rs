@@ -160,7 +160,6 @@ impl Drop for Share {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use futures::FutureExt as _;
     use tokio::time::timeout;
 
     fn user(number: usize) -> Uploader {

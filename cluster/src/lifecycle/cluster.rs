@@ -149,14 +149,12 @@ impl Cluster {
         self.control.verifier().copy.foreign.is_suspended()
     }
 
-    /// If this start has founded the cluster, gives the members of an earlier one time to call, which [suspends](Self::is_suspended) this
-    /// node. A cluster that has other members or awaits a restore is never suspended, so that ends the wait.
+    /// Gives the members of an earlier cluster time to call, which [suspends](Self::is_suspended) this node. A cluster that has other
+    /// members or awaits a restore is never suspended, so that ends the wait.
     pub async fn wait_for_former_peers(&self) {
-        if self.identity.is_founder {
-            let mut placement = self.placement();
-            let is_intended = placement.wait_for(|placement| placement.members.len() > 1 || placement.awaits_restore);
-            let _ = timeout(FORMER_PEERS_WAIT, is_intended).await;
-        }
+        let mut placement = self.placement();
+        let is_intended = placement.wait_for(|placement| placement.members.len() > 1 || placement.awaits_restore);
+        let _ = timeout(FORMER_PEERS_WAIT, is_intended).await;
     }
 
     /// Whether this node must reject clients, because its data has an old protocol version and no quorum has raised that yet.

@@ -160,8 +160,8 @@ impl Admin {
     }
 
     fn has_nothing_to_transfer(&self) -> bool {
-        let led = self.node.led_partitions().into_iter().chain(self.node.leads_placement().then_some(PLACEMENT));
-        led.into_iter().all(|id| !self.has_successor(id))
+        let all = self.node.replica_set.partitions().iter().map(|partition| partition.id()).chain([PLACEMENT]);
+        all.filter(|id| self.node.leader_term(*id).is_some()).all(|id| !self.has_successor(id))
     }
 
     /// Whether another live member could lead the group. In a partition a learner counts too, since it is about to get a vote.

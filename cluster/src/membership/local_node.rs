@@ -88,12 +88,9 @@ impl LocalNode {
         known.is_some_and(|member| member.raft_id == me.raft_id && member.generation == me.generation)
     }
 
-    /// The term in which this node leads a group, if it does.
+    /// The term in which this node leads a group, if it does. With unchecked rows it is not the home, but can hand the group over.
     pub(super) fn leader_term(&self, id: PartitionId) -> Option<u64> {
-        match self.replica_set.role_of(id)? {
-            Role::Leader { term } => Some(term),
-            Role::Follower { .. } => None,
-        }
+        self.replica_set.elected_term(id)
     }
 }
 

@@ -70,7 +70,9 @@ impl Scrubber {
     async fn run(&self, partitions: &[Arc<Partition>]) {
         let (mut measured, mut measured_at) = (self.measured, Instant::now());
         loop {
-            if !partitions.iter().any(|partition| partition.is_unchecked()) {
+            if partitions.iter().any(|partition| partition.is_unchecked()) {
+                tracing::info!("checking the stored states; each replica serves once it is checked");
+            } else {
                 sleep(self.poll).await;
             }
             let mut extent = self.extent(partitions).await;

@@ -176,6 +176,11 @@ impl Partition {
         self.role_watch.now()
     }
 
+    /// See [`RoleWatch::elected_term`].
+    pub(crate) fn elected_term(&self) -> Option<u64> {
+        self.role_watch.elected_term()
+    }
+
     /// Records the leader that other nodes name. It counts while no replica here knows better.
     pub fn set_leader_hint(&self, leader: Option<NodeName>) {
         self.role_watch.hint(leader);

@@ -363,14 +363,14 @@ impl ReplicaSet {
         Some(PlacementGroup::new(self.replica(PLACEMENT)?, Arc::clone(&self.placement_writes)))
     }
 
-    /// The role of this node in a group, if there is such a group.
-    pub(crate) fn role_of(&self, id: PartitionId) -> Option<Role> {
-        Some(self.slots.get(&id)?.partition.current_role())
+    /// The term in which this node leads a group, if it does.
+    pub(crate) fn elected_term(&self, id: PartitionId) -> Option<u64> {
+        self.slots.get(&id)?.partition.elected_term()
     }
 
     /// The role of this node in the placement group.
     pub(crate) fn placement_role(&self) -> Role {
-        self.role_of(PLACEMENT).unwrap_or(Role::Follower { leader: None })
+        self.slots.get(&PLACEMENT).map_or(Role::Follower { leader: None }, |slot| slot.partition.current_role())
     }
 
     /// The role of this node in the placement group, as it changes.

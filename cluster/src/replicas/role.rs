@@ -72,6 +72,14 @@ impl RoleWatch {
         self.role.borrow().clone()
     }
 
+    /// The term in which this node leads the group, even if it may not be the home yet because its rows are unchecked.
+    pub(crate) fn elected_term(&self) -> Option<u64> {
+        match self.known.lock().own {
+            Some(Role::Leader { term }) => Some(term),
+            _ => None,
+        }
+    }
+
     /// Records the leader that other nodes name. It counts while no replica here knows better.
     pub(crate) fn hint(&self, leader: Option<NodeName>) {
         self.change(|known| known.hint = leader);

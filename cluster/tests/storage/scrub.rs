@@ -3,11 +3,14 @@
 
 use crate::support::{DEADLINE, TestNode, add_contacts, open_session, put_status, until, user};
 use rollcall_cluster::{
-    Environment, Role, StartError, compact,
+    Cluster, Environment, NoObserver, NoPresence, Options, Role, StartError, compact,
     disk::{Batch, Bytes, Disk, FjallDisk},
     recover,
 };
-use rollcall_testkit::disk::{self, DiskFaults};
+use rollcall_testkit::{
+    cluster::{TestCluster, node},
+    disk::{self, DiskFaults},
+};
 use std::{
     fs::File,
     io,
@@ -234,4 +237,42 @@ async fn the_scrub_passes_during_writes_and_is_repeated_when_the_file_has_double
     let after = compact::compact(&data).unwrap().after_bytes;
     // sled extends the file to a whole segment.
     assert!(after < advised.unwrap().compacted_bytes + (1 << 20), "{after} bytes after {advised:?}");
+}
+
+/// A disk on which no scrub gets through.
+struct NeverScrubbed;
+
+impl DiskFaults for NeverScrubbed {
+    fn before_scan(&self, from: &[u8], to: &[u8]) -> io::Result<()> {
+        let is_scrub = from.starts_with(&STATE_1[..2]) && (from.len(), to.len()) == (7, 7);
+        if is_scrub { Err(io::ErrorKind::NotConnected.into()) } else { Ok(()) }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_unchecked_replica_that_wins_an_election_hands_the_partition_to_a_checked_one() {
+    let nodes = TestCluster::new(24);
+    for n in 1..=3 {
+        nodes.start(n).await;
+    }
+    nodes.settled(3, 3, 0).await;
+    for user in 0..USERS {
+        nodes.write(user).await;
+    }
+    nodes.stop(3).await;
+    let environment = Environment {
+        startup_check_bytes: Some(0),
+        state_disk: Some(disk::open_state_with(Arc::new(NeverScrubbed))),
+        ..nodes.environment(3, b"key")
+    };
+    let options = Options { cluster_keys: vec![b"key".to_vec()], ..nodes.options(3, &[1, 2]) };
+    let unchecked =
+        Cluster::start_with(options, Arc::new(NoObserver), Arc::new(NoPresence), environment).await.unwrap();
+    nodes.adopt(3, &unchecked);
+    nodes.all_led().await;
+    // Node 3 wins some of the elections for the twelve partitions of node 1.
+    nodes.kill(1).await;
+    nodes.all_led().await;
+    assert_eq!(nodes.led().get(&node(2)), Some(&24));
+    nodes.stop_all().await;
 }

@@ -22,9 +22,10 @@ const OTHER: u32 = 0o007;
 const STICKY_BIT: u32 = 0o1000;
 
 /// The files and directories in a node's data directory.
-const NODE_FILES: [&str; 15] = [
+const NODE_FILES: [&str; 16] = [
     "alive-until",
     "auth.key",
+    "awaits-former-peers",
     "check-required",
     "cluster.key",
     "config-source",

@@ -62,7 +62,8 @@ async fn share(node: &Node) {
         let must_pause = node.lost.mass_drops.lock().tick(sockets, nodes, node.presence.grace_ms, now) || is_overloaded;
         let is_settled = node.grace.exchange(peers.this(), must_pause, now).is_settled;
         let is_back = !is_settled && *peers.links().reaches_majority().borrow();
-        ready_at = (is_back && node.admission.admit_request().is_ok()).then(|| ready_at.unwrap_or(now));
+        let is_ready = is_back && node.admission.admit_request().is_ok() && !is_checking_replicas(node);
+        ready_at = is_ready.then(|| ready_at.unwrap_or(now));
         if must_pause || is_back {
             let replies = request_all(node, ExchangePauses { is_overloaded: must_pause, with_past: false }).await;
             let reports = Vec::from_iter(replies.map(|(report, _)| report));
@@ -74,6 +75,11 @@ async fn share(node: &Node) {
             }
         }
     }
+}
+
+/// Whether a replica has yet to check its stored rows after the start. Clients of its partition may be unable to resume until then.
+fn is_checking_replicas(node: &Node) -> bool {
+    node.homes.partitions().iter().any(|home| home.group().status().is_some_and(|status| status.applied.is_none()))
 }
 
 /// Gets the pauses from before this node's start, from the peer that remembers the most.

@@ -8,7 +8,7 @@ pub use error::ServeError;
 pub use node_core::{Instruments, NodeCore};
 
 use super::{
-    clock_warnings, data_dir, key_sets,
+    clock_warnings, data_dir, former_peers, key_sets,
     keys::{
         certificates::{self, CertificatesInUse},
         cluster_key::{self, ClusterSecrets},
@@ -170,11 +170,11 @@ pub(super) async fn start_from(
     let started = settings.clone();
     let sockets_max = open_files::fit(&mut settings.limits);
     let data_dir = settings.node.data_dir.clone();
-    data_dir::prepare(&data_dir)
-        .map_err(|source| ServeError::DataDir { path: data_dir.display().to_string(), source })?;
+    let data_dir_error = |source| ServeError::DataDir { path: data_dir.display().to_string(), source };
+    data_dir::prepare(&data_dir).map_err(data_dir_error)?;
     secret_files::warn_if_exposed(&settings);
     // No other node has a key that this start generates.
-    let may_have_had_peers = cluster_key::file(&settings).exists() || settings.cluster.old_key_file.is_some();
+    let is_key_given = cluster_key::file(&settings).exists() || settings.cluster.old_key_file.is_some();
     let Secrets { keys, cluster_keys, certificates, peer_tls, in_use, webhooks, seen } =
         Secrets::read_or_create(&settings, &source)?;
     let (listener, http, ops) = listeners(&settings, &clients).await?;
@@ -217,9 +217,7 @@ pub(super) async fn start_from(
     };
     core.adopt([spawn_supervised("reloading keys and certificates", move || reloading.clone().run())]);
     start_monitors(&core, &settings);
-    if may_have_had_peers {
-        core.cluster().wait_for_former_peers().await;
-    }
+    former_peers::wait(core.cluster(), &data_dir, is_key_given).await.map_err(data_dir_error)?;
     core.wait_ready().await?;
     if !settings.cluster.auto_finalize {
         core.adopt(upgrade::warn_until_finalized(&core.cluster, &core.node().warnings));

@@ -31,7 +31,7 @@ pub enum MemberState {
     Up,
     /// Keeps its replicas and transfers its leaderships.
     Draining,
-    /// Keeps its replicas and leads no partition. It can be stopped at any time.
+    /// Keeps its replicas and leads no partition. It can be stopped, unless it is one of two voters.
     Drained,
     /// Transfers its leaderships and replicas, and then leaves the cluster.
     Removing,

@@ -6,8 +6,9 @@
 use super::{
     batch::{Variant, replay_command, run_in_subprocess},
     lock,
+    losses::{repairs, reverts},
     nodes::Features,
-    repairs, reverts, slow_node,
+    slow_node,
     world::{
         OUTAGE_SEEDS, Scope, cuts_links, has_five_replicas, has_gateways, has_groups, has_room_reads, has_room_webhook,
     },

@@ -14,7 +14,7 @@
 //! - `leaders-balanced`: after the last fault the preferred leaders are spread evenly, and each leads its partitions.
 //! - `serves-in-a-cut`: while single links are cut, every group with a majority has a leader, and each node knows whether it reaches one.
 //! - [`slow_node`](super::slow_node) has the checks for a node behind a thin link.
-//! - [`reverts`](super::reverts) has the checks for disks that go back in time.
+//! - [`reverts`](super::losses::reverts) has the checks for disks that go back in time.
 //! - `runs-on`, `no-panic`, `forms`: no node ends itself, nothing panics, and undisturbed nodes form a cluster.
 
 use super::{

@@ -11,7 +11,6 @@
 #![allow(clippy::print_stdout, reason = "the simulation prints its results")]
 
 mod batch;
-mod blocks;
 mod bugs;
 mod checker;
 mod cli;
@@ -21,11 +20,9 @@ mod disk;
 mod faults;
 mod history;
 mod incarnation;
+mod losses;
 mod nodes;
-mod repairs;
 mod replication;
-mod resizes;
-mod reverts;
 mod run;
 mod runtime;
 mod slow_node;

@@ -5,7 +5,9 @@ use super::{
     clients::{self, Client},
     cuts, faults,
     history::{self, WriteOutcome},
-    lock, nodes, repairs, replication, resizes, reverts, runtime, slow_node, timeouts,
+    lock,
+    losses::{repairs, resizes, reverts},
+    nodes, replication, runtime, slow_node, timeouts,
     world::{Scope, World, name},
 };
 use rollcall_cluster::{Cluster, Role};

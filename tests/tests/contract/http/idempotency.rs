@@ -176,12 +176,3 @@ async fn a_repeated_sync_that_changed_nothing_does_not_undo_a_newer_one() {
     let _ = keyed(&alice, "k", "PUT", CALENDAR, Some(calendar)).await.must(200);
     assert_eq!(alice.get(CALENDAR).await.must(200)["scheduled_statuses"], json!([]));
 }
-
-#[tokio::test]
-async fn a_users_key_does_not_block_the_same_key_of_a_service() {
-    let [alice] = server().people(["alice"]);
-    let _ = keyed(&alice, "ban", "PUT", STATUS, Some(json!({"status": "dnd"}))).await.must(200);
-    let ban = keyed(&server().service(), "ban", "PUT", &format!("/v1/users/{}/ban", alice.id), Some(json!({}))).await;
-    assert!(ban.status < 300, "{ban:?}");
-    alice.get(STATUS).await.problem(403, "forbidden");
-}

@@ -6,7 +6,7 @@
 //! - `repair-raises-versions`: every user of a restarted partition has a version above all that were published before.
 //! - `lost-stay-fenced`: lost nodes that come back together do not serve.
 
-use super::{
+use crate::{
     clients::Client,
     cuts::is_served,
     incarnation::CrashPoint,
@@ -58,7 +58,7 @@ pub(crate) async fn lose_and_repair(world: &Arc<World>, seed: u64, users: &[User
     world.note(format_args!("permanently lost: {lost:?}"));
     sleep(ELECTION).await;
     let (held, spared) = (scenario.held_by_survivors(), scenario.with_quorum(&lost).await);
-    super::lock(&world.seen).forked =
+    crate::lock(&world.seen).forked =
         (0..world.partitions).map(PartitionId).filter(|id| !spared.contains(id)).collect();
     let restarted = scenario.repair(&lost).await;
     scenario.check_versions(&restarted, &spared, &published);

@@ -4,8 +4,8 @@
 //! - `two-disks`: one of two members acknowledges no write alone.
 //! - `heals-without-help`: every join, removal and repair finishes.
 
-use super::{
-    blocks::BlockWriter,
+use super::blocks::BlockWriter;
+use crate::{
     faults::{self, degrade_links},
     lock,
     run::{SETTLING_MAX, settle},

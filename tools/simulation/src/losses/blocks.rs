@@ -1,6 +1,6 @@
 //! Writes blocks to every partition, and remembers which were acknowledged. Nothing removes them, so one that is missing was lost.
 
-use super::{lock, world::World};
+use crate::{lock, world::World};
 use rollcall_cluster::{Cluster, Role};
 use rollcall_presence::{Command, Intent, ListChanges, ListKind, PartitionId, UserId, partition_of};
 use rollcall_testkit::rng::SeededRng;

@@ -8,8 +8,8 @@
 //! - `no-silent-loss`: if an acknowledged write is lost, a node has exited or warns, and a diverged node is named in a warning.
 //! - `runbook-works`: after the runbook's steps, every partition has a leader and equal replicas, and nothing diverged is warned of.
 
-use super::{
-    blocks::{BlockWriter, Blocks},
+use super::blocks::{BlockWriter, Blocks};
+use crate::{
     faults::degrade_links,
     lock,
     run::{SETTLING_MAX, differences, is_settled, pending_changes, placement, within},
