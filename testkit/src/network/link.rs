@@ -218,6 +218,10 @@ impl PeerLink for Link {
         Box::pin(async move {
             let unreachable =
                 |reason: &str| JoinFailure::Unreachable { address: address.to_owned(), reason: reason.to_owned() };
+            // A node that was killed during its start keeps trying to join.
+            if !self.medium.is_attached(&self.endpoint) {
+                return Err(unreachable("this node is dead"));
+            }
             let found = self.medium.state.lock().endpoints.values().find(|other| other.address == address).cloned();
             let other = found.ok_or_else(|| unreachable("no node has this address"))?;
             if other.key != self.endpoint.key {
