@@ -5,7 +5,8 @@ use super::{
     workload::{Server, Workload},
 };
 use crate::lock;
-use rollcall_api::service::Caller;
+use futures::FutureExt as _;
+use rollcall_api::service::{Caller, ServiceError};
 use rollcall_presence::{CommandReply, Intent, ManualStatus, Meta, RequestKey, StatusWrite, UserId};
 use std::ops::Range;
 
@@ -44,7 +45,13 @@ impl Workload {
         let server = server?;
         self.world.note(format_args!("{user} writes at n{}: {intent:?}", server.incarnation.number));
         let (marker, has_key) = (once::marker_of(&intent), key.is_some());
-        let writing = server.call(server.service().write(&Caller::EXEMPT, user, intent, key));
+        let ends_session = matches!(intent, Intent::EndSession { .. });
+        let writing =
+            server.call(server.service().write(&Caller::EXEMPT, user, intent, key)).map(|result| match result {
+                // An earlier attempt has ended it, and the user, a guest, was deleted since.
+                Some(Err(ServiceError::ResponseGone)) if ends_session => Some(Ok(CommandReply::Done)),
+                result => result,
+            });
         let reply = self.record_attempt(user, marker, has_key, writing).await?;
         if let CommandReply::Status { presence, .. } = &reply {
             let mut acknowledged = lock(&self.acknowledged);
