@@ -7,6 +7,7 @@ import { Cluster } from '../support/cluster.js';
 const executablePath = process.env.CHROMIUM;
 const binary = process.env.ROLLCALL ?? '';
 const STATUS = '**/v1/cluster/status';
+const NOBODY = { online: 0, away: 0, dnd: 0 };
 const METRICS = '**/v1/cluster/figures';
 const HOUR_S = 3600;
 const DEADLINE = { timeout: 30_000 };
@@ -191,6 +192,7 @@ describe.runIf(executablePath)('the dashboard', () => {
       at: 1_700_000_000_000 + index * 10_000,
       cpu_percent: cpu,
       changes: index * 10,
+      by_status: NOBODY,
     }));
     await page.route(METRICS, (route) =>
       route.fulfill({ json: { every_ms: 10_000, nodes: [{ name: 'n1', points }] } }),
@@ -287,6 +289,7 @@ describe.runIf(executablePath)('the dashboard', () => {
     const end = Math.floor(Date.now() / 5000) * 5000;
     const points = [3, 2, 1, 0].map((age) => ({
       at: end - age * 5000,
+      by_status: NOBODY,
       ...(age < 2 ? { requests: 5, errors: 5 } : { requests: 500, errors: 0 }),
     }));
     await page.route(METRICS, (route) => route.fulfill({ json: { every_ms: 5000, nodes: [{ name: 'n1', points }] } }));
