@@ -85,8 +85,12 @@ impl ReplicaPlan<'_> {
 
     /// Chooses two voters. `None` unless both are alive, since the group will need both: until then, a voter that leaves keeps its vote.
     fn choose_pair(&self, partition: usize) -> Option<Replicas> {
-        let mut voters = self.partitions[partition].wanted.voters.clone();
-        voters.retain(|voter| self.nodes[*voter].keeps_replicas);
+        let has = &self.partitions[partition].wanted.voters;
+        let mut voters = Vec::from_iter(has.iter().copied().filter(|voter| self.nodes[*voter].keeps_replicas));
+        // If both leave, they are replaced one at a time.
+        if let ([], [first, _]) = (&voters[..], &has[..]) {
+            voters.push(*first);
+        }
         while voters.len() < 2 {
             voters.push(self.pick(partition, &voters)?);
         }
