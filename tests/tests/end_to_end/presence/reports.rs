@@ -46,7 +46,7 @@ async fn the_gauge_counts_each_visible_user_once_also_after_a_failover() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_sync_of_an_unchanged_calendar_commits_nothing() {
+async fn the_sync_of_an_unchanged_calendar_commits_nothing_without_a_key() {
     const SYNCS: u64 = 30;
     let (cluster, now) = (start(3).await, now_ms());
     let event = |n: u64| json!({"id": format!("c{n}"), "status": "dnd", "starts_at": now + n * 9 * MINUTE_MS, "ends_at": now * 2});
@@ -54,10 +54,8 @@ async fn the_sync_of_an_unchanged_calendar_commits_nothing() {
     let first = call(&cluster.client(0, "alice", "user"), "PUT", "scheduled-statuses", Some(body.clone())).await;
     let before = commits(&cluster).await;
     for n in 0..SYNCS {
-        let (alice, key) = (cluster.client(n as usize % 3, "alice", "user"), format!("sync-{n}"));
-        let headers = [("idempotency-key", key.as_str())];
-        let reply = alice.send("PUT", "/v1/users/me/scheduled-statuses", &headers, Some(&body));
-        assert_eq!(reply.await.must(200), first);
+        let alice = cluster.client(n as usize % 3, "alice", "user");
+        assert_eq!(alice.put("/v1/users/me/scheduled-statuses", body.clone()).await.must(200), first);
     }
     // A new cluster may still commit for itself.
     assert!(commits(&cluster).await - before < SYNCS / 3);
