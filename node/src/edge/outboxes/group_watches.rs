@@ -106,9 +106,10 @@ impl GroupWatches {
             return GroupAccess::Withheld;
         };
         if !member.is_visible_through_groups(viewer, &own.member) {
-            // Without the lease, the user may have joined another of the viewer's groups unnoticed.
+            // Without both leases, either of the two may have joined another group of the other unnoticed. The renewal of the
+            // viewer's has all watches evaluated again.
             *awaits_lease = shown.is_some() && lease.as_ref().is_some_and(|lease| !lease.is_valid());
-            if *awaits_lease {
+            if *awaits_lease || (shown.is_some() && !own.lease.is_valid()) {
                 return GroupAccess::unconfirmed_denial(user);
             }
             *shown = None;
