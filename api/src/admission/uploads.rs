@@ -25,6 +25,8 @@ const TOTAL_BYTES: usize = 32 << 20;
 const USER_SHARE_BYTES: usize = 1 << 20;
 /// The share of one service, of all unidentified callers together, and of all request headers, bytes. None of them can keep the others waiting alone.
 const LARGE_SHARE_BYTES: usize = TOTAL_BYTES / 4;
+/// How many requests may wait for their bodies while memory is short. Each keeps the buffers of its connection, about 32 KiB.
+const WAITING_MAX: usize = 1_024;
 /// How long an incomplete upload keeps its reservation while others wait for one.
 const GIVE_WAY_AFTER: Duration = Duration::from_secs(1);
 
@@ -48,6 +50,8 @@ struct Budget {
     total: Arc<Semaphore>,
     /// The shares of the callers that have a reservation or wait for one.
     shares: Mutex<HashMap<Uploader, Arc<Semaphore>>>,
+    /// Has a reference from each request that waits for its body.
+    waiting: Arc<()>,
 }
 
 /// Reserved bytes, which are released when it is dropped.
@@ -64,6 +68,15 @@ pub(crate) enum PolledReservation {
     Granted(Reservation, BoxFuture<'static, ()>),
 }
 
+/// Counts a request as waiting for its body.
+pub(crate) struct Waiting(Arc<()>);
+
+impl Waiting {
+    pub(crate) fn is_one_of_many(&self) -> bool {
+        Arc::strong_count(&self.0) > WAITING_MAX
+    }
+}
+
 /// Keeps a caller's share in the budget's table.
 #[derive(Debug)]
 struct Share {
@@ -75,11 +88,19 @@ struct Share {
 
 impl Default for UploadBudget {
     fn default() -> Self {
-        Self(Arc::new(Budget { total: Arc::new(Semaphore::new(TOTAL_BYTES)), shares: Mutex::default() }))
+        Self(Arc::new(Budget {
+            total: Arc::new(Semaphore::new(TOTAL_BYTES)),
+            shares: Mutex::default(),
+            waiting: Arc::default(),
+        }))
     }
 }
 
 impl UploadBudget {
+    pub(crate) fn begin_waiting(&self) -> Waiting {
+        Waiting(self.0.waiting.clone())
+    }
+
     /// Waits until `bytes` fit into the caller's share and into the total.
     pub(crate) async fn reserve(self, uploader: Uploader, bytes: usize) -> Reservation {
         let share_bytes = if matches!(uploader, Uploader::User(_)) { USER_SHARE_BYTES } else { LARGE_SHARE_BYTES };

@@ -2,7 +2,7 @@
 
 use super::api::Api;
 use crate::{
-    admission::uploads::{Reservation, UNCOUNTED_MAX_BYTES, Uploader},
+    admission::uploads::{Reservation, UNCOUNTED_MAX_BYTES, Uploader, Waiting},
     http::problem::{Code, Problem},
 };
 use axum::body::Body;
@@ -19,6 +19,8 @@ const BODY_MAX_BYTES: usize = 256 * 1_024;
 const DRAIN_MAX_BYTES: usize = 2 * 1_024 * 1_024;
 /// How long a rejected client may continue to send.
 const DRAIN_MAX: Duration = Duration::from_secs(1);
+/// How long a body may take while many others wait and memory is short. That is enough for one that follows its headers at once.
+const CROWDED_MAX: Duration = Duration::from_millis(50);
 
 /// A body of which at most the start has been read.
 pub(crate) struct PendingBody<'a> {
@@ -27,6 +29,8 @@ pub(crate) struct PendingBody<'a> {
     /// `None` if the start is the whole body.
     rest: Option<Body>,
     deadline: Instant,
+    is_hurried: bool,
+    _waiting: Waiting,
 }
 
 /// A whole body. Keep the reservation for as long as the body or what was parsed from it.
@@ -40,18 +44,21 @@ impl<'a> PendingBody<'a> {
     /// Reads as much as any caller may send.
     ///
     /// # Errors
-    /// 413, 408, and 400 if the body breaks off.
+    /// 413, 408, 400 if the body breaks off, and 503 if it stalls while memory is short.
     pub(crate) async fn begin(api: &'a Api, parts: &Parts, mut body: Body) -> Result<Self, Problem> {
         if body.size_hint().lower() > BODY_MAX_BYTES as u64 {
             // `Content-Length` is already too large, so the body's content does not matter.
-            drain(parts, body).await;
+            drain(api, parts, body).await;
             return Err(too_large());
         }
-        let deadline = Instant::now() + Duration::from_millis(api.options().http.body_timeout_ms);
+        let waiting = api.uploads().begin_waiting();
+        let is_hurried = is_crowded(api, &waiting);
+        let within = if is_hurried { CROWDED_MAX } else { Duration::from_millis(api.options().http.body_timeout_ms) };
+        let deadline = Instant::now() + within;
         let mut start = Vec::new();
         let reading = read_up_to(&mut body, &mut start, UNCOUNTED_MAX_BYTES);
-        let is_complete = timeout_at(deadline, reading).await.map_err(|_| late(api))??;
-        Ok(Self { api, start, rest: (!is_complete).then_some(body), deadline })
+        let is_complete = timeout_at(deadline, reading).await.map_err(|_| late(api, is_hurried))??;
+        Ok(Self { api, start, rest: (!is_complete).then_some(body), deadline, is_hurried, _waiting: waiting })
     }
 
     /// The start of the body, if the rest needs a reservation.
@@ -64,25 +71,25 @@ impl<'a> PendingBody<'a> {
     /// # Errors
     /// Those of [`begin`](Self::begin), and 503 if the budget stays exhausted.
     pub(crate) async fn finish(self, uploader: Uploader) -> Result<ReceivedBody, Problem> {
-        let Self { api, start: mut bytes, rest, deadline } = self;
+        let Self { api, start: mut bytes, rest, deadline, is_hurried, _waiting } = self;
         let Some(mut rest) = rest else { return Ok(ReceivedBody { bytes: bytes.into(), reservation: None }) };
         let size = rest.size_hint().exact().map_or(BODY_MAX_BYTES, |left| bytes.len() + left as usize);
         let Ok(reservation) = timeout_at(deadline, api.uploads().clone().reserve(uploader, size)).await else {
             drop(bytes);
-            discard(rest).await;
+            discard(api, rest).await;
             return Err(busy());
         };
         bytes.reserve_exact(size.saturating_sub(bytes.len()));
         let read = tokio::select! {
             biased;
-            read = timeout_at(deadline, read_up_to(&mut rest, &mut bytes, BODY_MAX_BYTES)) => read.map_err(|_| late(api))?,
+            read = timeout_at(deadline, read_up_to(&mut rest, &mut bytes, BODY_MAX_BYTES)) => read.map_err(|_| late(api, is_hurried))?,
             () = reservation.contended() => Err(busy()),
         };
         if read == Ok(true) {
             return Ok(ReceivedBody { bytes: bytes.into(), reservation: Some(reservation) });
         }
         drop((bytes, reservation));
-        discard(rest).await;
+        discard(api, rest).await;
         Err(read.err().unwrap_or_else(too_large))
     }
 
@@ -90,7 +97,7 @@ impl<'a> PendingBody<'a> {
     pub(crate) async fn discard(self) {
         drop(self.start);
         if let Some(rest) = self.rest {
-            discard(rest).await;
+            discard(self.api, rest).await;
         }
     }
 }
@@ -107,14 +114,22 @@ async fn read_up_to(body: &mut Body, bytes: &mut Vec<u8>, max: usize) -> Result<
 }
 
 /// Reads and drops an unread body, within limits. If the server closed at once, the client might not receive the reason for a rejection.
-pub(crate) async fn drain(parts: &Parts, body: Body) {
+pub(crate) async fn drain(api: &Api, parts: &Parts, body: Body) {
     // Such a client sends nothing until the body is read.
     if !parts.headers.contains_key(header::EXPECT) {
-        discard(body).await;
+        discard(api, body).await;
     }
 }
 
-async fn discard(mut body: Body) {
+fn is_crowded(api: &Api, waiting: &Waiting) -> bool {
+    waiting.is_one_of_many() && api.service().is_low_on_memory()
+}
+
+async fn discard(api: &Api, mut body: Body) {
+    let waiting = api.uploads().begin_waiting();
+    if is_crowded(api, &waiting) {
+        return;
+    }
     let mut left = DRAIN_MAX_BYTES;
     let reading = async {
         while let Some(Ok(frame)) = body.frame().await {
@@ -131,10 +146,13 @@ fn too_large() -> Problem {
     Problem::new(Code::PayloadTooLarge, format!("the body must be at most {BODY_MAX_BYTES} bytes"))
 }
 
-fn late(api: &Api) -> Problem {
+fn late(api: &Api, is_hurried: bool) -> Problem {
+    if is_hurried {
+        return busy();
+    }
     Problem::new(Code::RequestTimeout, format!("body: not received within {} ms", api.options().http.body_timeout_ms))
 }
 
 fn busy() -> Problem {
-    Problem::new(Code::Unavailable, "too many large requests are in flight; send fewer at once, or retry later")
+    Problem::new(Code::Unavailable, "too many uploads are in flight; send fewer at once, or retry later")
 }

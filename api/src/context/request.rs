@@ -113,7 +113,7 @@ impl Call {
         let identity = match admit(&api, &parts, &caller, permission, typed).await {
             Ok(identity) => identity,
             Err(problem) => {
-                drain(&parts, body).await;
+                drain(&api, &parts, body).await;
                 return Err(problem);
             }
         };

@@ -1,5 +1,6 @@
 //! Requests and frames at their size limits from thousands of connections, against a node that is aborted if it exceeds its memory limit.
 
+use super::until_warning;
 use futures::{StreamExt as _, stream};
 use rollcall_tests::{Client, DEADLINE, NodeHost, Poller, Server, eventually};
 use serde_json::json;
@@ -20,10 +21,14 @@ const FRAME_BYTES: usize = 128 * 1_024;
 /// How long the other user is served after the last connection has begun to send.
 const OBSERVED: Duration = Duration::from_secs(2);
 
-fn start() -> Server {
+fn raise_open_file_limit() {
     let open_files = rustix::process::getrlimit(rustix::process::Resource::Nofile);
     let raised = rustix::process::Rlimit { current: open_files.maximum, ..open_files };
     rustix::process::setrlimit(rustix::process::Resource::Nofile, raised).expect("the hard limit is allowed");
+}
+
+fn start() -> Server {
+    raise_open_file_limit();
     let (within, env) =
         (vec!["prlimit".into(), format!("--data={LIMIT_BYTES}")], vec![("TOKIO_WORKER_THREADS".into(), "2".into())]);
     let launch = Server::launch().on(NodeHost { within, env, ..NodeHost::here() });
@@ -150,4 +155,25 @@ async fn a_socket_keeps_nothing_of_a_large_frame() {
         .await;
     sockets[0].write_all(&ping).await.expect("an open socket");
     read_until(&mut sockets[0], "pong").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_is_short_of_memory_lets_only_so_many_requests_wait_for_their_bodies() {
+    raise_open_file_limit();
+    let node = Server::launch().set("limits.memory_bytes", "1MiB").set("http.body_timeout_ms", 600_000).start();
+    until_warning(&node, "memory_nearly_full", true).await;
+    let (stalled, mut responses) = (request("POST /v1/poll/receive", None, "", BODY_BYTES), JoinSet::new());
+    for _ in 0..CONNECTIONS / 2 {
+        let mut stream = connect(&node).await;
+        stream.write_all(&stalled).await.expect("an open connection");
+        responses.spawn(async move {
+            let mut response = String::new();
+            stream.read_to_string(&mut response).await.map(|_| response)
+        });
+    }
+    let first = timeout(DEADLINE, responses.join_next()).await.expect("a rejection").expect("a task");
+    assert!(first.expect("no panic").expect("a response").starts_with("HTTP/1.1 503"));
+    let [other] = node.people(["other"]);
+    let query = async || (other.post("/v1/presence/query", json!({"users": ["a"]})).await.status == 200).then_some(());
+    eventually("a complete request is served", query).await;
 }
