@@ -69,6 +69,7 @@ pub(crate) struct NodeHealth {
     pub(crate) disk_available_bytes: Option<u64>,
     pub(crate) disk_size_bytes: Option<u64>,
     pub(crate) replica_lag_ms: Option<u64>,
+    pub(crate) unerased_since: Option<u64>,
 }
 
 #[derive(Deserialize)]

@@ -12,7 +12,7 @@ use super::{
 };
 use rollcall_client::ClientError;
 use rollcall_cluster::backup::{BackupError, Item, ValidatedBackup};
-use rollcall_presence::{UserId, restored::SKIPPED_USERS_NAMED_MAX};
+use rollcall_presence::{UserId, restored::SKIPPED_USERS_NAMED_MAX, ring::UserDigest};
 use serde::Deserialize;
 use std::{
     collections::BTreeSet,
@@ -36,7 +36,7 @@ pub(crate) enum RestoreError {
     #[error("{name} does not contain {users}; nothing was restored. Check the IDs, or use another backup")]
     NotInBackup { name: String, users: String },
     /// All other users are restored.
-    #[error("users were skipped, and --strict is set. A cluster that awaits a restore keeps waiting")]
+    #[error("users were skipped or exceed a limit, and --strict is set. A cluster that awaits a restore keeps waiting")]
     Skipped,
     /// It is probably the wrong file.
     #[error("the backup has no users, and --strict is set")]
@@ -88,7 +88,9 @@ async fn restore(file: &Path, options: &RestoreOptions) -> Result<(), Failure> {
     // A closed output is reported after the restore.
     let _ = writeln!(anstream::stdout(), "Restoring the {}", origin(&items.backup));
     let reason_to_wait = reason_to_wait(options, &items.backup);
-    let mut restorer = Restorer { client, overwrite: options.overwrite, done: RestoreResponse::default() };
+    let (overwrite, revive, taken_at) = (options.overwrite, !options.users.is_empty(), items.backup.taken_at);
+    let path = format!("/v1/cluster/restore?overwrite={overwrite}&revive={revive}&taken_at={taken_at}");
+    let mut restorer = Restorer { client, path, done: RestoreResponse::default() };
     let restoring = async {
         let restricted = restorer.send_all(&mut items).await?;
         let mut lines = restorer.done.summary(&items, restricted, started.elapsed());
@@ -97,15 +99,11 @@ async fn restore(file: &Path, options: &RestoreOptions) -> Result<(), Failure> {
         if options.strict && options.users.is_empty() && items.backup.totals.users == 0 {
             return Err(RestoreError::Empty);
         }
-        if options.strict && restorer.done.unrestored() > 0 {
+        if options.strict && restorer.done.unrestored() + restorer.done.over_limit > 0 {
             return Err(RestoreError::Skipped);
         }
         if reason_to_wait.is_none() {
-            match complete(&restorer.client).await {
-                // An older node lacks the route, and never awaits a restore.
-                Ok(()) | Err(ClientError::Refused { status: 404 | 405, .. }) => {}
-                Err(error) => return Err(RestoreError::NotCompleted(error)),
-            }
+            complete(&restorer.client).await.map_err(RestoreError::NotCompleted)?;
         }
         Ok(printed)
     };
@@ -180,11 +178,13 @@ impl SelectedItems {
         let mut items = Self { name, backup, reader, offset: 0, users: users.iter().cloned().collect() };
         let mut missing = items.users.clone();
         while !missing.is_empty() {
-            let Some(Item::User { user, .. } | Item::Restrictions(user, _)) = items.next_item()? else {
+            let Some(item) = items.next_item()? else {
                 let users = Vec::from_iter(missing.iter().map(UserId::to_string)).join(", ");
                 return Err(RestoreError::NotInBackup { name: items.name, users });
             };
-            missing.remove(&user);
+            if let Item::User { user, .. } | Item::Restrictions(user, _) = item {
+                missing.remove(&user);
+            }
         }
         let start = SeekFrom::Current(-std::mem::take(&mut items.offset).cast_signed());
         items.reader.seek(start).map_err(|error| items.reread_error(error.into()))?;
@@ -195,10 +195,7 @@ impl SelectedItems {
         while let Some((len, item)) = Item::read(&mut self.reader).map_err(|why| self.reread_error(why))? {
             let is_canceled = self.backup.canceled.iter().any(|range| range.contains(&self.offset));
             self.offset += len as u64;
-            if let Item::User { user, .. } | Item::Restrictions(user, _) = &item
-                && !is_canceled
-                && (self.users.is_empty() || self.users.contains(user))
-            {
+            if !is_canceled && self.selects(&item) {
                 return Ok(Some(item));
             }
         }
@@ -206,68 +203,109 @@ impl SelectedItems {
         if self.offset == self.backup.bytes { Ok(None) } else { Err(self.reread_error(BackupError::Truncated)) }
     }
 
+    fn selects(&self, item: &Item) -> bool {
+        match item {
+            Item::User { user, .. } | Item::Restrictions(user, _) => self.users.is_empty() || self.users.contains(user),
+            Item::Deletion(digest, _) => {
+                self.users.is_empty() || self.users.iter().any(|user| UserDigest::of(user) == *digest)
+            }
+            _ => false,
+        }
+    }
+
     fn reread_error(&self, why: BackupError) -> RestoreError {
         RestoreError::Reread { name: self.name.clone(), why }
     }
 }
 
-/// The response to a restore request, or the sum of several. Older nodes send only the first two fields.
+/// The response to a restore request, or the sum of several.
 #[derive(Debug, Default, Deserialize)]
+#[serde(default)]
 struct RestoreResponse {
     restored: u64,
+    merged: u64,
+    over_limit: u64,
+    over_limit_users: Vec<String>,
     left_alone: u64,
-    #[serde(default)]
     restored_earlier: u64,
-    #[serde(default)]
+    deleted: u64,
     skipped_users: Vec<String>,
 }
 
 impl RestoreResponse {
     fn merge(&mut self, other: Self) {
         self.restored += other.restored;
+        self.merged += other.merged;
+        self.over_limit += other.over_limit;
         self.left_alone += other.left_alone;
         self.restored_earlier += other.restored_earlier;
-        self.skipped_users.extend(other.skipped_users);
-        self.skipped_users.truncate(SKIPPED_USERS_NAMED_MAX);
+        self.deleted += other.deleted;
+        for (named, more) in
+            [(&mut self.skipped_users, other.skipped_users), (&mut self.over_limit_users, other.over_limit_users)]
+        {
+            named.extend(more);
+            named.truncate(SKIPPED_USERS_NAMED_MAX);
+        }
     }
 
     /// How many skipped users may lack the backup's data.
     fn unrestored(&self) -> u64 {
-        self.left_alone.saturating_sub(self.restored_earlier)
+        self.left_alone.saturating_sub(self.restored_earlier + self.deleted)
     }
 
     fn summary(&self, items: &SelectedItems, restricted: u64, took: Duration) -> Vec<String> {
-        let Self { restored, left_alone, restored_earlier, skipped_users } = self;
+        let Self { restored, merged, left_alone, restored_earlier, deleted, .. } = self;
         let mut lines = vec![format!(
-            "{restored} users restored and {left_alone} skipped (already present), of {} users and {} history entries \
-             in {}; took {:.1} s",
+            "{restored} users restored and {left_alone} skipped, of {} users and {} history entries in {}; took {:.1} s",
             items.backup.totals.users,
             items.backup.totals.history,
             items.name,
             took.as_secs_f64()
         )];
+        if *merged > 0 {
+            lines.push(format!("Restored users who had come here first, and keep what they wrote: {merged}"));
+        }
+        if self.over_limit > 0 {
+            lines.push(
+                "These merged users exceed a limit. They have all their blocks, but may lack contacts or groups:"
+                    .into(),
+            );
+            lines.extend(named(&self.over_limit_users, self.over_limit));
+        }
         if restricted > 0 {
             lines.push(format!("Users whose bans or revocations were merged from the backup: {restricted}"));
         }
         if *restored_earlier > 0 {
             lines.push(format!("This backup restored {restored_earlier} of the skipped users earlier."));
         }
-        if !skipped_users.is_empty() {
-            lines.push("These skipped users may lack the backup's contacts, blocks and invisibility:".into());
-            lines.extend(skipped_users.iter().map(|user| format!("  {}", user.escape_debug())));
-            if let more @ 1.. = self.unrestored().saturating_sub(skipped_users.len() as u64) {
-                lines.push(format!("  and {more} more"));
-            }
+        if *deleted > 0 {
+            lines.push(format!(
+                "Skipped users who were deleted after the backup: {deleted}. Only --user ID brings one back."
+            ));
+        }
+        if self.unrestored() > 0 {
+            lines.push("These skipped users were already present, and may lack the backup's contacts, blocks and invisibility:".into());
+            lines.extend(named(&self.skipped_users, self.unrestored()));
             lines.push("To replace a user's current data, rerun the command with --user ID --overwrite.".into());
         }
         lines
     }
 }
 
+/// A line for each of the `first` users, and one for the rest of the `total`.
+fn named(first: &[String], total: u64) -> impl Iterator<Item = String> {
+    let more = total.saturating_sub(first.len() as u64);
+    first
+        .iter()
+        .map(|user| format!("  {}", user.escape_debug()))
+        .chain((more > 0).then(|| format!("  and {more} more")))
+}
+
 /// A restore in progress.
 struct Restorer {
     client: RetryingClient,
-    overwrite: bool,
+    /// With its query.
+    path: String,
     done: RestoreResponse,
 }
 
@@ -291,9 +329,8 @@ impl Restorer {
 
     /// Sends a batch of users. The idempotency key keeps a retry from counting the users of an earlier attempt as skipped.
     async fn send(&mut self, batch: Vec<u8>) -> Result<(), RestoreError> {
-        let path = format!("/v1/cluster/restore?overwrite={}", self.overwrite);
         let key = format!("{:x}", RandomState::new().hash_one(()));
-        let text = self.client.send(|client| client.post_bytes_with_key(&path, batch.clone(), &key)).await;
+        let text = self.client.send(|client| client.post_bytes_with_key(&self.path, batch.clone(), &key)).await;
         let response = text.and_then(|text| self.client.read(&text));
         let response = response.map_err(|source| RestoreError::Stopped { restored: self.done.restored, source })?;
         self.done.merge(response);

@@ -252,6 +252,10 @@ fn table(cluster: &ClusterHealth) -> String {
             drained.join(", ")
         );
     }
+    let unerased = cluster.nodes.iter().filter_map(|node| node.unerased_since).min();
+    if let Some(since) = unerased.and_then(|at| jiff::Timestamp::from_millisecond(at.try_into().ok()?).ok()) {
+        let _ = writeln!(text, "oldest deletion that is not yet erased from the files: {since:.0}");
+    }
     for Warning { code, detail, nodes } in &cluster.warnings {
         let _ = writeln!(text, "{IN_PROGRESS}warning{IN_PROGRESS:#} {code} ({}): {}", nodes.join(", "), escape(detail));
     }

@@ -37,7 +37,7 @@ func (s UserService) Unban(ctx context.Context, user string) error {
 
 // RevocationOptions are the options of [UserService.RevokeTokens].
 type RevocationOptions struct {
-	// KeepFor is how long old tokens are rejected. Use your longest token lifetime. The default is a day.
+	// KeepFor is how long old tokens are rejected. The default is forever.
 	KeepFor time.Duration
 	// IssuedBefore is the cutoff for iat, at most 300 s ahead. The default is the next full second.
 	IssuedBefore time.Time

@@ -97,7 +97,12 @@ func (s UserService) Export(ctx context.Context, user string) (UserExport, error
 	return call[UserExport](ctx, s.c, http.MethodGet, userRoute(user).join("export"), nil)
 }
 
-// Delete ends the user's sessions and deletes their data. Their tokens stay valid: call RevokeTokens first.
+// Delete revokes the user's tokens, ends their sessions and mutual contacts, and deletes their data.
 func (s UserService) Delete(ctx context.Context, user string) error {
 	return s.c.do(ctx, http.MethodDelete, userRoute(user), nil, nil)
+}
+
+// DeleteKeepingTokens is Delete without the revocation, for tests.
+func (s UserService) DeleteKeepingTokens(ctx context.Context, user string) error {
+	return s.c.do(ctx, http.MethodDelete, userRoute(user).with("revoke", "false"), nil, nil)
 }

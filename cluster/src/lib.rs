@@ -76,6 +76,10 @@ pub use state::{
     view::{ChangedUsers, View},
 };
 pub use storage::{
+    erasure::{
+        pending::ErasureStatus,
+        step::{AfterErasureStep, ErasureStep},
+    },
     paced::{BatchPhase, DiskPace},
     replacement::CompactionStep,
     reserve::DiskState,

@@ -3,13 +3,16 @@
 //! The result depends only on the arguments, so it is the same on every replica. A rejected command changes nothing. The version
 //! increases exactly when the bytes of the public presence change.
 
+mod deletion;
 mod dnd;
+mod edits;
 pub(crate) mod gateway;
 mod groups;
 mod history_entries;
 mod last_session;
 mod lists;
 mod manual_status;
+mod merge;
 mod profile;
 mod restore;
 mod restrictions;
@@ -20,7 +23,9 @@ mod time_correction;
 use crate::{
     UnixMs,
     command::{Command, Intent, ListKind, Policy},
+    deletion::{Deletion, DeletionMark},
     displacement::{Displace, Displaceable},
+    edits::Edits,
     gateway::Lease,
     groups::UserGroups,
     history::{HistoryEntry, SessionEnd},
@@ -28,6 +33,7 @@ use crate::{
     idempotency::{KeyLookup, KeyTable},
     ledger::{Ledger, version_floor},
     limits::HISTORY_DROP_MAX,
+    origin::Parts,
     outcome::{ChangedRow, CommandReply, Outcome, Rejection},
     profile_claim::MissingClaims,
     protocol::{
@@ -66,6 +72,10 @@ pub trait Relations {
     fn groups(&self) -> UserGroups;
     /// The user's ban and revoked tokens.
     fn restrictions(&self) -> Restrictions;
+    /// The mark of the user's last deletion.
+    fn deletion(&self) -> Option<DeletionMark>;
+    /// What the user has edited in this cluster.
+    fn edits(&self) -> Edits;
 
     /// The progress of the user's restore, if one is in progress.
     fn restoring(&self) -> Option<RestoreProgress>;
@@ -119,15 +129,13 @@ pub fn apply(
         restore_floor: None,
         corrected: None,
     };
-    let intent = match &command.intent {
-        // The guest may have returned since the sweep read the record.
-        Intent::DeleteInactive { cutoff } if transaction.record.last_session.has_ended_by(*cutoff) => {
-            &Intent::DeleteUser
-        }
-        other => other,
+    let (intent, deletion) = (&command.intent, deletion_by(&command.intent, &transaction.record));
+    let reply = if let Some(deletion) = deletion {
+        Ok(transaction.delete(deletion))
+    } else {
+        transaction.clamp_future_times(intent);
+        transaction.execute(intent)
     };
-    transaction.clamp_future_times(intent);
-    let reply = transaction.execute(intent);
     if reply.is_err() {
         transaction.undo_time_correction(before.as_ref());
     } else {
@@ -138,7 +146,7 @@ pub fn apply(
         // The partition's own time may be ahead.
         ledger.advance_past(version, if has_floor { version_floor(command.at) } else { 0 }, latest);
     }
-    let mut outcome = if matches!(intent, Intent::DeleteUser) {
+    let mut outcome = if deletion.is_some() {
         *record = None;
         let is_stored = before.is_some() || relations.restoring().is_some();
         if is_stored || command.key.is_some() {
@@ -162,6 +170,17 @@ pub fn apply(
     outcome.revision = ledger.revision;
     update_counts(ledger, before.as_ref(), record.as_ref());
     outcome
+}
+
+/// How `intent` deletes the user, if it does.
+fn deletion_by(intent: &Intent, record: &UserRecord) -> Option<Deletion> {
+    match intent {
+        Intent::DeleteUser => Some(Deletion::KeepingTokens),
+        Intent::DeleteAndRevoke => Some(Deletion::RevokingTokens),
+        // The guest may have returned since the sweep read the record.
+        Intent::DeleteInactive { cutoff } => record.last_session.has_ended_by(*cutoff).then_some(Deletion::OfGuest),
+        _ => None,
+    }
 }
 
 /// The reply to a command whose idempotency key keeps it from being executed.
@@ -260,6 +279,9 @@ fn build_outcome(
             entry.version = presence.version;
         }
     }
+    if reply.is_ok() {
+        transaction.record_written(Parts::written_by(&command.intent));
+    }
     let reply = match reply {
         Ok(CommandReply::Status { setting, .. }) => Ok(CommandReply::Status { setting, presence: presence.clone() }),
         other => other,
@@ -326,7 +348,7 @@ struct Transaction<'a, R> {
 }
 
 impl<R: Relations> Transaction<'_, R> {
-    /// Executes the intent on the record. On `Err`, nothing has changed.
+    /// Executes any intent but a deletion on the record. On `Err`, nothing has changed.
     fn execute(&mut self, intent: &Intent) -> Result<CommandReply, Rejection> {
         match intent {
             Intent::OpenSession(opening) => self.open(opening),
@@ -350,17 +372,17 @@ impl<R: Relations> Transaction<'_, R> {
             Intent::SaveWebhookProgress { .. }
             | Intent::UpdateWebhook { .. }
             | Intent::Lease(_)
+            | Intent::DeleteUser
+            | Intent::DeleteAndRevoke
             | Intent::DeleteInactive { .. }
+            | Intent::RestoreDeletions(_)
             | Intent::UpdateOccupancy(_)
             | Intent::ConvertRows { .. } => Ok(CommandReply::Done),
             Intent::ChangeList(changes) => self.change_list(changes),
             Intent::ChangeGroups { add, remove, max } => self.change_groups(add, remove, *max),
             Intent::SetGroups { groups, issued_at_s, max } => self.set_groups(groups, *issued_at_s, *max),
             Intent::UseGroups { claim, max } => self.use_groups(claim, *max),
-            Intent::DeleteUser => {
-                self.prune_restrictions(true);
-                Ok(self.delete_groups())
-            }
+            Intent::RemoveDeletedContact { contact, backed_up_at } => Ok(self.remove_deleted(contact, *backed_up_at)),
             Intent::Restrict(change) => self.restrict(*change),
             Intent::ImportLastSeen(at) => Ok(self.import_last_seen(*at)),
             Intent::BackfillLastSession { finalized_at } => Ok(self.backfill_last_session(*finalized_at)),
@@ -371,7 +393,7 @@ impl<R: Relations> Transaction<'_, R> {
                 Ok(self.claim_profile(claim, missing.as_ref().unwrap_or(&MissingClaims::default())))
             }
             Intent::DropExpired | Intent::DropRemains => Ok(self.drop_expired()),
-            Intent::Restore(part) => self.restore(part),
+            Intent::Restore(part, terms) => Ok(CommandReply::Restored(self.restore(part, *terms))),
             Intent::RaiseRevision => {
                 self.restore_floor = Some(RestoreFloor { version: 0, latest: 0 });
                 Ok(CommandReply::Done)
@@ -393,7 +415,8 @@ impl<R: Relations> Transaction<'_, R> {
         }
         self.drop_history_before(self.first_kept(kept, HISTORY_DROP_MAX));
         self.drop_expired_groups();
-        self.prune_restrictions(false);
+        self.prune_restrictions();
+        self.drop_edits(false);
         CommandReply::Done
     }
 

@@ -9,6 +9,7 @@ mod opens;
 use crate::{
     UnixMs,
     calendar::Calendar,
+    deletion::DeletionMark,
     dnd::{DndChange, QuietWindow},
     gateway::{LeaseCommand, StreamCommand, StreamRef},
     groups::ActiveGroups,
@@ -21,8 +22,9 @@ use crate::{
     protocol::{PROTOCOL_WITH_CORRECTION, PROTOCOL_WITH_HISTORY_AGE},
     record::{Audience, ConnectionRef, Profile, SessionUpdate},
     request_key::RequestKey,
-    restored::RestorePart,
+    restored::{RestorePart, RestoreTerms},
     restrictions::RestrictionChange,
+    ring::UserDigest,
     scheduled::ScheduledContent,
     status::ManualStatus,
     status_write::StatusWrite,
@@ -235,8 +237,19 @@ pub enum Intent {
     PutProfile(Profile),
     /// Removes the profile.
     DeleteProfile,
-    /// Removes the user and everything stored about them.
+    /// Removes the user and everything stored about them. A [`DeletionMark`] stays.
     DeleteUser,
+    /// `DeleteUser`, which also revokes the user's tokens for good.
+    DeleteAndRevoke,
+    /// Removes a contact who is deleted.
+    RemoveDeletedContact {
+        /// The contact.
+        contact: UserId,
+        /// The time of a backup that has the contact, if that is being restored. A contact who was added later is a new owner of the id.
+        backed_up_at: Option<UnixMs>,
+    },
+    /// Merges deletion marks from a backup into those of the partition. It concerns no user.
+    RestoreDeletions(Vec<(UserDigest, DeletionMark)>),
     /// Ends the session that a connection holds. It has no effect if another connection took the session over.
     EndByConnection {
         /// The connection.
@@ -248,8 +261,8 @@ pub enum Intent {
     /// drops expired idempotency keys, including the last key of a deleted user, and the expired group mark of a user without a record.
     /// From protocol version 8 on, it drops the history entries beyond the maximum number too.
     DropExpired,
-    /// Restores one part of a user from a backup, unless the user exists already.
-    Restore(Box<RestorePart>),
+    /// Restores one part of a user from a backup. Without terms, as in older entries, it neither merges nor heeds deletions.
+    Restore(Box<RestorePart>, Option<RestoreTerms>),
     /// Records the partition revision up to which all changes were delivered to a webhook. It concerns no user.
     SaveWebhookProgress {
         /// The name of the webhook.
@@ -363,15 +376,16 @@ impl Intent {
         matches!(self, Self::DropExpired | Self::DropRemains)
     }
 
+    /// Whether this deletes a user, or may do so.
+    #[must_use]
+    pub fn is_deletion(&self) -> bool {
+        matches!(self, Self::DeleteUser | Self::DeleteAndRevoke | Self::DeleteInactive { .. })
+    }
+
     /// Whether this deletes a user or a session, or restricts a user. The clients of the sessions that it ends must not reconnect.
     pub(crate) fn revokes_sessions(&self) -> bool {
-        matches!(
-            self,
-            Self::EndSession { attachment: None, cause: EndCause::Closed, .. }
-                | Self::Restrict(_)
-                | Self::DeleteUser
-                | Self::DeleteInactive { .. }
-        )
+        self.is_deletion()
+            || matches!(self, Self::EndSession { attachment: None, cause: EndCause::Closed, .. } | Self::Restrict(_))
     }
 
     /// Whether this locks a user or a session out, or hides a user. The limit of idempotency keys never rejects it.

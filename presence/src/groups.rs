@@ -149,7 +149,7 @@ impl UserGroups {
         self.mark.map_or(Ordering::Greater, |mark| issued_at_s.cmp(&mark.at_s))
     }
 
-    fn may_add(&self, group: &GroupId, issued_at_s: u64, now: UnixMs) -> bool {
+    pub(crate) fn may_add(&self, group: &GroupId, issued_at_s: u64, now: UnixMs) -> bool {
         self.compare_with_mark(issued_at_s, now).is_gt()
             && self.removed.get(group).is_none_or(|at| issued_at_s > last_excluded_s(*at))
     }

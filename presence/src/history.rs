@@ -1,6 +1,6 @@
 //! The entries of a user's history.
 
-use crate::{UnixMs, codec::ExtendedFlag, id::Device, status::TrueStatus};
+use crate::{UnixMs, id::Device, status::TrueStatus};
 use alloc::boxed::Box;
 use bincode::{
     Decode, Encode,
@@ -8,9 +8,10 @@ use bincode::{
     enc::Encoder,
     error::{DecodeError, EncodeError},
 };
+use core::ops::Range;
 use serde::{Deserialize, Serialize};
 
-/// One entry of a user's history. Without `end`, its encoding is that of older protocol versions.
+/// One entry of a user's history. Without `end` and `gap`, its encoding is that of older protocol versions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HistoryEntry {
     /// The entry's number in the user's history; it orders the entries.
@@ -27,12 +28,24 @@ pub struct HistoryEntry {
     pub reason: Reason,
     /// The end of a session, if that caused the entry. Since protocol version 10.
     pub end: Option<SessionEnd>,
+    /// The time after this entry of which nothing is known: from a backup until its restore. Since protocol version 11.
+    pub gap: Option<Range<UnixMs>>,
 }
+
+// The flags for the optional fields of an encoded entry.
+const WITH_TEXT: u8 = 1;
+const WITH_END: u8 = 2;
+const WITH_GAP: u8 = 4;
 
 impl Encode for HistoryEntry {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
-        let Self { seq, version, at, status, text, reason, end } = self;
-        (seq, version, at, status, ExtendedFlag(text.is_some(), end.as_ref())).encode(encoder)?;
+        let Self { seq, version, at, status, text, reason, end, gap } = self;
+        let flags = u8::from(text.is_some()) * WITH_TEXT
+            + u8::from(end.is_some()) * WITH_END
+            + u8::from(gap.is_some()) * WITH_GAP;
+        (seq, version, at, status, flags).encode(encoder)?;
+        gap.iter().try_for_each(|gap| gap.encode(encoder))?;
+        end.iter().try_for_each(|end| end.encode(encoder))?;
         text.iter().try_for_each(|text| text.encode(encoder))?;
         reason.encode(encoder)
     }
@@ -40,9 +53,14 @@ impl Encode for HistoryEntry {
 
 impl<C> Decode<C> for HistoryEntry {
     fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
-        let (seq, version, at, status, ExtendedFlag(has_text, end)) = Decode::decode(decoder)?;
-        let text = has_text.then(|| Decode::decode(decoder)).transpose()?;
-        Ok(Self { seq, version, at, status, text, reason: Decode::decode(decoder)?, end })
+        let (seq, version, at, status, flags): (_, _, _, _, u8) = Decode::decode(decoder)?;
+        if flags & !(WITH_TEXT | WITH_END | WITH_GAP) != 0 {
+            return Err(DecodeError::Other("flags"));
+        }
+        let gap = (flags & WITH_GAP != 0).then(|| Decode::decode(decoder)).transpose()?;
+        let end = (flags & WITH_END != 0).then(|| Decode::decode(decoder)).transpose()?;
+        let text = (flags & WITH_TEXT != 0).then(|| Decode::decode(decoder)).transpose()?;
+        Ok(Self { seq, version, at, status, text, reason: Decode::decode(decoder)?, end, gap })
     }
 }
 
@@ -83,6 +101,8 @@ pub enum Cause {
     GatewayLost = 9,
     /// The connection's node died, stopped, was drained or was cut off.
     NodeLost = 10,
+    /// The session was live in a backup, which was restored. Its device is not known.
+    Restored = 11,
 }
 
 /// What caused a history entry.

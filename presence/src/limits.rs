@@ -39,8 +39,6 @@ pub const SHORTENED_END_MIN_MS: u64 = 300 * 86_400_000;
 pub const TIME_IN_STATUS_MAX_IDS: usize = 100;
 /// Longest name of a time zone, bytes: twice the longest IANA name.
 pub const TIME_ZONE_MAX_BYTES: usize = 64;
-/// How long tokens stay revoked by default, seconds: a day, which outlasts usual tokens.
-pub const REVOCATION_KEEP_S: u64 = 86_400;
 /// How far ahead the cutoff of a revocation may be, ms: as far as a token can be. It cannot be lowered again.
 pub const REVOCATION_AHEAD_MAX_MS: u64 = ISSUED_AHEAD_MAX_S * 1_000;
 /// Maximum ids in one bulk call of a list.
@@ -75,6 +73,12 @@ pub const ISSUED_AHEAD_MAX_S: u64 = 300;
 pub const GROUP_REMOVAL_SKEW_S: u64 = 10;
 /// Maximum recent removals that are stored per user. Each change of the user's groups rewrites them all.
 pub const GROUP_REMOVALS_MAX: usize = 256;
+/// Maximum removals from lists and groups that are remembered per user, for a restore: one bulk call, in 9 KB.
+pub const REMOVALS_MAX: usize = LIST_CHANGE_MAX_IDS;
+/// How long the edits of an id without a record are kept, ms: as long as its group mark.
+pub const EDITS_RETENTION_MS: u64 = GROUP_MARK_RETENTION_S * 1_000;
+/// Maximum deletion marks that one command restores: a few milliseconds of work.
+pub const RESTORED_MARKS_MAX: usize = 256;
 /// Default maximum of sessions per user.
 pub const SESSIONS_MAX: u32 = 32;
 /// How far a partition's time may be ahead of the present before it is corrected, ms. A home's clock may be wrong by as much.

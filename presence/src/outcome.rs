@@ -4,7 +4,9 @@ use crate::{
     UnixMs,
     calendar::SyncedCalendar,
     command::{Command, EndCause, ListKind},
+    deletion::DeletionMark,
     dnd::DndRules,
+    edits::Edits,
     groups::UserGroups,
     history::HistoryEntry,
     id::{GroupId, SessionId, UserId},
@@ -102,6 +104,9 @@ pub enum Rejection {
         /// When it may use another, ms.
         after_ms: u64,
     },
+    /// A gateway opens a stream again whose user was deleted while the gateway was away.
+    #[error("the user was deleted")]
+    UserDeleted,
 }
 
 /// What a limit counts.
@@ -205,6 +210,10 @@ pub enum ChangedRow {
         /// Whether the user's connections must close, also those without a session.
         disconnects: bool,
     },
+    /// What the user has edited here.
+    Edits(Edits),
+    /// The mark of the user's deletion.
+    Deletion(DeletionMark),
 }
 
 /// Everything that one command did.

@@ -92,3 +92,9 @@ pub const PROTOCOL_WITH_TERM_HISTORY: u16 = 11;
 
 /// The first protocol version in which an idempotency key is remembered for longer than its response.
 pub const PROTOCOL_WITH_USED_KEYS: u16 = 11;
+
+/// The first protocol version in which a deletion leaves a mark for good.
+pub const PROTOCOL_WITH_DELETION_MARKS: u16 = 11;
+
+/// The first protocol version that records a user's origin and edits, so that a restore can merge.
+pub const PROTOCOL_WITH_MERGING_RESTORES: u16 = 11;

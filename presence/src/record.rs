@@ -11,6 +11,7 @@ use crate::{
     last_session::LastSession,
     limits::{PROFILE_META_MAX_BYTES, STATUS_META_MAX_BYTES},
     meta::Meta,
+    origin::Origin,
     ring::status_fingerprint,
     room_removals::RoomRemovals,
     scheduled::ScheduledStatuses,
@@ -414,14 +415,18 @@ pub struct UserRecord {
     pub before_invisible: Option<Box<StatusSetting>>,
     /// The scheduled statuses.
     pub scheduled: ScheduledStatuses,
+    /// `None` for a user who was first stored before protocol version 11.
+    pub origin: Option<Origin>,
 }
 
 /// Added to the flags of an encoded record that has a [`LastSession`].
 const WITH_LAST_SESSION: u8 = 8;
 /// The same for `dnd` and `before_invisible`, which follow it.
 const WITH_DND: u8 = 16;
-/// The same for `scheduled`, which comes last.
+/// The same for `scheduled`.
 const WITH_SCHEDULED: u8 = 32;
+/// The same for `origin`, which comes last.
+const WITH_ORIGIN: u8 = 64;
 
 impl Encode for UserRecord {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
@@ -432,7 +437,8 @@ impl Encode for UserRecord {
         let flags = u8::from(self.has_profile)
             + u8::from(has_last_session) * WITH_LAST_SESSION
             + u8::from(has_dnd) * WITH_DND
-            + u8::from(!self.scheduled.is_empty()) * WITH_SCHEDULED;
+            + u8::from(!self.scheduled.is_empty()) * WITH_SCHEDULED
+            + u8::from(self.origin.is_some()) * WITH_ORIGIN;
         match (self.groups, self.profile_mark_s) {
             (0, 0) => flags.encode(encoder),
             (groups, 0) => (flags + 2, groups).encode(encoder),
@@ -444,7 +450,10 @@ impl Encode for UserRecord {
         if has_dnd {
             (&self.dnd, &self.before_invisible).encode(encoder)?;
         }
-        if self.scheduled.is_empty() { Ok(()) } else { self.scheduled.encode(encoder) }
+        if !self.scheduled.is_empty() {
+            self.scheduled.encode(encoder)?;
+        }
+        self.origin.map_or(Ok(()), |origin| origin.encode(encoder))
     }
 }
 
@@ -454,15 +463,17 @@ impl<C> Decode<C> for UserRecord {
             Decode::decode(decoder)?;
         // The byte of `has_profile` also says which newer fields follow.
         let flags = u8::decode(decoder)?;
-        let (groups, profile_mark_s) = match (flags & !(WITH_LAST_SESSION | WITH_DND | WITH_SCHEDULED)) / 2 {
-            0 => (0, 0),
-            1 => (Decode::decode(decoder)?, 0),
-            2 => Decode::decode(decoder)?,
-            _ => return Err(DecodeError::Other("flags")),
-        };
+        let (groups, profile_mark_s) =
+            match (flags & !(WITH_LAST_SESSION | WITH_DND | WITH_SCHEDULED | WITH_ORIGIN)) / 2 {
+                0 => (0, 0),
+                1 => (Decode::decode(decoder)?, 0),
+                2 => Decode::decode(decoder)?,
+                _ => return Err(DecodeError::Other("flags")),
+            };
         let last_session = if flags & WITH_LAST_SESSION == 0 { LastSession::Unknown } else { Decode::decode(decoder)? };
         let (dnd, before_invisible) = if flags & WITH_DND == 0 { (None, None) } else { Decode::decode(decoder)? };
         let scheduled = if flags & WITH_SCHEDULED == 0 { Default::default() } else { Decode::decode(decoder)? };
+        let origin = (flags & WITH_ORIGIN != 0).then(|| Decode::decode(decoder)).transpose()?;
         Ok(Self {
             setting,
             sessions,
@@ -479,6 +490,7 @@ impl<C> Decode<C> for UserRecord {
             dnd,
             before_invisible,
             scheduled,
+            origin,
         })
     }
 }
@@ -505,6 +517,7 @@ impl UserRecord {
             dnd: None,
             before_invisible: None,
             scheduled: ScheduledStatuses::default(),
+            origin: None,
         }
     }
 

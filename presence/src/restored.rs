@@ -184,6 +184,17 @@ impl BackupRecord {
     }
 }
 
+/// How a backup is restored. Commands have this since protocol version 11.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct RestoreTerms {
+    /// When the backup was started.
+    pub taken_at: UnixMs,
+    /// Whether the user is restored even if deleted since then.
+    pub revives: bool,
+    /// Maximum groups per user.
+    pub groups_max: u32,
+}
+
 /// The progress of a user's restore.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct RestoreProgress {
@@ -202,6 +213,20 @@ pub enum RestoreOutcome {
     Skipped = 1,
     /// The last part was not applied, because the same backup has restored the user before. Since protocol version 8.
     RestoredEarlier = 2,
+    /// The part was not applied, because the user was deleted after the backup.
+    Deleted = 3,
+    /// The backup was merged into a user who had come to this cluster first.
+    Merged = 4,
+    /// The same, but the user now has more blocks than the limit, or lacks contacts or groups of the backup.
+    MergedOverLimit = 5,
+}
+
+impl RestoreOutcome {
+    /// Whether the part has taken effect.
+    #[must_use]
+    pub fn is_applied(self) -> bool {
+        matches!(self, Self::Accepted | Self::Merged | Self::MergedOverLimit)
+    }
 }
 
 impl RestorePart {

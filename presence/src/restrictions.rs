@@ -3,7 +3,7 @@
 use crate::{UnixMs, id::UserId, limits::ISSUED_AHEAD_MAX_S};
 use bincode::{Decode, Encode};
 
-/// The end of a ban that lasts until it is lifted.
+/// The end of a ban that lasts until it is lifted, or of a revocation that never ends.
 pub const FOREVER: UnixMs = UnixMs::MAX;
 
 /// A token whose scope is just `user`. No other can be denied.
@@ -60,11 +60,16 @@ pub enum RestrictionChange {
     Revoke {
         /// The cutoff. The default is the next full second.
         issued_before: Option<UnixMs>,
-        /// For how long it applies.
+        /// For how long it applies. [`FOREVER`] never ends.
         keep_s: u64,
     },
     /// Adds the restrictions from a backup.
     Restore(Restrictions),
+}
+
+impl RestrictionChange {
+    /// Revokes all tokens that were issued so far.
+    pub const REVOKE_FOR_GOOD: Self = Self::Revoke { issued_before: None, keep_s: FOREVER };
 }
 
 impl Restrictions {
@@ -121,7 +126,9 @@ impl Restrictions {
         }
     }
 
-    fn stricter(self, other: Self) -> Self {
+    /// The restrictions of both.
+    #[must_use]
+    pub fn stricter(self, other: Self) -> Self {
         let revocation = self.revocation.into_iter().chain(other.revocation).reduce(|one, other| Revocation {
             issued_before: one.issued_before.max(other.issued_before),
             until: one.until.max(other.until),

@@ -13,6 +13,9 @@ use siphasher::sip::SipHasher13;
 /// checks it for three to five.
 pub const VIRTUAL_NODES: u32 = 128;
 
+/// The seed of the hash that gives a user's partition.
+const USER_SEED: u64 = 1;
+
 /// A partition, `0..P`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -52,20 +55,48 @@ pub(crate) fn key_fingerprint(key: &str) -> u64 {
     hash(u64::from_le_bytes(*b"requests"), key.as_bytes(), 0)
 }
 
+/// The same for the id of a user or a group that was removed from a user. `kind` says from where.
+pub(crate) fn removal_fingerprint(id: &str, kind: u32) -> u64 {
+    hash(u64::from_le_bytes(*b"unlisted"), id.as_bytes(), kind)
+}
+
+/// A hash that stands for the id of a deleted user. It has no secret key, so that it is the same in every cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub struct UserDigest(pub [u8; 16]);
+
+impl UserDigest {
+    /// Its first half determines the partition.
+    #[must_use]
+    pub fn of(user: &UserId) -> Self {
+        let [first, second] = [USER_SEED, u64::from_le_bytes(*b"deletion")].map(|seed| hash(seed, user.as_bytes(), 0));
+        Self((u128::from(first) << 64 | u128::from(second)).to_be_bytes())
+    }
+
+    /// The [partition](partition_of) of its user.
+    #[must_use]
+    pub fn partition(self, partitions: u16) -> PartitionId {
+        partition_of_hash((u128::from_be_bytes(self.0) >> 64) as u64, partitions)
+    }
+}
+
+fn partition_of_hash(hash: u64, partitions: u16) -> PartitionId {
+    // Less than `partitions`, so it fits.
+    PartitionId((hash % u64::from(partitions.max(1))) as u16)
+}
+
 /// The partition of `user` in a cluster with `partitions` partitions. It never changes.
 #[must_use]
 pub fn partition_of(user: &UserId, partitions: u16) -> PartitionId {
     if let Some((_, partition)) = user.as_lease_holder() {
         return PartitionId(partition % partitions.max(1));
     }
-    // Less than `partitions`, so it fits.
-    PartitionId((hash(1, user.as_bytes(), 0) % u64::from(partitions.max(1))) as u16)
+    partition_of_hash(hash(USER_SEED, user.as_bytes(), 0), partitions)
 }
 
 /// The partition whose leader is the home of `room`. All nodes must agree, so it never changes either.
 #[must_use]
 pub fn partition_of_room(room: &RoomId, partitions: u16) -> PartitionId {
-    PartitionId((hash(4, room.as_bytes(), 0) % u64::from(partitions.max(1))) as u16)
+    partition_of_hash(hash(4, room.as_bytes(), 0), partitions)
 }
 
 /// Proposes which nodes should host each partition: the next distinct nodes on the ring. Only the committed placement
@@ -125,6 +156,18 @@ mod tests {
         assert_eq!([at("alice"), at("bob"), at("carol"), at("dave")], GOLDEN, "changing the hash loses every user");
     }
     const GOLDEN: [u16; 4] = [23, 11, 13, 5];
+
+    #[test]
+    fn the_digest_of_a_user_never_changes_and_names_the_partition() {
+        let alice = UserId::new("alice").unwrap();
+        let digest = UserDigest::of(&alice);
+        assert_eq!(
+            u128::from_be_bytes(digest.0),
+            0xdcfd_c486_af65_2337_62d7_2887_5baa_8492,
+            "changing the hash revives revoked tokens"
+        );
+        assert!((1..=1_024).all(|count| digest.partition(count) == partition_of(&alice, count)));
+    }
 
     #[test]
     fn old_and_new_nodes_find_a_room_at_the_same_home() {

@@ -27,7 +27,7 @@ pub struct StatusTally {
     time: TimeInStatus,
     /// The part of the span that has passed, and that no entry has covered yet.
     rest: Range<UnixMs>,
-    /// Whether the entry that was added last is that of a restore.
+    /// Whether the entry that was added last is that of a restore that recorded no gap.
     precedes_restore: bool,
 }
 
@@ -42,7 +42,8 @@ impl StatusTally {
     /// Adds the next older entry. Begin with the first one after the span, if there is any: it may be that of a restore.
     pub fn add(&mut self, entry: &HistoryEntry) {
         let start = entry.at.max(self.rest.start).min(self.rest.end);
-        let known = if self.precedes_restore { 0 } else { self.rest.end - start };
+        let gap = entry.gap.as_ref().map_or(0, |gap| gap.end.min(self.rest.end).saturating_sub(gap.start.max(start)));
+        let known = if self.precedes_restore { 0 } else { self.rest.end - start - gap };
         self.time.unknown -= known;
         *match entry.status {
             TrueStatus::Online => &mut self.time.online,
@@ -52,7 +53,7 @@ impl StatusTally {
             TrueStatus::Offline => &mut self.time.offline,
         } += known;
         self.rest.end = start;
-        // No session ends in a restore. Protocol versions before 10 did not record ends, so their lost nodes look the same.
+        // Before protocol version 11, the entry of a restore had no cause. Before 10, that of a lost node had none either.
         self.precedes_restore = entry.reason == Reason::NodeLost && entry.end.is_none();
     }
 

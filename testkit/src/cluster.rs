@@ -92,7 +92,7 @@ impl TestCluster {
             partitions,
             nodes: Mutex::default(),
             replace_after_ms: 300_000,
-            erase_within_s: 3_600,
+            erase_within_s: 86_400,
             snapshot_entries: None,
             retained_log_bytes: None,
             proxies: None,

@@ -274,6 +274,11 @@ impl Call {
     /// The members of the body. An absent body has none.
     pub(crate) fn members(&self) -> Result<ObjectMembers<'_>, Problem> {
         self.query(&[])?;
+        self.body_members()
+    }
+
+    /// The same for a request that may have query parameters.
+    pub(crate) fn body_members(&self) -> Result<ObjectMembers<'_>, Problem> {
         if self.body().is_empty() { Ok(ObjectMembers::default()) } else { ObjectMembers::parse(self.body(), "body") }
     }
 

@@ -158,6 +158,8 @@ pub struct NodeStats {
     pub store_bytes: Option<u64>,
     /// The size of both databases, bytes; `None` if unknown.
     pub database_bytes: Option<u64>,
+    /// The age of the oldest deletion that is not erased from the files yet, s; 0 if there is none.
+    pub unerased_age_s: u64,
     /// How often writes have waited for a checkpoint.
     pub checkpoint_waits: u64,
     /// How long they have waited in total.

@@ -39,6 +39,8 @@ pub enum WarningCode {
     DiskNearlyFull,
     /// The database file is over twice the size that `rollcall compact` would leave.
     CompactionRecommended,
+    /// Deleted data is still in the files after `cluster.erase_within_s`, or cannot be erased.
+    ErasureLate,
     /// A node's replicas are several seconds behind their leaders.
     ReplicaLagging,
     /// The key set of an identity provider cannot be fetched, or has no usable key.
@@ -86,6 +88,7 @@ impl WarningCode {
         Self::WebhookRejectsReset,
         Self::DiskNearlyFull,
         Self::CompactionRecommended,
+        Self::ErasureLate,
         Self::ReplicaLagging,
         Self::KeySetUnavailable,
         Self::TokenGroupsIgnored,
@@ -118,6 +121,7 @@ impl WarningCode {
             Self::WebhookRejectsReset => "webhook_rejects_reset",
             Self::DiskNearlyFull => "disk_nearly_full",
             Self::CompactionRecommended => "compaction_recommended",
+            Self::ErasureLate => "erasure_late",
             Self::ReplicaLagging => "replica_lagging",
             Self::KeySetUnavailable => "key_set_unavailable",
             Self::TokenGroupsIgnored => "token_groups_ignored",

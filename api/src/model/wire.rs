@@ -211,6 +211,8 @@ pub struct NodeStatus {
     pub disk_available_bytes: Option<u64>,
     /// The size of the data volume in bytes.
     pub disk_size_bytes: Option<u64>,
+    /// When the oldest data was deleted that the node has not erased from its files yet, in Unix milliseconds. Null if there is none.
+    pub unerased_since: Option<u64>,
     /// The age of the oldest committed log entry that the node lacks.
     pub replica_lag_ms: Option<u64>,
     /// The number of committed log entries that the node lacks.

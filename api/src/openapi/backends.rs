@@ -27,7 +27,8 @@ pub(super) fn all() -> Vec<(&'static str, Shape)> {
     let room = ("room", named_or_null("RoomId", room));
     let seconds = |text| integer_or_null(1, EXPIRES_IN_MAX_S, text);
     let expiry = ("expires_in_s", seconds("Seconds until the ban ends. If omitted, it lasts until it is lifted."));
-    let keep = ("keep_s", seconds("How long the tokens stay revoked: their longest lifetime. The default is a day."));
+    let keep =
+        ("keep_s", seconds("How long the tokens stay revoked: their longest lifetime. By default, that never ends."));
     let cutoff = "The cutoff in Unix milliseconds, at most 300 s ahead. The default is the next full second.";
     let cutoff = ("issued_before", integer_or_null(0, INTEGER_MAX, cutoff));
     let at = ("at", example(TIME, integer(0, INTEGER_MAX, "Unix milliseconds, not in the future.")));

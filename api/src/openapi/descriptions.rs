@@ -39,9 +39,11 @@ pub(crate) fn users_by_status() -> RouteDescription {
 pub(crate) fn delete_user() -> RouteDescription {
     call(Service, "settings", "deleteUser", "Delete a user")
         .text(
-            "Deletes all of the user's data, removes them from their groups, and ends their sessions. Watchers receive the presence of a \
-             never-seen user. The ID remains in other users' contact and block lists.",
+            "Revokes the user's tokens for good, removes the user from the contacts of their own contacts, and deletes all of the \
+             user's data. Their sessions and groups end, and watchers receive the presence of a never-seen user. Blocks against the ID \
+             stay. After a 503, repeat the request.",
         )
+        .flag("revoke", "false keeps the user's tokens valid. The default is true.")
         .without_body()
         .idempotent()
         .responses(204, "The user is deleted.", Nothing)
@@ -512,12 +514,16 @@ pub(crate) fn confirm_backup() -> RouteDescription {
 }
 
 pub(crate) fn restore() -> RouteDescription {
+    let taken_at =
+        "When the backup was started, in Unix milliseconds. The default is the latest time in each user's data.";
     call(Admin, "cluster", "restore", "Restore users from a backup")
         .text(
             "`rollcall restore` validates a backup file and sends it to this endpoint. The body contains complete \
              user items in their original order, and no other items. The request is safe to retry.",
         )
         .flag("overwrite", "true overwrites existing users. The default is false.")
+        .flag("revive", "true also restores users who were deleted after the backup. The default is false.")
+        .query("taken_at", super::schema::integer(0, crate::http::json_object::INTEGER_MAX, taken_at))
         .bytes_body()
         .idempotent()
         .responses(200, "The users were restored.", Json("RestoreCounts"))

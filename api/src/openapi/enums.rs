@@ -19,7 +19,7 @@ const REASONS: [&str; 13] = [
     "scheduled_status",
 ];
 
-const CAUSES: [&str; 11] = [
+const CAUSES: [&str; 12] = [
     "closed",
     "connection_lost",
     "ping_timeout",
@@ -31,6 +31,7 @@ const CAUSES: [&str; 11] = [
     "displaced",
     "gateway_lost",
     "node_lost",
+    "restored",
 ];
 
 /// The schemas of this file.

@@ -11,6 +11,7 @@ use super::{
     shapes::count,
 };
 use crate::context::request::Permission;
+use crate::http::problem::Code;
 use rollcall_presence::limits::GATEWAY_FRAME_MAX_ENTRIES;
 
 pub(crate) fn connect() -> RouteDescription {
@@ -43,6 +44,7 @@ const FROM_SERVER: [(&str, &str); 8] = [
 
 /// The schemas of this file.
 pub(super) fn all() -> Vec<(&'static str, Shape)> {
+    let codes = Vec::from_iter(Code::ALL.map(Code::name).into_iter().chain(["revoked"]));
     let mut all = vec![
         ("GatewayFrame", tagged("A text frame from a gateway.", &FROM_GATEWAY)),
         ("GatewayServerFrame", tagged("A text frame to a gateway, which must ignore unknown types.", &FROM_SERVER)),
@@ -51,6 +53,7 @@ pub(super) fn all() -> Vec<(&'static str, Shape)> {
             "ClosedReason",
             string_enum("Why a stream has ended. After `error`, open it again.", &["revoked", "unknown", "error"]),
         ),
+        ("FailedStreamCode", string_enum("An error code. After `revoked`, do not open the stream again.", &codes)),
     ];
     all.extend(from_gateway());
     all.extend(from_server());
@@ -98,7 +101,8 @@ fn from_server() -> [(&'static str, Shape); 6] {
         ("now", count("The node's time, in Unix milliseconds.")),
         ("protocol", count("The protocol version in effect.")),
     ];
-    let failed = [("stream", named("StreamId")), ("code", named("ProblemCode")), ("detail", string("An explanation."))];
+    let failed =
+        [("stream", named("StreamId")), ("code", named("FailedStreamCode")), ("detail", string("An explanation."))];
     let banned = boolean("Present with `forbidden` if the user is banned. Do not retry.");
     let opened = [
         ("type", constant("opened")),

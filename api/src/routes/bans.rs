@@ -17,7 +17,7 @@ use axum::extract::{Request, State};
 use http::StatusCode;
 use rollcall_presence::{
     CommandReply, Intent, UnixMs, UserId,
-    limits::{EXPIRES_IN_MAX_S, PAGE_MAX, REVOCATION_AHEAD_MAX_MS, REVOCATION_KEEP_S},
+    limits::{EXPIRES_IN_MAX_S, PAGE_MAX, REVOCATION_AHEAD_MAX_MS},
     restrictions::{FOREVER, RestrictionChange},
 };
 use serde::Serialize;
@@ -118,7 +118,7 @@ pub(crate) async fn delete(State(api): State<Api>, request: Request) -> HandlerR
 pub(crate) async fn revoke_tokens(State(api): State<Api>, request: Request) -> HandlerResult {
     let call = Call::write(api, request, Permission::Erasure).await?;
     let (user, mut body) = (call.user()?, call.members()?);
-    let keep_s = body.integer("keep_s", 1, EXPIRES_IN_MAX_S)?.unwrap_or(REVOCATION_KEEP_S);
+    let keep_s = body.integer("keep_s", 1, EXPIRES_IN_MAX_S)?;
     let issued_before = body.integer("issued_before", 0, INTEGER_MAX)?;
     body.finish()?;
     if issued_before > Some(now_ms() + REVOCATION_AHEAD_MAX_MS) {
@@ -128,12 +128,12 @@ pub(crate) async fn revoke_tokens(State(api): State<Api>, request: Request) -> H
         // It would sign the user off, and revoke nothing.
         return Err(Problem::invalid("issued_before", "is in seconds, but must be in milliseconds"));
     }
-    audit(&call, "keep_s", Some(keep_s));
+    audit(&call, "keep_s", keep_s);
     audit(&call, "issued_before", issued_before);
     // Callers pass the lifetime of their tokens, which may be issued until the cutoff, and are accepted a little longer.
     let ahead_s = issued_before.map_or(0, |cutoff| cutoff.saturating_sub(now_ms()).div_ceil(1_000));
-    let intent =
-        Intent::Restrict(RestrictionChange::Revoke { issued_before, keep_s: ahead_s + keep_s + VALID_AFTER_EXP_S });
+    let keep_s = keep_s.map_or(FOREVER, |keep_s| ahead_s + keep_s + VALID_AFTER_EXP_S);
+    let intent = Intent::Restrict(RestrictionChange::Revoke { issued_before, keep_s });
     call.service().write(call.caller(), &user, intent, call.key()?).await?;
     no_content()
 }

@@ -6,7 +6,9 @@ use crate::{
         api::Api,
         request::{BYTES, Call, HandlerResult, Permission, json, no_content},
     },
+    http::json_object::INTEGER_MAX,
     http::{problem::Problem, stall::StallLimit},
+    service::RestoreOptions,
     telemetry::audit,
 };
 use axum::{
@@ -189,14 +191,11 @@ pub(crate) async fn complete_restore(State(api): State<Api>, request: Request) -
 /// `POST /v1/cluster/restore`
 pub(crate) async fn restore(State(api): State<Api>, request: Request) -> HandlerResult {
     let call = Call::write_bytes(api, request, Permission::Admin).await?;
-    let overwrite = match call.query(&["overwrite"])?.get("overwrite") {
-        None | Some("false") => false,
-        Some("true") => true,
-        Some(_) => return Err(Problem::invalid("overwrite", "must be true or false")),
-    };
+    let query = call.query(&["overwrite", "revive", "taken_at"])?;
+    let taken_at = query.integer("taken_at", 0, INTEGER_MAX)?;
+    let options = RestoreOptions { overwrite: query.flag("overwrite")?, revives: query.flag("revive")?, taken_at };
     call.charge(0)?;
-    let counts =
-        call.bulk(Work::MANY_USERS, call.service().restore(call.body().clone(), overwrite, call.key()?)).await?;
+    let counts = call.bulk(Work::MANY_USERS, call.service().restore(call.body().clone(), options, call.key()?)).await?;
     call.charge_results((counts.restored + counts.left_alone) as usize);
     if let Some(entry) = call.audit() {
         entry.set_restored(counts.restored);

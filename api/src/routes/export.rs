@@ -25,6 +25,9 @@ use axum::extract::{Request, State};
 use futures::future::BoxFuture;
 use http::StatusCode;
 use rollcall_presence::{GroupId, ListKind, Profile, UnixMs, UserId, limits::PAGE_MAX};
+
+/// The latest time that all common date types can represent.
+const END_OF_9999: UnixMs = 253_402_300_799_000;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -70,7 +73,7 @@ struct RevokedTokens {
     /// The cutoff, in Unix milliseconds.
     #[schema(value_type = u64, examples(json!(refs::TIME)))]
     issued_before: UnixMs,
-    /// When the revocation ends, in Unix milliseconds.
+    /// When the revocation ends, in Unix milliseconds. The end of the year 9999 stands for never.
     #[schema(value_type = u64, examples(json!(refs::TIME)))]
     expires_at: UnixMs,
 }
@@ -138,9 +141,10 @@ pub(crate) async fn get(State(api): State<Api>, request: Request) -> HandlerResu
         sessions: sessions.into_iter().map(Session::from).collect(),
         history: history.iter().map(EntryJson::from).collect(),
         ban: Ban::until(restrictions.banned_until),
-        revocation: restrictions
-            .revocation
-            .map(|revoked| RevokedTokens { issued_before: revoked.issued_before, expires_at: revoked.until }),
+        revocation: restrictions.revocation.map(|revoked| RevokedTokens {
+            issued_before: revoked.issued_before,
+            expires_at: revoked.until.min(END_OF_9999),
+        }),
         last_seen,
         inactive_since,
         group_renewals: groups.expiring.into_iter().map(|(group, at)| GroupTime { group, at }).collect(),

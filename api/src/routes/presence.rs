@@ -45,14 +45,15 @@ pub(super) struct EntryJson<'a> {
     /// The device of the session whose end caused the change, or else null. Nodes before 0.6.0 omit it.
     #[schema(value_type = Option<refs::Device>)]
     device: Option<&'a Device>,
-    /// Why the session on `device` ended. Null for other changes, and if it is not known. Nodes before 0.6.0 omit it.
+    /// Why the session on `device` ended. With `restored`, there is no device. Null for other changes, and if it is not known. Nodes before 0.6.0 omit it.
     #[schema(value_type = Option<refs::HistoryCause>)]
     cause: Option<Cause>,
 }
 
 impl<'a> From<&'a HistoryEntry> for EntryJson<'a> {
     fn from(e: &'a HistoryEntry) -> Self {
-        let (device, cause) = e.end.as_ref().map_or((None, None), |end| (Some(&end.device), end.cause));
+        let cause = e.end.as_ref().and_then(|end| end.cause);
+        let device = e.end.as_ref().filter(|_| cause != Some(Cause::Restored)).map(|end| &end.device);
         Self {
             version: e.version,
             at: e.at,
@@ -147,9 +148,11 @@ pub(crate) async fn put_last_seen(State(api): State<Api>, request: Request) -> H
 pub(crate) async fn delete_user(State(api): State<Api>, request: Request) -> HandlerResult {
     let call = Call::write(api, request, Permission::Erasure).await?;
     let user = call.user()?;
-    call.expect_empty()?;
-    let key = call.key()?;
+    let query = call.query(&["revoke"])?;
+    let revokes = query.get("revoke").is_none() || query.flag("revoke")?;
+    call.body_members()?.finish()?;
+    let (intent, key) = (if revokes { Intent::DeleteAndRevoke } else { Intent::DeleteUser }, call.key()?);
     call.charge_write(0)?;
-    call.service().write(call.caller(), &user, Intent::DeleteUser, key).await?;
+    call.service().write(call.caller(), &user, intent, key).await?;
     no_content()
 }

@@ -24,7 +24,7 @@ mod socket_memory;
 mod users;
 mod whole;
 
-pub use backup::{BackupChunk, BackupService, RestoreCounts};
+pub use backup::{BackupChunk, BackupService, RestoreCounts, RestoreOptions};
 pub use bans::BanService;
 pub use caller::Caller;
 pub use cluster::ClusterService;

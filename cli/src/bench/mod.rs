@@ -212,7 +212,10 @@ impl Bench<'_> {
             }
             return;
         }
-        let calls = self.names.iter().map(|name| async move { self.client.delete(&format!("/v1/users/{name}")).await });
+        let calls = self
+            .names
+            .iter()
+            .map(|name| async move { self.client.delete(&format!("/v1/users/{name}?revoke=false")).await });
         let outcomes: Vec<Result<String, ClientError>> =
             stream::iter(calls).buffer_unordered(IN_FLIGHT).collect().await;
         let failed: Vec<ClientError> = outcomes.into_iter().filter_map(Result::err).collect();

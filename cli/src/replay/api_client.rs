@@ -49,7 +49,7 @@ impl ApiClient {
 
     /// Deletes a user. Idempotent. Always retries, even without `through_faults`, so that no user is left behind.
     pub(crate) async fn delete_user(&self, user: &str) -> Result<(), ClientError> {
-        let path = format!("/v1/users/{user}");
+        let path = format!("/v1/users/{user}?revoke=false");
         self.call_with_retry(Retry::new(true), &|client| client.delete(&path)).await.map(drop)
     }
 

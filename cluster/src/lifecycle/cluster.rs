@@ -14,6 +14,7 @@ use crate::{
         scrub::CompactionAdvice,
     },
     replicas::{partition::Partition, replica_set::ReplicaSet, stats::ReplicationStats},
+    storage::erasure::pending::ErasureStatus,
     storage::{
         disk::Disks,
         lock::DirectoryLock,
@@ -349,6 +350,11 @@ impl Cluster {
     /// The disk of the store.
     pub fn disk(&self) -> DiskState {
         self.replica_set.context().capacity.disk()
+    }
+
+    /// What this node has yet to erase from its files.
+    pub fn erasure(&self) -> ErasureStatus {
+        self.writer.queue().pending_erasure().status()
     }
 
     /// Whether compaction would at least halve a large database file, according to the last scrub.

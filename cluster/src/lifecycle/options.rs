@@ -7,6 +7,7 @@ use crate::{
         time::{instant::MachineClock, wall_clock::WallClock},
     },
     replicas::transfer::BeforeTransfer,
+    storage::erasure::step::AfterErasureStep,
     storage::{disk::OpenDisk, paced::DiskPace, rewrite::AfterStep, start_error::StartError},
     transport::{
         Dial, TlsPem,
@@ -117,7 +118,7 @@ impl Options {
             replace_after_ms: 300_000,
             slow_ms: 100,
             zone: None,
-            erase_within_s: 3_600,
+            erase_within_s: 86_400,
             compaction_ms: None,
         }
     }
@@ -178,6 +179,8 @@ pub struct Environment {
     pub compaction_min_bytes: Option<u64>,
     /// Called after each step of a compaction or a migration.
     pub compaction_step: Option<AfterStep>,
+    /// Called after each step of an erasure.
+    pub erasure_step: Option<AfterErasureStep>,
     /// Called when the process must exit. By default it logs the reason and exits with code 1.
     pub on_fatal: Option<OnFatal>,
     /// Called before each leadership transfer of a partition.

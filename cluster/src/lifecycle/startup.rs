@@ -32,7 +32,7 @@ use crate::{
     recovery::scrub::CompactionAdvice,
     replicas::{
         context::ReplicaContext,
-        loader,
+        eraser, loader,
         maintenance::{self, LogLimits},
         pacing::pace_groups,
         replica_set::{self, ReplicaSet},
@@ -118,11 +118,11 @@ pub(crate) async fn start(
     replica_set.partitions().iter().for_each(|partition| partition.set_unchecked(is_unchecked));
     links.handler.set_replicas(&replica_set);
     open_groups(&replica_set, identity.bootstraps).await?;
-    let watched = (Arc::clone(&writer), failed_read);
-    let mut tasks = start_background_tasks(watched, &replica_set, health_sender, &on_fatal, &options, logs);
+    let mut tasks = start_background_tasks(failed_read, &replica_set, health_sender, &on_fatal, &options, logs);
     tasks.push(spawn_critical("the read lease task", &on_fatal, lowering));
     let advice = scrubber.advice.subscribe();
     tasks.extend((!writer.is_paced()).then(|| scrubber.spawn(replica_set.partitions())));
+    tasks.extend(eraser::spawn(&replica_set, options.erase_within_s, environment.erasure_step, &on_fatal));
     let new_cluster = NewCluster { replication: options.replication, await_restore: options.await_restore };
     let control = ControlPlane::start(ControlPlaneOptions {
         this_node,
@@ -215,13 +215,14 @@ fn clocks(passed_in: Option<WallClock>) -> (WallClock, Vec<WallClock>) {
 
 /// Starts the background tasks. The first one watches the disk, and ends last.
 fn start_background_tasks(
-    store: (Arc<Writer>, FailedRead),
+    failed_read: FailedRead,
     replica_set: &Arc<ReplicaSet>,
     health_sender: watch::Sender<bool>,
     on_fatal: &OnFatal,
     options: &Options,
     logs: LogLimits,
 ) -> Vec<JoinHandle<()>> {
+    let store = (Arc::clone(&replica_set.context().writer), failed_read);
     let watching = maintenance::watch_store(store, Arc::clone(replica_set), health_sender, Arc::clone(on_fatal));
     let erasing = maintenance::erase(Arc::clone(replica_set), Duration::from_secs(options.erase_within_s));
     let heartbeat = Duration::from_millis(options.heartbeat_ms);

@@ -14,6 +14,8 @@ pub(crate) fn deletes(entry: &RaftEntry) -> bool {
     match &entry.payload {
         EntryPayload::Normal(Proposal::Presence(entry)) => entry.commands.iter().any(|command| match command.intent {
             Intent::DeleteUser
+            | Intent::DeleteAndRevoke
+            | Intent::RemoveDeletedContact { .. }
             | Intent::DeleteInactive { .. }
             | Intent::DropRemains
             | Intent::UpdateWebhook { update: WebhookUpdate::SaveProgress { rejected: Some(_), .. }, .. }

@@ -50,6 +50,8 @@ pub(crate) enum ContentKind {
     Lineage = 17,
     /// What a node remembers of its peers.
     PeerRecords = 18,
+    /// Since when the files hold deleted data.
+    Unerased = 19,
 }
 
 /// Why bytes are not the expected envelope.

@@ -32,12 +32,25 @@ impl ChunkSource for StagedSnapshot {
     }
 }
 
+/// Removes the rows under `prefix` when it is dropped. No deletion of a user would reach them.
+struct IncompleteRows<'a> {
+    writer: &'a Writer,
+    prefix: Option<&'a [u8]>,
+}
+
+impl Drop for IncompleteRows<'_> {
+    fn drop(&mut self) {
+        if let Some(prefix) = self.prefix {
+            self.writer.queue().bulk(BulkWork::DeleteRange(prefix.to_vec(), key::after(prefix), Box::new(|| {})));
+        }
+    }
+}
+
 /// Writes the rows of `stream` to disk, for the state of `shared_state`. Only one snapshot can be staged at a time, because all use the same
 /// prefix.
 ///
 /// # Errors
-/// When the stream is interrupted or corrupt, or the writer has ended. The state is unchanged. The next staged snapshot or the next start
-/// removes the rows that arrived.
+/// When the stream is interrupted or corrupt, or the writer has ended. The state is unchanged, and the rows that arrived are removed.
 pub(crate) async fn stage(
     shared_state: &SharedState,
     writer: &Writer,
@@ -48,6 +61,7 @@ pub(crate) async fn stage(
     let prefix = key::state_prefix(shared_state.partition(), epoch);
     // Rows left by an interrupted transfer would make the digest wrong at the next start.
     delete_range(writer, prefix.clone(), key::after(&prefix)).await?;
+    let mut incomplete = IncompleteRows { writer, prefix: Some(&prefix) };
     let first = stream.next().await?.ok_or_else(|| corrupt("the snapshot is empty"))?;
     let Chunk::Header(header, protocol_version) = Chunk::opened(&first)? else {
         return Err(corrupt("the snapshot does not begin with a header"));
@@ -65,6 +79,7 @@ pub(crate) async fn stage(
     if received.digest != header.digest {
         return Err(corrupt("the snapshot's rows do not match the digest in its header"));
     }
+    incomplete.prefix = None;
     // openraft says which entry and members the snapshot belongs to.
     Ok(Box::new(StagedSnapshot(StateHeader { epoch, applied: None, members: Arc::default(), ..header })))
 }

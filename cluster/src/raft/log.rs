@@ -183,6 +183,12 @@ impl SharedLog {
         self.erasure.lock().due(Instant::now(), after)
     }
 
+    /// The last entry that may hold deleted data, if the state has `applied` this far.
+    pub(crate) fn erasure_end(&self, applied: u64) -> Option<u64> {
+        let last_deletion = self.erasure.lock().last_deletion().map(|index| index.min(applied));
+        last_deletion.max(self.ends.lock().purged.map(|id| id.index))
+    }
+
     fn durable(&self, index: u64) {
         let mut ends = self.ends.lock();
         ends.durable = ends.durable.max(index);

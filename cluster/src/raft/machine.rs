@@ -42,7 +42,7 @@ use openraft::{
     entry::RaftEntry as _,
     storage::{EntryResponder, RaftStateMachine},
 };
-use rollcall_presence::{Outcome, protocol::PROTOCOL_WITH_TERM_HISTORY};
+use rollcall_presence::{CommandReply, Outcome, RestoreOutcome, protocol::PROTOCOL_WITH_TERM_HISTORY};
 use std::{io, sync::Arc};
 
 /// The result of applying an entry.
@@ -126,9 +126,13 @@ impl StateMachine {
             // The version also rises with the admission or the removal of the last member that held it back.
             self.writer.require_protocol(placement.protocol_version).await?;
         }
+        self.log.record_deletion(&entry);
+        if matches!(&done, Effect::Presence(outcomes) if outcomes.iter().any(|outcome| concerns_deleted_data(outcome)))
+        {
+            self.writer.queue().require_erasure();
+        }
         self.store(step).await;
         self.log.applied(id.index);
-        self.log.record_deletion(&entry);
         let mut reply = EntryResult::default();
         match done {
             Effect::Presence(outcomes) => reply.outcomes = outcomes,
@@ -244,6 +248,11 @@ impl StateMachine {
         self.writer.queue().bulk(BulkWork::DeleteRange(old, end, Box::new(|| {})));
         Ok(())
     }
+}
+
+/// Whether the command has deleted a user, or has brought the data of one into the log.
+fn concerns_deleted_data(outcome: &Outcome) -> bool {
+    outcome.deleted || matches!(outcome.reply, Ok(CommandReply::Restored(RestoreOutcome::Deleted)))
 }
 
 /// The protocol version that an applied entry shows its group to have reached.

@@ -211,7 +211,7 @@ pub(crate) async fn erase(replica_set: Arc<ReplicaSet>, within: Duration) {
 }
 
 /// Purges the log up to `upto` once a snapshot covers that. Without a snapshot openraft would purge less, and not report it.
-async fn erase_log(group: &Group, upto: u64) -> Result<(), Fatal<TypeConfig>> {
+pub(super) async fn erase_log(group: &Group, upto: u64) -> Result<(), Fatal<TypeConfig>> {
     let reached = |id: Option<LogId>| id.is_some_and(|id| id.index >= upto);
     let (applied, snapshot) = {
         let metrics = group.metrics();

@@ -3,6 +3,7 @@
 mod catch_up;
 pub(crate) mod context;
 mod deferred_commits;
+pub(crate) mod eraser;
 mod fast_failover;
 pub(crate) mod forced_restart;
 pub(crate) mod lag;

@@ -188,6 +188,7 @@ impl ReplicaSet {
             retained_log_bytes,
             checkpoint_waits,
             checkpoint_wait_time,
+            unerased_since: self.context.writer.queue().pending_erasure().status().pending_since,
             resident: self.resident_stats(),
         }
     }

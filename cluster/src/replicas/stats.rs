@@ -2,7 +2,7 @@
 
 use crate::{raft::snapshot_transfers::SnapshotCounts, state::resident::budget::ResidentStats};
 use bincode::{Decode, Encode};
-use rollcall_presence::NodeName;
+use rollcall_presence::{NodeName, UnixMs};
 use std::time::Duration;
 
 /// The statistics of a node's replicas and store. Counters start at zero when the node starts.
@@ -18,6 +18,8 @@ pub struct ReplicationStats {
     pub checkpoint_waits: u64,
     /// How long they have waited in total.
     pub checkpoint_wait_time: Duration,
+    /// When the oldest data was deleted that its files may still hold.
+    pub unerased_since: Option<UnixMs>,
     /// What it holds in memory.
     pub resident: ResidentStats,
 }

@@ -5,7 +5,7 @@ use crate::{
     base::limits::{DELETION_RETENTION_MS, LIST_ENTRIES_PER_SCAN},
     storage::key::{self, UserRowKind},
 };
-use rollcall_presence::{KeyTable, ListKind, UnixMs, UserId, UserRecord, limits::history_trim_batch};
+use rollcall_presence::{KeyTable, ListKind, UnixMs, UserId, UserRecord, edits::Edits, limits::history_trim_batch};
 
 /// The result of a search for expired rows.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -60,7 +60,7 @@ impl View<'_> {
                 || rows.oldest_time(&user, &stored)?.is_some_and(|at| at.saturating_add(history_age_ms) <= now)
                 || keys()?.is_some_and(|keys| keys.has_expired(now))
                 || rows.restrictions(&user).map(|all| all.at(now) != all)?
-                || (stored.record.is_none() && rows.user_groups(&user)?.has_expired(now))
+                || (stored.record.is_none() && self.has_expired_remains(&user, now)?)
             {
                 let due = if stored.record.is_some() { &mut found.users } else { &mut found.remains };
                 due.push(user.clone());
@@ -68,6 +68,12 @@ impl View<'_> {
             found.last = Some(user);
         }
         Ok(found)
+    }
+
+    /// Whether the group mark or the edits of an id without a record have expired.
+    fn has_expired_remains(&self, user: &UserId, now: UnixMs) -> Result<bool, ReadError> {
+        let edits: Option<Edits> = self.state.rows.get_long(&key::user_row(user, UserRowKind::Edits))?;
+        Ok(self.user_groups(user)?.has_expired(now) || edits.is_some_and(|edits| edits.has_expired(now)))
     }
 
     /// Whether any row of the user has a time after `now`. Adds the number of list entries that were read to `listed`.
@@ -81,6 +87,7 @@ impl View<'_> {
         let is_ahead = |record: &UserRecord| {
             let latest = record.shown.since.max(record.shown.last_seen).max(record.last_session.ended_at());
             let latest = latest.max(record.dnd.as_ref().map(|dnd| dnd.updated_at)).max(record.scheduled.last_start());
+            let latest = latest.max(record.origin.map(|origin| origin.stored_at));
             latest > Some(now) || record.sessions.iter().any(|s| s.opened_at.max(s.last_contact) > now)
         };
         if stored.record.as_deref().is_some_and(is_ahead) {
@@ -102,7 +109,7 @@ impl View<'_> {
         }
         let groups = self.user_groups(user)?;
         *listed += groups.list.len();
-        Ok(groups.is_ahead(now) || self.restrictions(user)?.is_ahead(now))
+        Ok(groups.is_ahead(now) || self.state.rows.restrictions(user)?.is_ahead(now))
     }
 
     fn has_expired_tombstone(&self, now: UnixMs) -> Result<bool, ReadError> {

@@ -24,9 +24,12 @@ use rollcall_presence::{
     ChangedRow, Command, CommandReply, Entry, GatewayId, HistoryEntry, Intent, KeyTable, ListKind, Outcome,
     PROTOCOL_VERSION, Profile, Relations, RestorePart, RestoreProgress, UnixMs, UserGroups, UserId, UserRecord, apply,
     apply_to_lease,
+    deletion::DeletionMark,
+    edits::Edits,
     gateway::Lease,
     protocol::{PROTOCOL_WITH_DELETIONS, PROTOCOL_WITH_GROUPS, PROTOCOL_WITH_PACKED_ROWS, PROTOCOL_WITH_WEBHOOK_STATE},
     restrictions::Restrictions,
+    ring::UserDigest,
 };
 use std::{cell::RefCell, io, sync::Arc};
 
@@ -72,8 +75,10 @@ pub(crate) fn apply_entry(state: &mut State, term: u64, entry: &Entry) -> io::Re
         if entry.protocol_version >= PROTOCOL_WITH_WEBHOOK_STATE {
             webhooks::apply(state, entry.protocol_version, command, &outcome)?;
         }
-        if let (Intent::UpdateOccupancy(update), Ok(_)) = (&command.intent, &outcome.reply) {
-            occupancy::apply(state, update)?;
+        match (&command.intent, &outcome.reply) {
+            (Intent::UpdateOccupancy(update), Ok(_)) => occupancy::apply(state, update)?,
+            (Intent::RestoreDeletions(marks), Ok(_)) => state.rows.restore_deletion_marks(marks)?,
+            _ => {}
         }
         state.changes.record(&outcome);
         outcomes.push(Arc::new(outcome));
@@ -144,6 +149,14 @@ impl Relations for Lists<'_, '_> {
 
     fn restrictions(&self) -> Restrictions {
         self.unless_failed(self.state.rows.restrictions(self.user))
+    }
+
+    fn deletion(&self) -> Option<DeletionMark> {
+        self.unless_failed(self.state.rows.deletion_mark(UserDigest::of(self.user)))
+    }
+
+    fn edits(&self) -> Edits {
+        self.unless_failed(self.state.rows.get_long(&key::user_row(self.user, UserRowKind::Edits))).unwrap_or_default()
     }
 
     fn restored_from(&self) -> Option<u64> {
@@ -300,6 +313,8 @@ fn store_packed(
         | ChangedRow::Part { .. }
         | ChangedRow::Member { .. }
         | ChangedRow::Restrictions { .. }
+        | ChangedRow::Edits(_)
+        | ChangedRow::Deletion(_)
         | ChangedRow::Groups(_) => store_row(rows, user, row),
     }
 }
@@ -332,6 +347,10 @@ fn store_row(rows: &mut Rows, user: &UserId, row: &ChangedRow) -> Result<(), Rea
         ChangedRow::Member { group, added } => rows.index_member(group, user, added.is_some()),
         ChangedRow::Restrictions { restrictions, .. } => rows.store_restrictions(user, *restrictions),
         ChangedRow::Groups(groups) => rows.store_user_groups(user, groups),
+        ChangedRow::Edits(edits) => {
+            rows.set_long(&key::user_row(user, UserRowKind::Edits), (*edits != Edits::default()).then_some(edits))
+        }
+        ChangedRow::Deletion(mark) => rows.set(&key::deletion_mark(UserDigest::of(user)), mark),
     }
 }
 

@@ -14,11 +14,14 @@ use crate::{
     storage::key::{self, UserRowKind},
 };
 use rollcall_presence::{
-    GatewayId, GroupId, HistoryEntry, KeyTable, Ledger, ListKind, Profile, PublicPresence, SessionId, UnixMs,
-    UserGroups, UserId, UserRecord,
+    GatewayId, GroupId, HistoryEntry, KeyTable, Ledger, ListKind, Profile, PublicPresence, RequestKey, SessionId,
+    UnixMs, UserGroups, UserId, UserRecord,
+    deletion::DeletionMark,
     gateway::Lease,
+    idempotency::KeyLookup,
     occupancy::{Occupancy, Occupant, RoomEvent},
     restrictions::Restrictions,
+    ring::UserDigest,
     webhook::{RejectedUser, WebhookState},
 };
 use std::sync::Arc;
@@ -97,6 +100,15 @@ impl<'a> View<'a> {
         Ok(keys.is_some_and(|keys| keys.is_recently_revoked(session, now)))
     }
 
+    /// Whether a write with this idempotency key would be executed, because the user has not had the key yet.
+    ///
+    /// # Errors
+    /// When that cannot be read.
+    pub fn is_new_key(&self, user: &UserId, key: &RequestKey, now: UnixMs) -> Result<bool, ReadError> {
+        let keys: Option<KeyTable> = self.state.rows.get_long(&key::user_row(user, UserRowKind::Keys))?;
+        Ok(keys.is_none_or(|keys| matches!(keys.look_up(key, now), KeyLookup::New)))
+    }
+
     /// The first `limit` contacts of the user, in byte order.
     ///
     /// # Errors
@@ -173,7 +185,25 @@ impl<'a> View<'a> {
     /// # Errors
     /// When they cannot be read.
     pub fn restrictions(&self, user: &UserId) -> Result<Restrictions, ReadError> {
-        self.state.rows.restrictions(user)
+        let (stored, mark) =
+            (self.state.rows.restrictions(user)?, self.state.rows.deletion_mark(UserDigest::of(user))?);
+        Ok(mark.map_or(stored, |mark| stored.stricter(mark.restrictions())))
+    }
+
+    /// The mark of the user's last deletion.
+    ///
+    /// # Errors
+    /// When it cannot be read.
+    pub fn deletion_mark(&self, user: UserDigest) -> Result<Option<DeletionMark>, ReadError> {
+        self.state.rows.deletion_mark(user)
+    }
+
+    /// Up to `limit` stored users after `after`, in byte order.
+    ///
+    /// # Errors
+    /// When rows cannot be read.
+    pub fn users(&self, after: Option<&UserId>, limit: usize) -> Result<Vec<UserId>, ReadError> {
+        Ok(self.state.rows.users(after, limit)?.into_iter().map(|(user, _)| user).collect())
     }
 
     /// At most `limit` of this partition's members of `group`, after `after`, in byte order.

@@ -3,7 +3,7 @@
 use super::{partition_state::State, read_error::ReadError};
 use crate::storage::key;
 use rollcall_presence::{
-    Command, CommandReply, Intent, Outcome, RestoreOutcome,
+    Command, CommandReply, Intent, Outcome,
     protocol::PROTOCOL_WITH_VERSION_FLOOR,
     webhook::{WebhookState, WebhookUpdate},
 };
@@ -28,7 +28,9 @@ pub(super) fn apply(
 fn requires_reset(protocol_version: u16, intent: &Intent, reply: &CommandReply, has_changed: bool) -> bool {
     match (intent, reply) {
         (_, CommandReply::Restored(_)) if protocol_version < PROTOCOL_WITH_VERSION_FLOOR => true,
-        (Intent::Restore(part), CommandReply::Restored(RestoreOutcome::Accepted)) => has_changed && part.last.is_some(),
+        (Intent::Restore(part, _), CommandReply::Restored(outcome)) => {
+            outcome.is_applied() && has_changed && part.last.is_some()
+        }
         _ => *intent == Intent::RaiseRevision,
     }
 }

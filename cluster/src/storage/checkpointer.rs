@@ -94,6 +94,10 @@ impl Checkpointer {
         }
         if !taken.defers_bulk && pending.is_empty() {
             pending.done.extend(self.range_deletes.step(&*self.disk, &mut pending.batch, BATCH_BULK_MAX_BYTES)?);
+            if !pending.is_empty() {
+                // These rows are of a replica that was dropped or replaced. A later deletion of one of its users would miss them.
+                queue.require_erasure();
+            }
         }
         for step in taken.work.steps {
             step.rows.into_iter().for_each(|row| pending.batch.push(row));

@@ -1,6 +1,6 @@
 //! The interface of both stores: an ordered map, atomic batches, and a sync. The simulation has its own implementation.
 
-use super::key;
+use super::{erasure::step::ErasureStep, key};
 use crate::base::panics::panic_text;
 use std::{
     collections::BTreeMap,
@@ -124,6 +124,15 @@ pub trait Disk: Send + Sync + 'static {
     /// Deletes obsolete files, and returns how much space must stay free. Blocks.
     fn reclaim(&self) -> Headroom {
         Headroom::default()
+    }
+
+    /// Rewrites the files, so that none has the bytes of a row that was removed or overwritten before. Calls `done` after each step. Blocks,
+    /// while reads and writes continue.
+    ///
+    /// # Errors
+    /// When the disk lacks the space, fails or is closed.
+    fn erase(&self, _done: &dyn Fn(ErasureStep)) -> io::Result<()> {
+        Ok(())
     }
 
     /// How often a write had to wait for a checkpoint, and for how long in total.

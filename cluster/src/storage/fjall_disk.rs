@@ -5,27 +5,28 @@
 
 use super::{
     disk::{Batch, Bytes, Disk, Headroom, Row, Scan, catch_panic, closed, guarded_scan},
+    erasure::{fjall_files::FjallErasure, step::ErasureStep},
     merge_size::Levels,
     space::{FileSystemSpace, allocated_bytes},
     writeback::{SYNC_TABLE, SyncFile, Writeback},
 };
 use crate::base::limits::{
-    STATE_CHURN_BYTES, STATE_FLUSH_SPARE_BYTES, STATE_MEMTABLE_BYTES, STATE_MEMTABLE_MAX_BYTES,
+    ERASURE_MEMTABLE_BYTES, STATE_CHURN_BYTES, STATE_FLUSH_SPARE_BYTES, STATE_MEMTABLE_BYTES, STATE_MEMTABLE_MAX_BYTES,
     STATE_MEMTABLE_ROW_BYTES, STATE_OPEN_FILES,
 };
 use fjall::{
     AbstractTree as _, Database, Keyspace, KeyspaceCreateOptions, PersistMode, SeqNo,
     config::{PartitioningPolicy, PinningPolicy},
 };
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use std::{
     error::Error,
     fs::{self, File},
     io,
-    path::Path,
+    path::{Path, PathBuf},
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
 };
 
@@ -33,6 +34,12 @@ pub struct FjallDisk {
     open: RwLock<Option<OpenDatabase>>,
     /// The estimated size of the active memtable.
     memtable_bytes: AtomicU64,
+    path: PathBuf,
+    /// Locked during an erasure.
+    erasing: Mutex<()>,
+    /// Whether an erasure merges the tables. fjall's worker may be waiting for that, so it must not be given a flush.
+    is_merging: Mutex<bool>,
+    is_closing: Arc<AtomicBool>,
 }
 
 struct OpenDatabase {
@@ -65,7 +72,7 @@ impl OpenDatabase {
 }
 
 /// Keeps the operating system's error if there is one, because a full disk must not be reported as corruption.
-fn io_error(error: fjall::Error) -> io::Error {
+pub(super) fn io_error(error: fjall::Error) -> io::Error {
     let mut causes = std::iter::successors(error.source(), |cause| (*cause).source());
     match (causes.find_map(|cause| cause.downcast_ref::<io::Error>()?.raw_os_error()), &error) {
         (Some(code), _) => io::Error::from_raw_os_error(code),
@@ -137,13 +144,20 @@ impl FjallDisk {
             let rows = db.keyspace("rows", options).map_err(io_error)?;
             let memtable_bytes = db.write_buffer_size().into();
             writeback.set_directory(rows.path().join("tables"));
-            Ok(Self { open: RwLock::new(Some(OpenDatabase { writeback, rows, db })), memtable_bytes })
+            let (open, (erasing, is_merging, is_closing)) =
+                (RwLock::new(Some(OpenDatabase { writeback, rows, db })), Default::default());
+            Ok(Self { open, memtable_bytes, path: path.to_owned(), erasing, is_merging, is_closing })
         })
     }
 
     fn with<T>(&self, work: impl FnOnce(&OpenDatabase) -> fjall::Result<T>) -> io::Result<T> {
         let open = self.open.read();
         catch_panic(|| work(open.as_ref().ok_or_else(closed)?).map_err(io_error))
+    }
+
+    /// Ends a running erasure soon.
+    pub(super) fn begin_closing(&self) {
+        self.is_closing.store(true, Relaxed);
     }
 
     fn check_writeback(&self) -> io::Result<()> {
@@ -193,9 +207,16 @@ impl Disk for FjallDisk {
             }
             changes.commit()?;
             // A merge cannot be stopped, and one that runs out of space is fatal. But only a flush starts one.
-            let is_flushed = bytes >= STATE_MEMTABLE_BYTES && !open.lacks(open.flush_bytes());
+            let is_merging = self.is_merging.lock();
+            let limit = if *is_merging { ERASURE_MEMTABLE_BYTES } else { STATE_MEMTABLE_BYTES };
+            let is_flushed = bytes >= limit && !open.lacks(open.flush_bytes());
             if is_flushed {
-                open.rows.rotate_memtable()?;
+                if *is_merging {
+                    open.writeback.set_waiting_memtables(1);
+                    open.rows.flush(true)?;
+                } else {
+                    open.rows.rotate_memtable()?;
+                }
                 bytes = 0;
             }
             open.writeback.set_waiting_memtables(open.rows.sealed_memtable_count().max(is_flushed.into()));
@@ -213,7 +234,18 @@ impl Disk for FjallDisk {
         self.with(|open| open.db.persist(PersistMode::SyncData))
     }
 
+    fn erase(&self, done: &dyn Fn(ErasureStep)) -> io::Result<()> {
+        let _erasing = self.erasing.lock();
+        let (db, rows) = self.with(|open| Ok((open.db.clone(), open.rows.clone())))?;
+        let (path, is_closing, is_merging) = (&*self.path, &self.is_closing, &self.is_merging);
+        let erased = catch_panic(|| FjallErasure { path, db: &db, rows: &rows, is_closing, is_merging }.run(done));
+        *is_merging.lock() = false;
+        erased
+    }
+
     fn close(&self) {
+        self.begin_closing();
+        let _erasing = self.erasing.lock();
         let open = self.open.write().take();
         // Everything that was acknowledged is synced, so a panic here loses nothing.
         let _ = catch_panic(|| {

@@ -3,7 +3,9 @@
 //! Numbers are big-endian, so that byte order is numeric order. The tags are on disk and must not change. A zero byte
 //! ends a user id, which never contains one, so that the rows of two users never mix.
 
-use rollcall_presence::{GatewayId, GroupId, ListKind, PartitionId, RoomId, UserId, occupancy::Occupant};
+use rollcall_presence::{
+    GatewayId, GroupId, ListKind, PartitionId, RoomId, UserId, occupancy::Occupant, ring::UserDigest,
+};
 
 const TAG_META: u8 = 0;
 const TAG_LOG: u8 = 1;
@@ -22,6 +24,8 @@ pub(crate) const VOTE_PROMISE: &[u8] = &[TAG_META, b'w'];
 pub(crate) const LINEAGE: &[u8] = &[TAG_META, b'n'];
 /// What this node remembers of its peers.
 pub(crate) const PEER_RECORDS: &[u8] = &[TAG_META, b'o'];
+/// Since when the files hold deleted data.
+pub(crate) const UNERASED: &[u8] = &[TAG_META, b'e'];
 /// The last checkpoint that the log store has recorded. In the state store, its number follows.
 pub(crate) const CHECKPOINT: &[u8] = &[TAG_META, b'c'];
 /// The prefix of all logs.
@@ -153,6 +157,7 @@ const FAMILY_OCCUPANT: u8 = 16;
 const FAMILY_ROOM_EVENT: u8 = 17;
 const FAMILY_LEASE: u8 = 18;
 const FAMILY_WEBHOOK_USERS: u8 = 19;
+const FAMILY_DELETION_MARK: u8 = 20;
 const FAMILY_TERMS: u8 = 32;
 
 /// The kinds of a user's rows. The numbers are on disk and must not change.
@@ -180,6 +185,8 @@ pub(crate) enum UserRowKind {
     Restrictions = 11,
     /// The id of the backup that last restored the user.
     RestoredFrom = 12,
+    /// What the user has edited in this cluster.
+    Edits = 13,
 }
 
 /// The placement, in the state of the placement group.
@@ -325,6 +332,20 @@ pub(crate) fn leases() -> Vec<u8> {
 #[must_use]
 pub(crate) fn lease(gateway: GatewayId) -> Vec<u8> {
     [&leases()[..], &gateway.0.to_be_bytes()].concat()
+}
+
+const DELETION_MARKS: [u8; 3] = [APP_MAIN.to_be_bytes()[0], APP_MAIN.to_be_bytes()[1], FAMILY_DELETION_MARK];
+
+/// The permanent mark of a user's deletion.
+#[must_use]
+pub(crate) fn deletion_mark(user: UserDigest) -> Vec<u8> {
+    [&DELETION_MARKS[..], &user.0].concat()
+}
+
+/// The user in the key of a deletion mark.
+#[must_use]
+pub(crate) fn marked_user_of(key: &[u8]) -> Option<UserDigest> {
+    key.strip_prefix(&DELETION_MARKS)?.try_into().ok().map(UserDigest)
 }
 
 /// The revision in the key of a deletion's row.
@@ -489,6 +510,7 @@ mod tests {
         assert_eq!(ahead_until(), [0, 0, 4]);
         assert_eq!(deleted(258), [0, 0, 5, 0, 0, 0, 0, 0, 0, 1, 2]);
         assert_eq!(deletion_of(&deleted(258)), Some(258));
+        assert_eq!(deletion_mark(UserDigest([7; 16])), [&[0, 0, 20][..], &[7; 16]].concat());
         assert_eq!(pruned_deletion(), [0, 0, 6]);
         assert_eq!(progress("crm"), [0, 0, 7, b'c', b'r', b'm']);
         assert_eq!(webhook_state("w"), [0, 0, 8, b'w']);

@@ -14,6 +14,7 @@ pub(crate) mod copy_markers;
 pub(crate) mod data_dir;
 mod delete_pacer;
 pub(crate) mod disk;
+pub(crate) mod erasure;
 pub(crate) mod fjall_disk;
 mod inbox;
 pub(crate) mod key;

@@ -5,6 +5,7 @@
 
 use super::{
     disk::{Batch, Bytes, Disk, Row, Scan, guarded_scan},
+    erasure::step::ErasureStep,
     key,
     metadata::{BatchRow, Digest, MetadataRow},
     sled_disk::SledDisk,
@@ -168,6 +169,10 @@ impl Disk for PackedDisk {
 
     fn sync(&self) -> io::Result<()> {
         self.0.sync()
+    }
+
+    fn erase(&self, done: &dyn Fn(ErasureStep)) -> io::Result<()> {
+        self.0.erase(done)
     }
 
     fn close(&self) {

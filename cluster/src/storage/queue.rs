@@ -3,6 +3,7 @@
 //! Work on one group's log keeps its order, but votes may overtake the work of other groups. Applied rows gather for a checkpoint.
 
 use super::{
+    erasure::pending::PendingErasure,
     inbox::{Backlog, Inbox},
     key,
     work::{BulkWork, Done, LastVote, LogWork, StateWork},
@@ -27,6 +28,7 @@ pub(crate) struct WorkQueue {
     pub(super) logs: Inbox<LogBacklog>,
     pub(super) states: Inbox<StateBacklog>,
     died: watch::Sender<bool>,
+    pending_erasure: PendingErasure,
 }
 
 impl WorkQueue {
@@ -55,6 +57,15 @@ impl WorkQueue {
             backlog.since.get_or_insert_with(Instant::now);
             backlog.steps.push_back(work);
         });
+    }
+
+    /// Has the files erased later, because rows with deleted data are being removed.
+    pub(crate) fn require_erasure(&self) {
+        self.pending_erasure.add(|row| self.log(row));
+    }
+
+    pub(crate) fn pending_erasure(&self) -> &PendingErasure {
+        &self.pending_erasure
     }
 
     /// Requests a checkpoint of the applied rows now.

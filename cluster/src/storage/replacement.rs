@@ -3,10 +3,7 @@
 //! Neither database may be opened without its index. sled would begin its recovery at the newest segment that a header calls stable. An
 //! earlier start may have erased that segment as unused, and sled then takes the whole file for a torn write and empties it.
 
-use super::{
-    layout::{COPY_DIR, indexes},
-    wal_disk,
-};
+use super::layout::{COPY_DIR, indexes};
 use std::{
     fs::{self, File},
     io,
@@ -29,7 +26,7 @@ pub enum CompactionStep {
     Replaced,
 }
 
-/// Commits to the copy. Both databases must be closed.
+/// Commits to the copy. Nothing may be written to the old database afterward.
 pub(super) fn commit(store: &Path) -> io::Result<()> {
     let copy = store.join(COPY_DIR);
     for path in indexes(&copy)?.into_iter().chain([copy.clone(), store.to_owned()]) {
@@ -47,9 +44,7 @@ pub(super) fn finish(store: &Path, done: impl Fn(CompactionStep)) -> io::Result<
     let sync = || [store, &copy].into_iter().try_for_each(|dir| File::open(dir)?.sync_all());
     sync()?;
     if copy.join("db").try_exists()? {
-        // The copy has all records of the WAL, which may hold deleted data.
-        let wal = wal_disk::FILES.iter().map(|name| store.join(name)).filter(|path| path.exists());
-        indexes(store)?.into_iter().chain(wal).try_for_each(fs::remove_file)?;
+        indexes(store)?.into_iter().try_for_each(fs::remove_file)?;
         sync()?;
         done(CompactionStep::Unindexed);
         fs::rename(copy.join("db"), store.join("db"))?;

@@ -16,6 +16,7 @@ use super::{
     sled_disk::SledDisk,
     space::{Extent, FileSystemSpace, Measurement, RowTotals, allocated_bytes, database_bytes},
     start_error::StartError,
+    wal_disk,
 };
 use crate::base::limits::{
     COMPACTION_CHECK_BYTES, COMPACTION_ESTIMATE_AFTER_MS, COMPACTION_SPARE_BYTES, LOG_CACHE_BYTES, REWRITE_PROGRESS_MS,
@@ -109,7 +110,10 @@ impl Rewrite {
             }
         };
         opened.disks.close();
-        let replaced = replacement::commit(&store).and_then(|()| replacement::finish(&store, |step| self.done(step)));
+        let replaced = replacement::commit(&store)
+            .and_then(|()| replacement::finish(&store, |step| self.done(step)))
+            // The copy has all records of the WAL, which may hold deleted data.
+            .and_then(|()| wal_disk::remove_wal(&store));
         let reopened = data_dir::open_locked(path, opened.lock, Engines::new(self.cache_bytes), None, 0)?;
         Measurement { live, extent: Extent::of(path, reopened.states.values()) }.save(path);
         Ok((OpenedDir { live: Some(live), times: opened.times, ..reopened }, replaced.map_err(RewriteError::from)))

@@ -3,13 +3,21 @@
 
 use super::{
     disk::{Batch, Bytes, Disk, Row, Scan, catch_panic, closed, guarded_scan},
+    erasure::{sled_copy, step::ErasureStep},
+    layout::{self, COPY_DIR},
     read_sync::{ReadSync, written},
+    replacement::{self, CompactionStep},
 };
+use parking_lot::Mutex;
 use std::{
+    collections::BTreeSet,
     fs::File,
     io,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::{Duration, Instant},
 };
 
@@ -22,6 +30,12 @@ const LOCK_RETRY: Duration = Duration::from_millis(10);
 
 pub struct SledDisk {
     open: parking_lot::RwLock<Option<Arc<OpenStore>>>,
+    path: PathBuf,
+    /// The keys that a running erasure must copy again. Locked during each batch.
+    changed: Mutex<Option<BTreeSet<Bytes>>>,
+    /// Locked during an erasure.
+    erasing: Mutex<()>,
+    is_closing: AtomicBool,
 }
 
 struct OpenStore {
@@ -74,7 +88,8 @@ impl SledDisk {
             // Small pages are all in this file. Large ones would go to `blobs/`, but no stored value is large enough.
             let file = File::options().read(true).write(true).open(path.join("db"))?;
             let read_sync = ReadSync::new(&db, &path.join("db"))?;
-            Ok(Self { open: parking_lot::RwLock::new(Some(Arc::new(OpenStore { db, file, read_sync }))) })
+            let open = parking_lot::RwLock::new(Some(Arc::new(OpenStore { db, file, read_sync })));
+            Ok(Self { open, path, changed: Mutex::default(), erasing: Mutex::default(), is_closing: false.into() })
         })
     }
 
@@ -105,6 +120,29 @@ impl SledDisk {
         }
     }
 
+    /// Copies the rows that have changed since they were last copied.
+    fn catch_up(&self, copy: &Self, keys: BTreeSet<Bytes>) -> io::Result<()> {
+        sled_copy::write(copy, keys.into_iter().map(|key| self.get(&key).map(|value| (key, value))))
+    }
+
+    /// Continues with `copy`, which stays open while its files take the place of the old ones. Batches wait meanwhile, but reads do not.
+    fn switch_to(&self, copy: &Self, done: &dyn Fn(ErasureStep)) -> io::Result<()> {
+        let mut changed = self.changed.lock();
+        self.catch_up(copy, changed.take().unwrap_or_default())?;
+        if !Self::blobs(&copy.path)?.is_empty() {
+            return Err(io::Error::other("the copy of the log store has pages in blob files"));
+        }
+        done(ErasureStep::Log(CompactionStep::Checked));
+        let replaced = replacement::commit(&self.path)
+            .and_then(|()| replacement::finish(&self.path, |step| done(ErasureStep::Log(step))));
+        // After a failure, only the next start knows which of the two counts. All later calls fail.
+        let next = copy.open.write().take().filter(|_| replaced.is_ok());
+        let old = std::mem::replace(&mut *self.open.write(), next);
+        drop(changed);
+        release(old);
+        replaced
+    }
+
     fn with<T>(&self, work: impl FnOnce(&OpenStore) -> io::Result<T>) -> io::Result<T> {
         let open = self.open.read();
         catch_panic(|| work(open.as_ref().ok_or_else(closed)?))
@@ -125,9 +163,11 @@ impl Disk for SledDisk {
     }
 
     fn apply(&self, batch: Batch) -> io::Result<()> {
+        let mut changed = self.changed.lock();
         self.with(|open| {
             let mut changes = sled::Batch::default();
             for (key, value) in batch.into_rows() {
+                changed.iter_mut().for_each(|keys| _ = keys.insert(key.clone()));
                 match value {
                     Some(value) => changes.insert(key, value),
                     None => changes.remove(key),
@@ -153,14 +193,39 @@ impl Disk for SledDisk {
         })
     }
 
-    fn close(&self) {
-        let open = self.open.write().take();
-        // Dropping the database flushes once more, which may panic on a broken disk. Nothing can be lost by that anymore.
-        let _ = catch_panic(|| {
-            drop(open);
-            Ok(())
+    fn erase(&self, done: &dyn Fn(ErasureStep)) -> io::Result<()> {
+        let _erasing = self.erasing.lock();
+        let proceed = || if self.is_closing.load(Relaxed) { Err(closed()) } else { Ok(()) };
+        let remove_copy =
+            || layout::remove_dir(&self.path.join(COPY_DIR)).and_then(|()| File::open(&self.path)?.sync_all());
+        proceed().and_then(|()| self.with(|_| Ok(()))).and_then(|()| remove_copy())?;
+        *self.changed.lock() = Some(BTreeSet::new());
+        let erased = sled_copy::create(self, &self.path, proceed).and_then(|copy| {
+            done(ErasureStep::Log(CompactionStep::Copied));
+            let changed = self.changed.lock().replace(BTreeSet::new());
+            self.catch_up(&copy, changed.unwrap_or_default())?;
+            self.switch_to(&copy, done)
         });
+        *self.changed.lock() = None;
+        // The next start needs the directory to finish a replacement that has failed.
+        let is_open = self.open.read().is_some();
+        erased.and(if is_open { remove_copy() } else { Ok(()) })
     }
+
+    fn close(&self) {
+        self.is_closing.store(true, Relaxed);
+        let _erasing = self.erasing.lock();
+        let open = self.open.write().take();
+        release(open);
+    }
+}
+
+/// Dropping a database flushes once more, which may panic on a broken disk. Nothing can be lost by that anymore.
+fn release(open: Option<Arc<OpenStore>>) {
+    let _ = catch_panic(|| {
+        drop(open);
+        Ok(())
+    });
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::protocol::envelope::{self, ContentKind};
 use rollcall_presence::codec;
-use std::{fs::File, io, os::unix::fs::FileExt};
+use std::{fs::File, io, os::unix::fs::FileExt, sync::Arc};
 
 /// Why a WAL cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -31,7 +31,7 @@ const GROWTH_BYTES: u64 = 256 * 1_024;
 const PAGE_BYTES: usize = 4_096;
 
 /// A file of the WAL. Tests simulate one that dies.
-pub(super) trait WalFile: Send + 'static {
+pub(super) trait WalFile: Send + Sync + 'static {
     /// Reads the whole file.
     fn content(&self) -> io::Result<Vec<u8>>;
     /// Writes `bytes` at `offset`. They survive the end of the process.
@@ -69,7 +69,7 @@ pub(super) struct WalRecord {
 }
 
 struct Segment<F> {
-    file: F,
+    file: Arc<F>,
     /// The length of the file.
     len: u64,
     /// The length of the records written since this file became the active one.
@@ -117,7 +117,7 @@ impl<F: WalFile> Wal<F> {
         }
         let before = records.last().map_or(Ok(after), |record| batch_row_of(&record.rows))?.digest;
         let lens = contents.map(|content| content.len() as u64);
-        let segments = files.into_iter().zip(lens).map(|(file, len)| Segment { file, len, end: 0 });
+        let segments = files.into_iter().zip(lens).map(|(file, len)| Segment { file: Arc::new(file), len, end: 0 });
         let segments: [Segment<F>; 2] =
             segments.collect::<Vec<_>>().try_into().map_err(|_| io::Error::other("expected two WAL files"))?;
         let instance_id = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
@@ -160,6 +160,19 @@ impl<F: WalFile> Wal<F> {
     /// The length of the records since the last rotation.
     pub(super) const fn len(&self) -> u64 {
         self.segments[self.active].end + self.unwritten.len() as u64
+    }
+
+    /// Returns a function that overwrites the file that is not active with zeros. Call it once the file's records are in the database, and
+    /// before the next rotation.
+    pub(super) fn wiper(&self) -> impl FnOnce() -> io::Result<()> + use<F> {
+        let Segment { file, len, .. } = &self.segments[1 - self.active];
+        let (file, len) = (Arc::clone(file), *len);
+        move || {
+            for offset in (0..len).step_by(PAGE_BYTES) {
+                file.write(offset, &[0; PAGE_BYTES][..PAGE_BYTES.min((len - offset) as usize)])?;
+            }
+            file.sync()
+        }
     }
 
     /// Rotates to the other file, from its beginning. All records must be synced, and those of the other file in the database.

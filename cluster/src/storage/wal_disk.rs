@@ -8,7 +8,8 @@
 //! the database after all other rows of a checkpoint. So it never claims more than is there, and says which records are old.
 
 use super::{
-    disk::{Batch, Bytes, Disk, Row, Scan, failure_message, guarded_scan},
+    disk::{Batch, Bytes, Disk, Row, Scan, closed, failure_message, guarded_scan},
+    erasure::step::ErasureStep,
     key,
     merged_scan::merged,
     metadata::{BatchRow, MetadataRow},
@@ -67,6 +68,10 @@ struct Checkpoints {
     is_due: bool,
     /// The share of the current one that is complete.
     done: f64,
+    /// How many files of the WAL are still to be overwritten, each at the end of its checkpoint.
+    wipes_due: u8,
+    /// Overwrites the file of the current one, if that began while wipes were due.
+    wiper: Option<Box<dyn FnOnce() -> io::Result<()> + Send>>,
     /// Whether the disk is being opened or closed, which waits for the current one.
     is_awaited: bool,
     is_closing: bool,
@@ -118,6 +123,12 @@ pub(crate) fn open(path: &Path) -> io::Result<Arc<dyn Disk>> {
     Ok(Arc::new(disk))
 }
 
+/// Removes the WAL of the closed database under `path`. The database must have all its records.
+pub(super) fn remove_wal(path: &Path) -> io::Result<()> {
+    FILES.iter().map(|name| path.join(name)).filter(|file| file.exists()).try_for_each(std::fs::remove_file)?;
+    File::open(path)?.sync_all()
+}
+
 impl<F: WalFile> WalDisk<F> {
     /// Puts the batches that are only in the WAL into the database.
     fn recover(stored: Arc<dyn Disk>, files: [F; 2], thresholds: Thresholds) -> io::Result<Self> {
@@ -149,6 +160,34 @@ impl<F: WalFile> WalDisk<F> {
         let thread = std::thread::Builder::new().name("rollcall-checkpoint".into()).spawn(move || shared.run())?;
         *self.thread.lock() = Some(thread);
         Ok(())
+    }
+
+    /// Overwrites all records that are in the WAL now, after they are in the database.
+    fn wipe(&self) -> io::Result<()> {
+        let shared = &self.shared;
+        shared.checkpoints.lock().wipes_due = FILES.len() as u8;
+        loop {
+            let mut checkpoints = shared.checkpoints.lock();
+            shared.changed.wait_while(&mut checkpoints, |it| {
+                it.is_due && it.wipes_due > 0 && it.failed.is_none() && !it.is_closing
+            });
+            let (is_done, is_closing) = (checkpoints.wipes_due == 0, checkpoints.is_closing);
+            drop(checkpoints);
+            shared.check()?;
+            if is_done || is_closing {
+                return if is_done { Ok(()) } else { Err(closed()) };
+            }
+            let mut wal = shared.wal.lock();
+            // The writer may have rotated meanwhile.
+            if !shared.checkpoints.lock().is_due {
+                shared.check().and_then(|()| shared.record_failure(sync(&mut wal)))?;
+                shared.rotate(&mut wal);
+            }
+            drop(wal);
+            if self.thread.lock().is_none() && !shared.checkpoints.lock().is_closing {
+                shared.checkpoint()?;
+            }
+        }
     }
 
     fn stop_thread(&self) {
@@ -230,6 +269,9 @@ impl<F: WalFile> Shared<F> {
         self.wal_bytes.store(0, atomic::Ordering::Relaxed);
         let mut checkpoints = self.checkpoints.lock();
         (checkpoints.is_due, checkpoints.done) = (true, 0.0);
+        if checkpoints.wipes_due > 0 {
+            checkpoints.wiper = Some(Box::new(wal.wiper()));
+        }
         self.changed.notify_all();
     }
 
@@ -242,6 +284,11 @@ impl<F: WalFile> Shared<F> {
         self.record_failure(self.store(&frozen))?;
         // The rows are dropped after the lock is released, since that takes a while.
         let _stored = std::mem::take(&mut self.memtables.write().frozen);
+        let wiper = self.checkpoints.lock().wiper.take();
+        if let Some(wipe) = wiper {
+            self.record_failure(wipe())?;
+            self.checkpoints.lock().wipes_due -= 1;
+        }
         self.checkpoints.lock().is_due = false;
         self.changed.notify_all();
         Ok(())
@@ -414,6 +461,12 @@ impl<F: WalFile> Disk for WalDisk<F> {
         }
         shared.checkpoints.lock().failed.get_or_insert((io::ErrorKind::NotConnected, "the store is closed".into()));
         shared.stored.close();
+    }
+
+    fn erase(&self, done: &dyn Fn(ErasureStep)) -> io::Result<()> {
+        self.wipe()?;
+        done(ErasureStep::WalWiped);
+        self.shared.stored.erase(done)
     }
 
     fn detects_loss(&self) -> bool {

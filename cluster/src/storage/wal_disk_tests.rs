@@ -197,6 +197,15 @@ fn run_with_crashes(seed: u64) -> u64 {
                 }
                 acknowledged += 1;
                 assert_eq!(content(&disk), after[acknowledged as usize], "seed {seed}, reading round {acknowledged}");
+                if rng.random_bool(0.1) {
+                    if disk.wipe().is_err() {
+                        break;
+                    }
+                    assert!(
+                        machine.lock().files.iter().all(|file| file.synced.iter().all(|byte| *byte == 0)),
+                        "seed {seed}"
+                    );
+                }
             }
         }
         deaths += 1;

@@ -1,7 +1,10 @@
 //! A disk that remembers the first read that failed. The node then exits: other nodes have replicas that can be read, and its next start
 //! checks every row.
 
-use super::disk::{Batch, Bytes, Disk, Disks, Headroom, Scan};
+use super::{
+    disk::{Batch, Bytes, Disk, Disks, Headroom, Scan},
+    erasure::step::ErasureStep,
+};
 use std::{
     io,
     sync::{Arc, OnceLock},
@@ -83,6 +86,10 @@ impl Disk for WatchedDisk {
 
     fn reclaim(&self) -> Headroom {
         self.disk.reclaim()
+    }
+
+    fn erase(&self, done: &dyn Fn(ErasureStep)) -> io::Result<()> {
+        self.disk.erase(done)
     }
 
     fn checkpoint_waits(&self) -> (u64, Duration) {

@@ -13,6 +13,7 @@ use crate::base::limits::{BYTES_PER_SYNC, WRITEBACK_LINGER_MS, WRITEBACK_POLL_MS
 use fjall::compaction::filter::{CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::{
+    cell::RefCell,
     fs::{self, File},
     io,
     panic::AssertUnwindSafe,
@@ -33,6 +34,19 @@ const URGENT_MEMTABLES: usize = 3;
 const BYTES_PER_YIELD: u64 = 8 * 1_024;
 /// The share of its time that a merge may spend yielding, so that it takes at most four times as long on a saturated machine.
 const YIELDED_SHARE_MAX: f64 = 0.75;
+
+thread_local! {
+    /// Says whether the merge on this thread may continue. fjall's own merges have none, because their failure is fatal.
+    static MAY_CONTINUE: RefCell<Option<Box<dyn Fn() -> bool>>> = const { RefCell::new(None) };
+}
+
+/// Runs `merge` on this thread. It fails soon after `may_continue` has returned false.
+pub(super) fn merge_while<T>(may_continue: impl Fn() -> bool + 'static, merge: impl FnOnce() -> T) -> T {
+    MAY_CONTINUE.set(Some(Box::new(may_continue)));
+    let merged = merge();
+    MAY_CONTINUE.take();
+    merged
+}
 
 #[derive(Default)]
 struct Flushes {
@@ -137,6 +151,9 @@ impl CompactionFilter for MergePacer {
         // A table grows less than its rows, so it is checked several times for each sync.
         if self.unchecked_bytes >= BYTES_PER_SYNC / 4 {
             self.unchecked_bytes = 0;
+            if MAY_CONTINUE.with_borrow(|check| check.as_ref().is_some_and(|may_continue| !may_continue())) {
+                return Err(io::Error::from(io::ErrorKind::Interrupted).into());
+            }
             let is_urgent = self.shared.flushes.lock().waiting_memtables >= URGENT_MEMTABLES;
             if !is_urgent {
                 self.shared.sync_newest();

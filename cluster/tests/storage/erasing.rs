@@ -1,4 +1,4 @@
-//! Once the time to erase has passed, no row and no log contains any text of a deleted user.
+//! Once the time to erase has passed, no row, no log and no file contains any text of a deleted user.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
 use crate::support::{TestNode, files, open_session, put_status, test_cluster::TestCluster, until, user};
@@ -14,12 +14,12 @@ const MARKER: &[u8] = b"what-only-alice-said";
 /// Longer than any test, so that nothing is erased because of its age.
 const NEVER_S: u64 = 86_400;
 
-fn alice() -> UserId {
+pub(super) fn alice() -> UserId {
     UserId::new("alice").unwrap()
 }
 
 /// Writes the text into a status, and thereby the history, and into a profile.
-fn words() -> [Intent; 3] {
+pub(super) fn words() -> [Intent; 3] {
     let text = |of: &str| Some(format!("{} {of}", str::from_utf8(MARKER).unwrap()).into());
     let meta = Meta::from_compact_json(format!(r#"{{"note":"{}"}}"#, str::from_utf8(MARKER).unwrap()), 512).unwrap();
     [
@@ -42,6 +42,11 @@ async fn speak_and_go(bench: &TestNode, cluster: &Cluster) {
 
 fn holds_marker(bytes: &[u8]) -> bool {
     bytes.windows(MARKER.len()).any(|window| window == MARKER)
+}
+
+pub(super) fn files_with_marker(data_dir: &Path) -> usize {
+    let contains = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).contains(str::from_utf8(MARKER).unwrap());
+    files(data_dir).iter().filter(|file| std::fs::read(file).is_ok_and(contains)).count()
 }
 
 /// The keys of the rows that contain the text, in the logs and states of a stopped node.
@@ -80,12 +85,9 @@ async fn a_deleted_users_data_is_purged_from_the_log_of_an_idle_group() {
     // The partition still works.
     bench.propose(&cluster, &user(1), put_status(1)).await.unwrap();
     let before = bench.dump(&cluster, 2);
+    until("the files are erased", || cluster.erasure().pending_since.is_none()).await;
+    assert_eq!(files_with_marker(&data_dir), 0);
     cluster.stop().await;
-    assert_eq!(rows_with_marker(&data_dir), Vec::<String>::new());
-    let in_files = || files(&data_dir).iter().filter(|file| holds_marker(&std::fs::read(file).unwrap())).count();
-    assert!(in_files() > 0);
-    compact::compact(&data_dir).unwrap();
-    assert_eq!(in_files(), 0, "compaction leaves no deleted data in any file");
     let cluster = bench.start().await;
     assert_eq!(bench.dump(&cluster, 2), before);
     cluster.stop().await;
@@ -109,6 +111,9 @@ async fn a_pending_erasure_survives_a_restart() {
     until("erased", || is_erased(&cluster, id, deleted)).await;
     cluster.stop().await;
     assert_eq!(rows_with_marker(&data_dir), Vec::<String>::new());
+    assert!(files_with_marker(&data_dir) > 0);
+    compact::compact(&data_dir).unwrap();
+    assert_eq!(files_with_marker(&data_dir), 0, "compaction leaves no deleted data in any file");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -5,13 +5,16 @@
 //! proves nothing. In another test the disk fails before the power cut, while the kernel's cache still has the data.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use super::compaction::{USERS, eager, mostly_deleted, size};
+use super::{
+    compaction::{USERS, eager, mostly_deleted, size},
+    erasing::{alice, files_with_marker, words},
+};
 use crate::{
-    support::{self, DEADLINE, TestNode, add_contacts, open_session, user},
+    support::{self, DEADLINE, TestNode, add_contacts, open_session, until, user},
     volume::{Volume, power_cuts, volume_or_skip},
 };
 use futures::future::join_all;
-use rollcall_cluster::{Cluster, CompactionStep, Environment, Options, StartError, disk::Disk};
+use rollcall_cluster::{Cluster, CompactionStep, Environment, ErasureStep, Options, StartError, disk::Disk};
 use rollcall_presence::{Intent, ListKind, ManualStatus, Meta, StatusWrite};
 use rollcall_testkit::{
     disk::{self, DiskFaults},
@@ -74,8 +77,16 @@ async fn write_for_ever(directory: PathBuf, synced: bool) {
     if !synced {
         environment.disk = Some(disk::open_with(Arc::new(Unsynced)));
     }
+    let last_step = std::env::var(LAST_STEP).ok();
+    if let Some(last) = last_step.clone() {
+        options.erase_within_s = 1;
+        environment.erasure_step = Some(Arc::new(move |step| stand_still_after(&last, step)));
+    }
     let cluster = bench.start_with(options, environment).await.unwrap();
     bench.wait_for_all_homes(&cluster).await;
+    for intent in words().into_iter().chain([Intent::DeleteUser]).filter(|_| last_step.is_some()) {
+        bench.propose(&cluster, &alice(), intent).await.unwrap();
+    }
     let mut tasks = Vec::new();
     for lone in 0..LONE {
         let (bench, cluster) = (Arc::clone(&bench), Arc::clone(&cluster));
@@ -109,6 +120,13 @@ async fn write_for_ever(directory: PathBuf, synced: bool) {
     join_all(tasks).await;
 }
 
+fn stand_still_after(last: &str, step: impl std::fmt::Debug) {
+    if format!("{step:?}") == last {
+        say("stands still");
+        std::thread::sleep(2 * DEADLINE);
+    }
+}
+
 /// Not a test by itself: the child process starts a node that copies its database, and is suspended after one step.
 #[test]
 #[ignore = "runs as the child process of another test"]
@@ -117,12 +135,7 @@ fn the_child_compacts_until_the_power_goes() {
         return not_run("only its parent test can start it");
     };
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-    let environment = eager(move |step| {
-        if format!("{step:?}") == last {
-            say("stands still");
-            std::thread::sleep(2 * DEADLINE);
-        }
-    });
+    let environment = eager(move |step| stand_still_after(&last, step));
     let bench = TestNode::new(std::env::var(PARTITIONS).unwrap().parse().unwrap());
     let mut options = bench.options();
     options.data_dir = PathBuf::from(directory);
@@ -258,6 +271,55 @@ async fn a_power_cut_at_any_step_of_a_migration_leaves_one_intact_store() {
     let (bench, everything) = super::migration::unmigrated().await;
     let options = Options { data_dir: volume.point.join("data"), ..bench.options() };
     cut_power_at_each_step(&volume, &bench, &bench.options().data_dir, &options, &everything).await;
+}
+
+/// Lets a child process write and erase, and ends it after each step of the erasure with `end`.
+async fn interrupt_each_step_of_an_erasure(parent: &Path, end: impl Fn(&mut Child)) {
+    use {CompactionStep::*, ErasureStep::*};
+    let directory = parent.join("data");
+    for step in [Purged, WalWiped, Log(Copied), Log(Checked), Log(Unindexed), Log(Replaced), JournalReplaced, Merged] {
+        let _ = std::fs::remove_dir_all(&directory);
+        let mut command = command("storage::power_cut::the_child_writes_until_the_power_goes", &directory);
+        let mut child = command.env(SYNCED, "1").env(LAST_STEP, format!("{step:?}")).spawn().unwrap();
+        let (mut lines, mut acknowledged) =
+            (BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok), Acknowledged::new());
+        let stands =
+            lines.by_ref().filter(|line| note(&mut acknowledged, line)).any(|line| line.ends_with("stands still"));
+        end(&mut child);
+        assert!(stands, "{step:?} was not reached");
+        lines.for_each(|line| _ = note(&mut acknowledged, &line));
+        let bench = TestNode::new(4);
+        let cluster = bench
+            .try_start(Options { data_dir: directory.clone(), erase_within_s: 1, ..bench.options() })
+            .await
+            .unwrap();
+        bench.wait_for_all_homes(&cluster).await;
+        assert!(acknowledged.iter().all(|((kind, name), n)| there(&bench, &cluster, kind, *name, *n)), "{step:?}");
+        until("the erasure is finished", || cluster.erasure().pending_since.is_none()).await;
+        assert_eq!(files_with_marker(&directory), 0, "{step:?}");
+        cluster.stop().await;
+    }
+}
+
+fn kill(child: &mut Child) {
+    let _ = child.kill();
+    child.wait().unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_kill_at_any_step_of_an_erasure_loses_nothing_and_the_start_finishes_it() {
+    interrupt_each_step_of_an_erasure(tempfile::tempdir().unwrap().path(), kill).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_power_cut_at_any_step_of_an_erasure_loses_nothing_and_the_start_finishes_it() {
+    let Some(volume) = volume_or_skip() else { return };
+    let cut = |child: &mut Child| {
+        volume.cut_power();
+        kill(child);
+        volume.remount().unwrap();
+    };
+    interrupt_each_step_of_an_erasure(&volume.point, cut).await;
 }
 
 async fn cut_power_at_each_step(

@@ -48,10 +48,10 @@ section! {
         /// Whether a new cluster rejects clients until `rollcall restore` has restored a whole backup. An existing cluster ignores
         /// this setting.
         await_restore: bool = false, Constraint::Flag,
-            "A user who connects before the restore would be skipped, and lose their contacts, blocks and invisibility";
-        /// Deadline for removing a user's data from all Raft logs after `DELETE /v1/users/{user}`, in seconds.
-        erase_within_s: u64 = 3_600, Constraint::Integer { min: 1, max: 86_400, unit: "s" },
-            "After half this time the partition takes a snapshot and truncates its log. A follower that is \
-             further behind receives the snapshot";
+            "Until the restore, a user who connects would lack their contacts, blocks and invisibility";
+        /// Deadline for erasing a deleted user's data from the files of the data directory, in seconds.
+        erase_within_s: u64 = 86_400, Constraint::Integer { min: 1, max: 86_400, unit: "s" },
+            "An erasure rewrites the whole database, and begins after a quarter to half of this time. It also truncates \
+             the Raft logs, so a follower that is further behind receives a snapshot";
     }
 }

@@ -23,6 +23,8 @@ pub struct NodeDetails {
     /// The replicas that are too far behind it.
     pub lagging: Vec<ReplicaLag>,
     pub gateways: Vec<GatewayReport>,
+    /// When the oldest data was deleted that its files may still hold.
+    pub unerased_since: Option<u64>,
 }
 message_codec!(NodeDetails {
     store_bytes,
@@ -31,7 +33,8 @@ message_codec!(NodeDetails {
     replica_lag,
     webhooks_behind_s,
     lagging,
-    gateways
+    gateways,
+    unerased_since
 });
 
 /// How far the replicas on one node are behind.
@@ -59,6 +62,7 @@ pub(crate) async fn of(node: &Node, sources: Option<&StatsSources>) -> NodeDetai
         webhooks_behind_s: webhooks.map(|(name, stats)| (name, stats.behind_s)).collect(),
         lagging: replica_lag::lagging(peers),
         gateways: node.gateways.reports(),
+        unerased_since: peers.links().replication_stats().unerased_since,
     }
 }
 

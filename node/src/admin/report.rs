@@ -223,6 +223,9 @@ pub(crate) async fn all_stats(node: &Node, started: Instant, reports: &Reports) 
         sync_p99: own_health.sync_p99,
         is_slow: own_health.slowness.is_some(),
         retained_log_bytes: replication.retained_log_bytes,
+        unerased_age_s: replication
+            .unerased_since
+            .map_or(0, |since| node.clock.unix_ms().saturating_sub(since).div_ceil(1_000)),
         checkpoint_waits: replication.checkpoint_waits,
         checkpoint_wait_time: replication.checkpoint_wait_time,
         resident_bytes: replication.resident.bytes,

@@ -240,6 +240,7 @@ impl ClusterView {
                 store_bytes: details.get(name).and_then(|d| d.store_bytes),
                 disk_available_bytes: details.get(name).and_then(|d| d.disk_available_bytes),
                 disk_size_bytes: details.get(name).and_then(|d| d.disk_size_bytes),
+                unerased_since: details.get(name).and_then(|d| d.unerased_since),
                 replica_lag_ms: lag.map(|lag| lag.behind_ms),
                 replica_lag_entries: lag.map(|lag| lag.entries),
                 peer_rtt_ms: health.and_then(|health| health.peer_rtt).map(ceil_ms),

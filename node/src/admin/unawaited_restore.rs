@@ -22,8 +22,8 @@ const FILE: &str = "expects-restore";
 /// How long a cluster counts as new, ms. Nodes that are added later usually have the setting only as a precaution.
 const NEW_CLUSTER_MS: u64 = 3_600_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-const DETAIL: &str = "the node joined with cluster.await_restore, but the cluster was created without it and admits clients. A \
-    restore skips users who have connected. Set it on every node and start over with empty data directories, or run \
+const DETAIL: &str = "the node joined with cluster.await_restore, but the cluster was created without it and admits clients. Until a \
+    restore, they lack their blocks and invisibility. Set it on every node and start over with empty data directories, or run \
     `rollcall restore --complete` to keep this cluster";
 
 /// Returns the task that maintains the warning, if this node expects a restore.

@@ -275,6 +275,10 @@ pub const ROSTER_LOG_MAX: u64 = 4_096;
 pub const ROSTER_EMPTY_MS: u64 = 10_000;
 /// Users that one request restores in parallel: as many commands as a log entry holds.
 pub const RESTORE_CONCURRENCY: usize = 64;
+/// Deletion marks per search for their users. Each search scans a whole partition, and its requests should stay near 100 kB.
+pub const SEARCHED_MARKS_MAX: usize = 4_096;
+/// Users that one request of that search scans, so that it does not hold up the partition.
+pub const MARKED_USERS_SCAN_MAX: usize = 5_000;
 /// Updates that a room's home keeps for nodes that missed a few. One that missed more is sent the whole list.
 pub const ROOM_UPDATES_KEPT: usize = 32;
 /// Sessions that left a room recently, which its home remembers: a report that comes late must not bring them back.

@@ -22,12 +22,14 @@ const OTHER: u32 = 0o007;
 const STICKY_BIT: u32 = 0o1000;
 
 /// The files and directories in a node's data directory.
-const NODE_FILES: [&str; 16] = [
+const NODE_FILES: [&str; 18] = [
     "alive-until",
     "auth.key",
+    "auth.retired",
     "awaits-former-peers",
     "check-required",
     "cluster.key",
+    "cluster.retired",
     "config-source",
     "duplicate",
     "expects-restore",

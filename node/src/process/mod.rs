@@ -10,6 +10,7 @@ pub mod data_dir;
 pub(crate) mod delivery;
 pub mod draining;
 pub mod empty_config;
+mod erasure_warnings;
 mod former_peers;
 pub mod grace_pauses;
 mod guest_expiry;

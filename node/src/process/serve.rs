@@ -4,15 +4,16 @@ mod error;
 mod node_core;
 mod shutdown;
 
+pub use crate::admin::cluster_settings::WrittenLimits;
 pub use error::ServeError;
 pub use node_core::{Instruments, NodeCore};
 
 use super::{
-    clock_warnings, data_dir, former_peers, key_sets,
+    clock_warnings, data_dir, erasure_warnings, former_peers, key_sets,
     keys::{
         certificates::{self, CertificatesInUse},
         cluster_key::{self, ClusterSecrets},
-        key_file,
+        key_file, retirement,
         secret_files::{self, local_key},
     },
     peer_warnings, pressure_warnings,
@@ -99,6 +100,7 @@ pub fn check_files(settings: &Settings) -> Result<Vec<String>, Vec<ServeError>> 
     let warnings = cluster_keys.as_ref().map(|keys| keys.as_ref().map(|keys| cluster_key::weaknesses(settings, keys)));
     let mut warnings = warnings.ok().flatten().unwrap_or_default();
     warnings.extend(secret_files::no_privileged_key(&settings.auth).map(str::to_owned));
+    warnings.extend(retirement::warnings(settings));
     note(cluster_keys.map(drop).map_err(ServeError::from));
     note(trust_store::check(settings).map_err(ServeError::from));
     note(webhooks::check(&settings.webhooks).map_err(ServeError::from));
@@ -142,10 +144,7 @@ struct Secrets {
 impl Secrets {
     /// Reads all files that the settings name. Generates the keys for which they name none.
     fn read_or_create(settings: &Settings, source: &SettingsSource) -> Result<Self, ServeError> {
-        let local = match (local_key(settings), &settings.auth.key_file) {
-            (Some(file), None) => Some(key_file::read_or_create(&file)?),
-            (file, _) => file.map(|file| key_file::read(&file)).transpose()?,
-        };
+        let local = secret_files::read_local_key(settings, key_file::read_or_create)?;
         let cluster_keys = ClusterSecrets::read_or_create(settings)?;
         let seen = FileStamps::of(source, [settings; 2]);
         let keys = Keys::load(&settings.auth, local.as_deref());
@@ -180,15 +179,15 @@ pub(super) async fn start_from(
     let (listener, http, ops) = listeners(&settings, &clients).await?;
     let advertised = settings.http.advertise.clone().unwrap_or_else(|| http.clone());
     let options = options(&settings, name.clone(), advertised, &cluster_keys, peer_tls).await?;
-    for weakness in cluster_key::weaknesses(&settings, &cluster_keys) {
-        tracing::warn!("{weakness}");
+    for warning in [cluster_key::weaknesses(&settings, &cluster_keys), retirement::warnings(&settings)].concat() {
+        tracing::warn!("{warning}");
     }
     let starting = serve_while_starting(&listener, ops.as_ref(), certificates.as_ref(), &settings.http.allowed_origins);
     let core = tokio::select! {
-        core = NodeCore::start(&settings, options, keys, surroundings, Instruments::default()) => core?,
+        core = NodeCore::start(&settings, source.written_limits(), options, keys, surroundings, Instruments::default()) => core?,
         never = starting => match never {},
     };
-    source.record_start(&data_dir);
+    source.record_start(&settings);
     core.adopt([key_sets::start(&core.keys, &data_dir, &core.node().warnings)]);
     let service = core.service().with_webhooks(webhooks.clone()).with_certificates(in_use.clone());
     let api = api(&settings, sockets_max, service, &core.keys, certificates.clone());
@@ -238,6 +237,10 @@ fn start_monitors(core: &NodeCore, settings: &Settings) {
     let (cluster, warnings) = (core.cluster.clone(), core.node().warnings.clone());
     let pressure = pressure_warnings::run(cluster.clone(), warnings.clone());
     core.adopt([spawn_critical("monitoring memory and disk pressure", &core.assembled.on_fatal, pressure)]);
+    let (erasing, within_s, own) = (cluster.clone(), settings.cluster.erase_within_s, warnings.clone());
+    core.adopt([spawn_supervised("monitoring erasures", move || {
+        erasure_warnings::run(erasing.clone(), within_s, own.clone())
+    })]);
     core.adopt([peer_warnings::spawn(&cluster, core.node())]);
     core.adopt(unawaited_restore::spawn(settings, &cluster, &warnings));
     core.adopt([spawn_supervised("monitoring clocks", move || clock_warnings::run(cluster.clone(), warnings.clone()))]);

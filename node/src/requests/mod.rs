@@ -5,6 +5,7 @@
 pub mod bans;
 pub mod change_feed;
 pub mod connections;
+pub mod deletions;
 pub mod gateways;
 pub mod groups;
 pub mod presences;

@@ -1,7 +1,7 @@
 //! The tag of each request to a home. Never change a tag, or use one again.
 
 use super::{
-    bans, change_feed, connections, gateways, groups, presences,
+    bans, change_feed, connections, deletions, gateways, groups, presences,
     request::{HomeRequest, serve, serve_stale},
     rooms, sessions, users, watches, webhooks, writes,
 };
@@ -110,4 +110,7 @@ home_requests! {
     40 => webhooks::ReadWebhook,
     41 => webhooks::UpdateWebhook,
     42 => webhooks::ClaimReset,
+    43 => deletions::ReadContactsToLeave,
+    44 => deletions::RestoreDeletions,
+    45 => deletions::FindMarkedUsers,
 }

@@ -12,6 +12,7 @@ impl From<HomeError> for ServiceError {
         let unavailable = |reason| Self::Unavailable { why: reason, after_ms: RETRY_AFTER_MS };
         match error {
             HomeError::Rejected(Rejection::UnknownSession | Rejection::OldAttachment) => Self::UnknownSession,
+            HomeError::Rejected(Rejection::UserDeleted) => Self::UserDeleted,
             HomeError::Rejected(Rejection::KeyReused) => Self::KeyReused,
             HomeError::Rejected(Rejection::ResponseGone) => Self::ResponseGone,
             HomeError::Rejected(Rejection::TooManyKeys { after_ms }) => Self::TooManyKeys { after_ms },

@@ -3,6 +3,7 @@
 mod bans;
 mod batches;
 pub(crate) mod changes;
+mod deletion;
 mod errors;
 pub(crate) mod homes;
 pub(crate) mod last_seen;

@@ -59,8 +59,16 @@ impl WholeNodes {
         let keys = Keys::load(&settings.auth, Some(SIGNING_KEY)).unwrap();
         let clock = Arc::new(move || began.elapsed().as_millis() as u64);
         let instruments = Instruments { observer: None, monotonic_clock: Some(clock) };
-        let core =
-            NodeCore::start(&settings, options, keys, self.cluster.environment(n, &[]), instruments).await.unwrap();
+        let core = NodeCore::start(
+            &settings,
+            Default::default(),
+            options,
+            keys,
+            self.cluster.environment(n, &[]),
+            instruments,
+        )
+        .await
+        .unwrap();
         self.cluster.adopt(n, core.cluster());
         core.wait_ready().await.unwrap();
         core.admit_clients();

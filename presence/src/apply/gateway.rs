@@ -82,6 +82,7 @@ impl<R: Relations> Transaction<'_, R> {
         let now = self.now;
         let id = self.record.sessions.iter().find(|session| stream.owns(session)).map(|session| session.id.clone());
         let reply = match (command, id) {
+            (StreamCommand::Open(_), None) if self.was_deleted_during_absence(&lease) => Err(Rejection::UserDeleted),
             (StreamCommand::Open(OpenStream { session, device, activity }), None) => self.add_session(Session {
                 activity: activity.unwrap_or(Activity::Active),
                 stream: Some(SessionStream { number: stream.number, is_closed: false }),
@@ -121,6 +122,12 @@ impl<R: Relations> Transaction<'_, R> {
             self.supersede_closed_streams(&opened.device);
         }
         Ok(reply)
+    }
+
+    /// Whether the gateway is opening its streams again after a resume, and cannot have learned that the user was deleted.
+    fn was_deleted_during_absence(&self, lease: &Lease) -> bool {
+        let Some(resume) = lease.unsynced_since.and(lease.resumes.first()) else { return false };
+        self.relations.deletion().is_some_and(|mark| mark.deleted_at >= resume.last_seen)
     }
 
     /// After a reload, what the previous page showed must not reappear when the new one signs out.

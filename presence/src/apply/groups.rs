@@ -2,14 +2,13 @@
 
 use super::{Relations, Transaction};
 use crate::{
-    UnixMs,
+    edits::{AppliedClaim, Removal},
     groups::{ActiveGroups, UserGroups},
     id::GroupId,
     outcome::{Capacity, ChangedRow, CommandReply, Rejection},
     protocol::{PROTOCOL_WITH_GROUP_TIMES, PROTOCOL_WITH_RESTRICTIONS},
-    restored::RestorePart,
 };
-use alloc::{collections::BTreeMap, vec::Vec};
+use alloc::vec::Vec;
 
 impl<R: Relations> Transaction<'_, R> {
     /// Executes a service's call. It moves the mark even if the list stays as it is.
@@ -29,7 +28,9 @@ impl<R: Relations> Transaction<'_, R> {
             changed.expiring.remove(group);
             changed.removed.remove(group);
         }
-        self.store_groups_within(&stored, changed, max)
+        self.store_groups_within(&stored, changed, max)?;
+        self.record_removals(remove.iter().filter(|group| !add.contains(group)).map(Removal::Group));
+        Ok(CommandReply::Done)
     }
 
     /// Executes a token's claim.
@@ -40,19 +41,29 @@ impl<R: Relations> Transaction<'_, R> {
         max: u32,
     ) -> Result<CommandReply, Rejection> {
         let stored = self.relations.groups();
-        match stored.after_claim(groups, issued_at_s, self.now) {
-            Some(changed) => self.store_groups_within(&stored, changed, max),
-            None => Ok(CommandReply::Done),
+        if let Some(changed) = stored.after_claim(groups, issued_at_s, self.now) {
+            self.store_groups_within(&stored, changed, max)?;
+            let claim = AppliedClaim { issued_at_s, applied_at: self.now, is_complete: true };
+            self.change_edits(|edits| {
+                edits.claim = Some(claim);
+                stored.ids().filter(|group| !groups.contains(group)).for_each(|group| edits.add(Removal::Group(group)));
+            });
         }
+        Ok(CommandReply::Done)
     }
 
     /// Executes the claim of a token that names only the groups in use.
     pub(super) fn use_groups(&mut self, claim: &ActiveGroups, max: u32) -> Result<CommandReply, Rejection> {
         let stored = self.relations.groups();
-        match stored.after_active_claim(claim, self.now) {
-            Some(changed) => self.store_groups_within(&stored, changed, max),
-            None => Ok(CommandReply::Done),
+        if let Some(changed) = stored.after_active_claim(claim, self.now) {
+            let adds = changed.ids().any(|group| stored.added_at(group).is_none());
+            self.store_groups_within(&stored, changed, max)?;
+            if adds {
+                let claim = AppliedClaim { issued_at_s: claim.issued_at_s, applied_at: self.now, is_complete: false };
+                self.change_edits(|edits| edits.claim = Some(claim));
+            }
         }
+        Ok(CommandReply::Done)
     }
 
     /// Drops the expired mark of a user who has no record, and corrects times that are ahead.
@@ -62,17 +73,15 @@ impl<R: Relations> Transaction<'_, R> {
         self.store_groups(&stored, if is_expired { UserGroups::default() } else { stored.clone() });
     }
 
-    /// Replaces the groups with those of a backup. The higher of the two marks stays, and so do the removals of both.
-    pub(super) fn restore_groups(&mut self, parts: &[&RestorePart]) {
+    /// Replaces the groups with restored ones. The higher of the two marks stays, and so do the removals of both.
+    pub(super) fn restore_groups(&mut self, UserGroups { list, mark, expiring, removed }: UserGroups) {
         let stored = self.relations.groups();
-        let list: BTreeMap<GroupId, UnixMs> = parts.iter().flat_map(|part| &part.groups.list).cloned().collect();
-        let expiring = parts.iter().flat_map(|part| part.groups.expiring.clone()).collect();
-        let mut restored = UserGroups { list: list.into_iter().collect(), expiring, ..stored.clone() };
-        for (group, at) in parts.iter().flat_map(|part| &part.groups.removed) {
-            let latest = restored.removed.entry(group.clone()).or_default();
-            *latest = (*latest).max(*at);
+        let mut restored = UserGroups { list, expiring, ..stored.clone() };
+        for (group, at) in removed {
+            let latest = restored.removed.entry(group).or_default();
+            *latest = (*latest).max(at);
         }
-        if let Some(mark) = parts.iter().find_map(|part| part.groups.mark) {
+        if let Some(mark) = mark {
             restored = restored.marked(mark.at_s, false);
         }
         self.store_groups(&stored, restored);

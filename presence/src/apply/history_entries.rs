@@ -23,7 +23,7 @@ use core::ops::Range;
 impl<R: Relations> Transaction<'_, R> {
     /// Writes a history entry if the manual status or the aggregate session state changed.
     pub(super) fn record_change(&mut self, was: &UserRecord, intent: &Intent) {
-        if matches!(intent, Intent::Restore(_)) {
+        if matches!(intent, Intent::Restore(..)) {
             return; // a restore writes its own entries
         }
         let reason = if was.setting == self.record.setting {
@@ -62,7 +62,8 @@ impl<R: Relations> Transaction<'_, R> {
         // `settle` sets the version once it knows whether the presence changed.
         self.first_new_seq.get_or_insert(seq);
         let end = self.last_end.take().filter(|_| self.relations.protocol_version() >= PROTOCOL_WITH_CAUSES);
-        self.rows.push(ChangedRow::History(HistoryEntry { seq, version: 0, at: self.now, status, text, reason, end }));
+        let entry = HistoryEntry { seq, version: 0, at: self.now, status, text, reason, end, gap: None };
+        self.rows.push(ChangedRow::History(entry));
     }
 
     /// The first of these history entries that has not expired.

@@ -5,7 +5,7 @@ use crate::{
     command::EndCause,
     history::Cause,
     outcome::{ChangedRow, CommandReply, Rejection},
-    restrictions::{RestrictionChange, Restrictions},
+    restrictions::RestrictionChange,
 };
 
 impl<R: Relations> Transaction<'_, R> {
@@ -26,11 +26,11 @@ impl<R: Relations> Transaction<'_, R> {
         Ok(CommandReply::Restrictions(restrictions))
     }
 
-    /// Drops what has expired. A deletion removes all rows of the user, so it stores the rest again.
-    pub(super) fn prune_restrictions(&mut self, is_deletion: bool) {
+    /// Drops what has expired.
+    pub(super) fn prune_restrictions(&mut self) {
         let stored = self.relations.restrictions();
         let restrictions = stored.pruned(self.now);
-        if restrictions != stored || (is_deletion && stored != Restrictions::default()) {
+        if restrictions != stored {
             self.rows.push(ChangedRow::Restrictions { restrictions, disconnects: false });
         }
     }

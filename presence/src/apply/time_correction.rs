@@ -20,12 +20,13 @@ impl<R: Relations> Transaction<'_, R> {
     /// Clamps future timestamps to now. Lists are long, so they are checked only if the command changes them or cleans up the whole user.
     pub(super) fn clamp_future_times(&mut self, intent: &Intent) {
         let now = self.now;
-        if !self.is_known || matches!(intent, Intent::DeleteUser) || self.relations.ahead_until() <= now {
+        if !self.is_known || self.relations.ahead_until() <= now {
             return;
         }
         let record = &mut self.record;
         let clamp = |at: &mut UnixMs| *at = now.min(*at);
         record.shown.since.iter_mut().chain(&mut record.shown.last_seen).for_each(clamp);
+        record.origin.iter_mut().for_each(|origin| clamp(&mut origin.stored_at));
         record.profile_mark_s = record.profile_mark_s.min(now / 1_000);
         if let LastSession::EndedAt(at) = &mut record.last_session {
             clamp(at);

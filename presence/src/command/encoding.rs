@@ -44,7 +44,8 @@ enum_codec! {
         11 => DeleteUser,
         12 => EndByConnection { held_by, last_contact },
         13 => DropExpired,
-        14 => Restore(part),
+        14 => Restore(part, None),
+        52 => Restore(part, Some(terms)),
         17 => SaveWebhookProgress { webhook, revision },
         18 => UpdateWebhook { webhook, update },
         19 => ConvertRows { rows },
@@ -71,6 +72,9 @@ enum_codec! {
         45 => AdvanceScheduledStatuses,
         46 => EndLostSession { session, attachment, cause, last_contact, reported },
         49 => SyncCalendar(calendar),
+        53 => DeleteAndRevoke,
+        54 => RemoveDeletedContact { contact, backed_up_at },
+        55 => RestoreDeletions(marks),
     }
     encode(encoder) {
         Self::OpenSession(opening) => opening.encode_with_tag(encoder),

@@ -85,7 +85,7 @@ fn the_mark_of_a_deleted_user_lasts_a_day_and_that_of_an_existing_one_stays() {
     expect(world, claim(&[0, 1], 901), &[]);
     assert_eq!(world.ledger.users, 1, "the token does not bring the user back");
     world.clock += 1;
-    assert_eq!(world.put(0, Intent::DropExpired).after, Stored::default());
+    assert_eq!(Stored { deletion: None, ..world.put(0, Intent::DropExpired).after }, Stored::default());
     assert!(world.put(1, Intent::DropExpired).outcome.rows.is_empty());
 }
 
@@ -124,7 +124,7 @@ fn a_restore_replaces_the_groups_and_keeps_the_higher_mark_and_the_removals() {
         let mut new = World { clock: new_clock, ..World::new() };
         new.put(0, change(&[1, 2], &[]));
         for part in parts(&old.users[0], 1, true) {
-            new.put(0, Intent::Restore(Box::new(part)));
+            new.put(0, Intent::Restore(Box::new(part), None));
         }
         assert_eq!(new.users[0].groups.list, old.users[0].groups.list);
         expect(&mut new, claim(&[0, 1, 3], mark_s), &[0, 1]);

@@ -8,7 +8,7 @@ use crate::{
 };
 use proptest::prelude::*;
 use rollcall_presence::{
-    Activity, EndCause, Intent, ManualStatus, Meta, SessionSpec, StatusWrite, UserRecord,
+    Activity, ChangedRow, EndCause, Intent, ManualStatus, Meta, SessionSpec, StatusWrite, UserRecord,
     last_session::LastSession::{EndedAt, Never},
 };
 
@@ -27,7 +27,11 @@ proptest! {
         prop_assert_eq!(early.after, early.before);
         if let Some(cutoff) = ended_at {
             let mut deleted = world.clone();
-            prop_assert_eq!(world.put(who, Intent::DeleteInactive { cutoff }).outcome, deleted.put(who, Intent::DeleteUser).outcome);
+            let mut wanted = deleted.put(who, Intent::DeleteUser);
+            // A guest leaves no mark.
+            wanted.outcome.rows.retain(|row| !matches!(row, ChangedRow::Deletion(_)));
+            deleted.users[who].deletion = wanted.before.deletion;
+            prop_assert_eq!(world.put(who, Intent::DeleteInactive { cutoff }).outcome, wanted.outcome);
             prop_assert_eq!(world, deleted);
         }
     }
@@ -55,7 +59,7 @@ fn a_restored_user_counts_from_the_restore() {
         new.clock += 5_000;
         for (who, expected) in [(0, EndedAt(new.clock)), (1, Never)] {
             for part in parts(&old.users[who], 1, true) {
-                new.put(who, Intent::Restore(Box::new(part)));
+                new.put(who, Intent::Restore(Box::new(part), None));
             }
             assert_eq!(new.users[who].known().last_session, expected);
         }
@@ -79,7 +83,7 @@ fn a_backup_records_which_users_had_a_session_after_the_history_was_trimmed() {
             old.put(who, put_status(status));
         }
         for part in parts(&old.users[who], 1, false) {
-            new.put(who, Intent::Restore(Box::new(part)));
+            new.put(who, Intent::Restore(Box::new(part), None));
         }
         assert_eq!(new.users[who].known().last_session, expected);
     }

@@ -11,6 +11,7 @@ mod groups;
 mod guests;
 mod idempotency;
 mod lists;
+mod merging;
 mod placement;
 mod replicas;
 mod restoring;

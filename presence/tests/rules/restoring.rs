@@ -61,7 +61,7 @@ pub(crate) fn parts(stored: &Stored, per_part: usize, overwrite: bool) -> Vec<Re
 
 fn take(world: &mut World, who: usize, part: &RestorePart) -> Done {
     let at = world.clock;
-    let intent = Intent::Restore(Box::new(part.clone()));
+    let intent = Intent::Restore(Box::new(part.clone()), None);
     world.take(who, Command { user: user(who), term: TERM, at, key: None, intent })
 }
 

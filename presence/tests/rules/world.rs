@@ -4,7 +4,7 @@ use crate::step::{Attachment, Step, USERS, Wish, key, user};
 use rollcall_presence::{
     ChangedRow, Command, GroupId, HistoryEntry, Intent, KeyTable, Ledger, ListKind, Outcome, Policy, Profile,
     PublicPresence, Relations, RestorePart, RestoreProgress, UnixMs, UserGroups, UserId, UserRecord, apply,
-    command::HISTORY_AGE_NEVER, restrictions::Restrictions,
+    command::HISTORY_AGE_NEVER, deletion::DeletionMark, edits::Edits, restrictions::Restrictions,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,6 +23,8 @@ pub(crate) struct Stored {
     pub(crate) lists: BTreeMap<(ListKind, UserId), UnixMs>,
     pub(crate) groups: UserGroups,
     pub(crate) restrictions: Restrictions,
+    pub(crate) deletion: Option<DeletionMark>,
+    pub(crate) edits: Edits,
     /// The groups whose index has the user.
     pub(crate) members: BTreeSet<GroupId>,
     pub(crate) history: BTreeMap<u64, HistoryEntry>,
@@ -38,9 +40,10 @@ impl Stored {
         self.lists.keys().filter(|(l, _)| *l == list).count()
     }
 
-    /// Everything but the group mark and the recent removals.
+    /// Everything but the group mark, the recent removals and the deletion mark.
     pub(crate) fn without_mark(&self) -> Self {
-        Self { groups: UserGroups { mark: None, removed: BTreeMap::new(), ..self.groups.clone() }, ..self.clone() }
+        let groups = UserGroups { mark: None, removed: BTreeMap::new(), ..self.groups.clone() };
+        Self { groups, deletion: None, ..self.clone() }
     }
 
     /// The record, or an empty one if the user is unknown.
@@ -85,6 +88,14 @@ impl Relations for Lists<'_> {
         self.0.restrictions
     }
 
+    fn deletion(&self) -> Option<DeletionMark> {
+        self.0.deletion
+    }
+
+    fn edits(&self) -> Edits {
+        self.0.edits.clone()
+    }
+
     fn restored_from(&self) -> Option<u64> {
         self.0.restored_from
     }
@@ -97,8 +108,8 @@ impl Relations for Lists<'_> {
         self.0.parts.get(&part).cloned()
     }
 
-    fn profile(&self) -> Option<rollcall_presence::Profile> {
-        None
+    fn profile(&self) -> Option<Profile> {
+        self.0.profile.clone()
     }
 
     fn lease(&self, _: rollcall_presence::GatewayId) -> Option<rollcall_presence::gateway::Lease> {
@@ -212,7 +223,7 @@ impl World {
         let lists = Lists(&before, self.ahead_until);
         let outcome = apply(&mut self.ledger, term, &self.policy, &mut record, &mut keys, &lists, &command);
         if outcome.deleted {
-            *stored = Stored { members: before.members.clone(), ..Stored::default() };
+            *stored = Stored { members: before.members.clone(), deletion: before.deletion, ..Stored::default() };
         }
         assert!(outcome.record_changed || outcome.deleted || record == before.record, "a record changed silently");
         assert!(outcome.keys_changed || outcome.deleted || keys == given, "keys changed silently");
@@ -256,6 +267,8 @@ fn store(stored: &mut Stored, row: &ChangedRow) {
         ChangedRow::Member { group, added: None } => assert!(stored.members.remove(group), "was not a member"),
         ChangedRow::Groups(groups) => stored.groups.clone_from(groups),
         ChangedRow::Restrictions { restrictions, .. } => stored.restrictions = *restrictions,
+        ChangedRow::Edits(edits) => stored.edits.clone_from(edits),
+        ChangedRow::Deletion(mark) => stored.deletion = Some(*mark),
         ChangedRow::Profile(profile) => stored.profile.clone_from(profile),
         ChangedRow::RestoredFrom { backup, is_new_user } => {
             assert!(stored.record.is_some(), "no deletion would remove it");

@@ -432,7 +432,15 @@ fn texts(source: &str) -> Vec<&str> {
 /// The settings that `text` names, either like `presence.grace_ms` or like `ROLLCALL_PRESENCE__GRACE_MS`.
 fn settings(text: &str) -> Vec<String> {
     // Files in a node's data directory, types of webhooks and a Python module, which look like settings.
-    const OTHERS: [&str; 5] = ["auth.key", "cluster.key", "presence.changed", "presence.reset", "http.server"];
+    const OTHERS: [&str; 7] = [
+        "auth.key",
+        "cluster.key",
+        "auth.retired",
+        "cluster.retired",
+        "presence.changed",
+        "presence.reset",
+        "http.server",
+    ];
     let sections: BTreeSet<&str> = rollcall_config::table::table().map(|row| row.section).collect();
     let words =
         text.split(|c: char| !(c.is_ascii_alphanumeric() || "._-/".contains(c))).map(|word| word.trim_matches('.'));

@@ -229,6 +229,8 @@ impl Collector for StatsCollector {
             put("rollcall_disk_available_bytes", "Free space on the data volume", &gauge(disk.available_bytes))?;
             put("rollcall_disk_size_bytes", "Total size of the data volume", &gauge(disk.size_bytes))?;
         }
+        let help = "Age of the oldest deletion that is not yet erased from the files";
+        put("rollcall_unerased_age_seconds", help, &gauge(stats.unerased_age_s))?;
         put("rollcall_watches", "Active watches of this node's connections", &gauge(stats.watches))?;
         put("rollcall_proposals", "Commands proposed to the partitions' Raft groups", &count(stats.proposals))?;
         put("rollcall_commits", "Proposed commands that were committed and applied", &count(stats.commits))?;

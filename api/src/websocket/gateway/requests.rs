@@ -50,7 +50,7 @@ impl Request {
         let banned = problem.code == Code::Banned;
         self.failed.push(FailedStream {
             stream,
-            code: problem.code.name(),
+            code: if problem.code == Code::UserDeleted { "revoked" } else { problem.code.name() },
             detail: problem.detail.into_owned(),
             banned,
         });

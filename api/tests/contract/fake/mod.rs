@@ -15,8 +15,8 @@ use rollcall_api::{
     service::{
         Caller, ConnectRequest, ConnectedGateway, Connection, Disconnect, DndState, Explanation, GatewayRequest,
         GoodbyeReason, GroupPage, GroupScope, HistoryQuery, LiveSession, Page, PresenceService, PrivateData,
-        RestoreCounts, ServiceError, ServiceFuture, StatusQuery, UserActivity, UserPosition, VisiblePresence, Welcome,
-        prelude::*,
+        RestoreCounts, RestoreOptions, ServiceError, ServiceFuture, StatusQuery, UserActivity, UserPosition,
+        VisiblePresence, Welcome, prelude::*,
     },
     stats::NodeStats,
     wire::{ClusterFigures, ClusterStatus, GroupSize, Located},
@@ -493,7 +493,7 @@ impl BackupService for Fake {
         Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 
-    fn restore(&self, _: Bytes, _: bool, _: Option<RequestKey>) -> ServiceFuture<'_, RestoreCounts> {
+    fn restore(&self, _: Bytes, _: RestoreOptions, _: Option<RequestKey>) -> ServiceFuture<'_, RestoreCounts> {
         Box::pin(async move { unreachable!("{NOT_REQUESTED}") })
     }
 

@@ -44,6 +44,14 @@ impl Relations for Nothing {
         Restrictions::default()
     }
 
+    fn deletion(&self) -> Option<rollcall_presence::deletion::DeletionMark> {
+        None
+    }
+
+    fn edits(&self) -> rollcall_presence::edits::Edits {
+        Default::default()
+    }
+
     fn restored_from(&self) -> Option<u64> {
         None
     }

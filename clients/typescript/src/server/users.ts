@@ -5,7 +5,7 @@ import type { Ban, BannedUser, Bans, UserExport, Visibility } from './schemas.js
 import type { Transport } from './transport.js';
 
 export interface RevocationOptions {
-  /** The seconds for which old tokens are rejected. Use your longest token lifetime. Default: a day. */
+  /** The seconds for which old tokens are rejected. Default: forever. */
   keepFor?: number | undefined;
   /** The cutoff for `iat`, at most 300 s ahead. A number is in Unix milliseconds. Default: the next full second. */
   issuedBefore?: Date | number | undefined;
@@ -63,8 +63,11 @@ export class Users {
     return this.#transport.call('GET', `${userPath(user)}/export`);
   }
 
-  /** Ends the user's sessions and deletes their data. Their tokens stay valid: call `revokeTokens` first. */
-  async delete(user: string): Promise<void> {
-    await this.#transport.call('DELETE', userPath(user));
+  /**
+   * Revokes the user's tokens, ends their sessions and mutual contacts, and deletes their data. `revoke: false` keeps the
+   * tokens valid, for tests.
+   */
+  async delete(user: string, { revoke = true }: { revoke?: boolean } = {}): Promise<void> {
+    await this.#transport.call('DELETE', userPath(user), { query: revoke ? {} : { revoke: 'false' } });
   }
 }

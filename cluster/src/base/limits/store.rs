@@ -72,3 +72,12 @@ pub(crate) const STATE_CHURN_BYTES: u64 = 128 * 1_024 * 1_024;
 pub(crate) const STATE_MEMTABLE_ROW_BYTES: u64 = 128;
 /// Table files that the state store keeps open: 4 GiB of them. File descriptors are otherwise needed for clients.
 pub(crate) const STATE_OPEN_FILES: usize = 64;
+
+/// How often an erasure checks whether a step of it is complete, ms.
+pub(crate) const ERASURE_POLL_MS: u64 = 20;
+/// Longest pause before a failed erasure is repeated, ms. An attempt can cost a whole merge.
+pub(crate) const ERASURE_RETRY_MAX_MS: u64 = 600_000;
+/// The flushed tables that may wait for the merge of an erasure before it gives up. fjall stops all writes at 30.
+pub(crate) const ERASURE_FRESH_TABLES_MAX: usize = 28;
+/// Size at which a memtable is flushed during that merge, bytes. Nearly a gigabyte of changes can then arrive before it gives up.
+pub(crate) const ERASURE_MEMTABLE_BYTES: u64 = 2 * STATE_MEMTABLE_BYTES;

@@ -25,12 +25,13 @@ use crate::{
         copy_markers,
         data_dir::{self, OpenTimes, OpenedDir},
         disk::Disks,
+        erasure::pending::UnerasedRow,
         key,
         layout::Engines,
         lineage::{self, Lineage},
         lock::DirectoryLock,
         log_rebuild::rebuild_if_marked,
-        metadata::StoredIdentity,
+        metadata::{MetadataRow as _, StoredIdentity},
         rewrite::Rewrite,
         space::{Extent, FileSystemSpace, Measurement},
         start_error::StartError,
@@ -39,6 +40,7 @@ use crate::{
         writer::Writer,
     },
 };
+use rollcall_presence::UnixMs;
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -93,12 +95,16 @@ pub(super) async fn open_store(
         on_fatal: Arc::clone(on_fatal),
     };
     let (lineage, gate) = begin_run(options, &position, identity.as_ref())?;
+    let unerased_since = unerased_since(&position, identity.is_some());
     let (own_disks, on_fatal) = (disks.clone(), Arc::clone(on_fatal));
     let writer = match environment.pace.take() {
         None => Writer::start(own_disks, watermark, position, on_fatal),
         Some(pace) => Ok(Writer::start_paced(own_disks, watermark, position, on_fatal, pace)),
     };
     let writer = writer.map_err(|source| StartError::Io { path: options.data_dir.clone(), source })?;
+    if !writer.is_paced() {
+        writer.queue().pending_erasure().begin_tracking(unerased_since, |row| writer.queue().log(row));
+    }
     let now_ms = environment.wall_clock.as_ref().map_or_else(unix_ms, |clock| clock());
     let is_first_start = identity.is_none();
     let identity = next_identity(identity, options, now_ms, gate.state().standing() == Standing::Readmitted);
@@ -118,6 +124,12 @@ pub(super) async fn open_store(
     }
     let capacity = start_capacity(options, &writer, &disks)?;
     Ok(Store { writer, disks, failed_read, lock, found, identity, is_first_start, lineage, gate, scrubber, capacity })
+}
+
+/// Since when the files hold deleted data. Those of a release that did not record that may hold any.
+fn unerased_since(position: &WriterState, has_run: bool) -> Option<UnixMs> {
+    let stored = position.metadata.get(key::UNERASED).and_then(|sealed| UnerasedRow::opened(sealed).ok());
+    stored.map_or_else(|| has_run.then(unix_ms), |UnerasedRow(since)| since)
 }
 
 /// Begins a new run of the data directory. Returns the lineage to store, and the gate with what the node remembers of its peers.

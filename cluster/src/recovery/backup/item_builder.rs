@@ -70,6 +70,10 @@ impl ItemBuilder {
     /// # Errors
     /// When the row is corrupt.
     pub(super) fn row(&mut self, row_key: &[u8], value: &[u8]) -> io::Result<()> {
+        if let Some(user) = key::marked_user_of(row_key) {
+            self.end_user();
+            self.add(&Item::Deletion(user, format::decode(value).map_err(corrupt)?));
+        }
         let Some(user) = key::user_of(row_key) else { return Ok(()) };
         if self.open.as_ref().is_none_or(|open| open.id.as_bytes() != user) {
             self.end_user();
@@ -255,7 +259,7 @@ mod tests {
         replica.run(5, &alice, Intent::ChangeGroups { add, remove: Vec::new(), max: 1_000 });
         let parts = parts_of(&replica);
         assert_eq!(parts.len(), 2);
-        parts.into_iter().for_each(|part| restored.run(5, &alice, Intent::Restore(Box::new(part))));
+        parts.into_iter().for_each(|part| restored.run(5, &alice, Intent::Restore(Box::new(part), None)));
         let [before, after] = [replica, restored].map(|of| of.state.read(|view| view.user_groups(&alice)).unwrap());
         assert!(before.mark.is_some() && before == after);
     }
@@ -273,7 +277,7 @@ mod tests {
         replica.run(6, &alice, removal);
         let parts = parts_of(&replica);
         assert_eq!(parts.len(), 4);
-        parts.into_iter().for_each(|part| restored.run(6, &alice, Intent::Restore(Box::new(part))));
+        parts.into_iter().for_each(|part| restored.run(6, &alice, Intent::Restore(Box::new(part), None)));
         let after = stored(&restored);
         assert_eq!((after.expiring.len(), after.removed.len()), (999, 1));
         assert!(after == stored(&replica));
@@ -287,7 +291,7 @@ mod tests {
         let has_source = |of: &Replica| of.rows().iter().any(|(key, _)| *key == source);
         for version in [7, 8] {
             let mut restored = Replica::new(0);
-            restored.run(version, &alice, Intent::Restore(Box::new(parts_of(&replica).remove(0))));
+            restored.run(version, &alice, Intent::Restore(Box::new(parts_of(&replica).remove(0)), None));
             assert_eq!(has_source(&restored), version == 8);
             restored.run(version, &alice, Intent::DeleteUser);
             assert!(!has_source(&restored));

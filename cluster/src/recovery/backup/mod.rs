@@ -15,7 +15,8 @@ pub use wrapper::Wrapper;
 use crate::protocol::envelope::{self, ContentKind, EnvelopeError, HEADER_BYTES};
 use bincode::{Decode, Encode};
 use rollcall_presence::{
-    PartitionId, RestorePart, UnixMs, UserId, codec, limits::RESTORED_PART_MAX_BYTES, restrictions::Restrictions,
+    PartitionId, RestorePart, UnixMs, UserId, codec, deletion::DeletionMark, limits::RESTORED_PART_MAX_BYTES,
+    restrictions::Restrictions, ring::UserDigest,
 };
 use std::io::{self, Read};
 use thiserror::Error;
@@ -47,6 +48,8 @@ pub enum Item {
     End(BackupTotals),
     /// The ban and the revoked tokens of a user, who need not exist. They follow the user's parts.
     Restrictions(UserId, Restrictions),
+    /// The mark of a user who was deleted. It follows the users of its section.
+    Deletion(UserDigest, DeletionMark),
 }
 
 /// The counts of a backup's content.
@@ -175,6 +178,10 @@ mod tests {
             (Item::User { user: UserId::new("al").unwrap(), part }, "0202616c010000000000000000"),
             (Item::CancelSection, "03"),
             (Item::Restrictions(UserId::new("al").unwrap(), Restrictions::default()), "0602616c0000"),
+            (
+                Item::Deletion(UserDigest([1; 16]), DeletionMark { deleted_at: 2, issued_before: Some(3) }),
+                "0701010101010101010101010101010101020103",
+            ),
             (Item::Failed("w".into()), "040177"),
             (Item::End(BackupTotals { users: 5, history: 6 }), "050506"),
         ];

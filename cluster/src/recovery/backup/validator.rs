@@ -84,8 +84,10 @@ impl BackupValidator {
                 let held = BackupTotals { users: u64::from(is_last), history: part.history.len() as u64 };
                 section.held = section.held.plus(held);
             }
-            Item::Restrictions(..) => {
-                self.section.as_ref().ok_or(BackupError::OutOfOrder("a ban appears outside any partition"))?;
+            Item::Restrictions(..) | Item::Deletion(..) => {
+                self.section
+                    .as_ref()
+                    .ok_or(BackupError::OutOfOrder("a ban or a deletion appears outside any partition"))?;
             }
             Item::CancelSection => {
                 let section = self

@@ -7,7 +7,7 @@ use super::{FormatError, add_delta, delta, take};
 use crate::protocol::envelope;
 use bincode::{BorrowDecode, Encode};
 use rollcall_presence::{
-    Cause, Device, HistoryEntry, SessionEnd,
+    Cause, Device, HistoryEntry, SessionEnd, UnixMs,
     codec::{self, CodecError},
 };
 
@@ -22,6 +22,8 @@ enum Text<'a> {
     New(&'a str),
     /// The device and the cause of a session's end. One of the other variants follows. Since protocol version 10.
     AfterEnd(&'a str, Option<Cause>),
+    /// The start and the end of the entry's gap. One of the variants above follows. Since protocol version 11.
+    AfterGap(UnixMs, UnixMs),
 }
 
 /// Appends `entries`, which are in order of their sequence numbers. `known` is a text that the reader has already.
@@ -35,6 +37,9 @@ pub(super) fn append<'a>(bytes: &mut Vec<u8>, entries: &'a [HistoryEntry], mut k
         };
         let deltas = (delta(&mut seq, entry.seq), delta(&mut version, entry.version), delta(&mut at, entry.at));
         codec::append(bytes, &(deltas, entry.status, entry.reason));
+        if let Some(gap) = &entry.gap {
+            codec::append(bytes, &Text::AfterGap(gap.start, gap.end));
+        }
         if let Some(SessionEnd { device, cause }) = &entry.end {
             codec::append(bytes, &Text::AfterEnd(device.as_str(), *cause));
         }
@@ -48,6 +53,10 @@ pub(super) fn entries<'a>(mut bytes: &'a [u8], mut known: Option<&'a str>) -> Re
     let mut entries = Vec::new();
     while !bytes.is_empty() {
         let ((seq_delta, version_delta, at_delta), status, reason, text) = take(&mut bytes)?;
+        let (gap, text) = match text {
+            Text::AfterGap(start, end) => (Some(start..end), take(&mut bytes)?),
+            text => (None, text),
+        };
         let (end, text) = match text {
             Text::AfterEnd(device, cause) => {
                 let device = Device::new(device).map_err(|_| CodecError::Malformed)?;
@@ -56,7 +65,7 @@ pub(super) fn entries<'a>(mut bytes: &'a [u8], mut known: Option<&'a str>) -> Re
             text => (None, text),
         };
         let text = match text {
-            Text::AfterEnd(..) => return Err(CodecError::Malformed),
+            Text::AfterEnd(..) | Text::AfterGap(..) => return Err(CodecError::Malformed),
             Text::None => None,
             Text::Repeated => Some(known.ok_or(CodecError::Malformed)?),
             Text::New(text) => Some(*known.insert(text)),
@@ -69,6 +78,7 @@ pub(super) fn entries<'a>(mut bytes: &'a [u8], mut known: Option<&'a str>) -> Re
             text: text.map(Into::into),
             reason,
             end,
+            gap,
         });
     }
     entries.reverse();

@@ -12,7 +12,16 @@ fn assert_row(sealed: &[u8], format: u8, hex: &str) {
 
 fn entry(seq: u64, text: Option<&str>) -> HistoryEntry {
     let (status, reason) = (TrueStatus::Dnd, Reason::StatusSet);
-    HistoryEntry { seq, version: 10 * seq, at: 1_000 + seq, status, text: text.map(Into::into), reason, end: None }
+    HistoryEntry {
+        seq,
+        version: 10 * seq,
+        at: 1_000 + seq,
+        status,
+        text: text.map(Into::into),
+        reason,
+        end: None,
+        gap: None,
+    }
 }
 
 #[test]

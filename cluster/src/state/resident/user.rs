@@ -37,11 +37,12 @@ pub(in crate::state) const VISIBLE: u8 = 16;
 
 /// Whether memory holds the rows whose key has this suffix after the user's id.
 pub(in crate::state) fn is_resident(suffix: &[u8]) -> bool {
-    const ON_DISK: [u8; 4] = [
+    const ON_DISK: [u8; 5] = [
         UserRowKind::History as u8,
         UserRowKind::Part as u8,
         UserRowKind::HistoryChunk as u8,
         UserRowKind::RestoredFrom as u8,
+        UserRowKind::Edits as u8,
     ];
     suffix.first().is_some_and(|kind| !ON_DISK.contains(kind))
 }

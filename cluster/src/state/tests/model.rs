@@ -57,6 +57,14 @@ impl Relations for User {
         Restrictions::default()
     }
 
+    fn deletion(&self) -> Option<rollcall_presence::deletion::DeletionMark> {
+        None
+    }
+
+    fn edits(&self) -> rollcall_presence::edits::Edits {
+        Default::default()
+    }
+
     fn restored_from(&self) -> Option<u64> {
         None
     }
@@ -111,18 +119,21 @@ impl User {
     fn backup(&self) -> Intent {
         let record = self.record.clone().unwrap_or_else(UserRecord::unknown);
         let [contacts, blocks] = self.lists.clone().map(|list| list.into_iter().collect());
-        Intent::Restore(Box::new(RestorePart {
-            backup: 1,
-            part: 0,
-            overwrite: true,
-            history_first: record.history_first,
-            history_next: record.history_next,
-            contacts,
-            blocks,
-            history: self.history.values().filter(|entry| entry.seq % 11 != 5).cloned().collect(),
-            groups: UserGroups::default(),
-            last: Some(Box::new(BackupRecord::of(&record, None))),
-        }))
+        Intent::Restore(
+            Box::new(RestorePart {
+                backup: 1,
+                part: 0,
+                overwrite: true,
+                history_first: record.history_first,
+                history_next: record.history_next,
+                contacts,
+                blocks,
+                history: self.history.values().filter(|entry| entry.seq % 11 != 5).cloned().collect(),
+                groups: UserGroups::default(),
+                last: Some(Box::new(BackupRecord::of(&record, None))),
+            }),
+            None,
+        )
     }
 
     /// Compares random reads.

@@ -12,18 +12,21 @@ const FLOOR: u64 = 222_163_200_000_000;
 fn restore(version: u64) -> Intent {
     let mut record = UserRecord::unknown();
     record.shown.version = version;
-    Intent::Restore(Box::new(RestorePart {
-        backup: 1,
-        part: 0,
-        overwrite: false,
-        history_first: 0,
-        history_next: 0,
-        contacts: Vec::new(),
-        blocks: Vec::new(),
-        history: Vec::new(),
-        groups: UserGroups::default(),
-        last: Some(Box::new(BackupRecord::of(&record, None))),
-    }))
+    Intent::Restore(
+        Box::new(RestorePart {
+            backup: 1,
+            part: 0,
+            overwrite: false,
+            history_first: 0,
+            history_next: 0,
+            contacts: Vec::new(),
+            blocks: Vec::new(),
+            history: Vec::new(),
+            groups: UserGroups::default(),
+            last: Some(Box::new(BackupRecord::of(&record, None))),
+        }),
+        None,
+    )
 }
 
 #[test]

@@ -11,12 +11,15 @@ use crate::{
     wire::error::HomeError,
 };
 use futures::{StreamExt, TryStreamExt, stream};
-use rollcall_api::service::{RestoreCounts, ServiceError};
+use rollcall_api::service::{RestoreCounts, RestoreOptions, ServiceError};
 use rollcall_cluster::backup::{Item, Wrapper};
 use rollcall_presence::{
-    CommandReply, EventReport, Intent, RequestKey, RestoreOutcome, RestorePart, UnixMs, UserId,
+    CommandReply, EventReport, Intent, RequestKey, RestoreOutcome, RestorePart, RestoreTerms, UnixMs, UserId,
+    deletion::DeletionMark,
+    limits::RESTORED_AHEAD_MAX_MS,
     restored::SKIPPED_USERS_NAMED_MAX,
     restrictions::{RestrictionChange, Restrictions},
+    ring::UserDigest,
 };
 use std::collections::BTreeMap;
 
@@ -29,16 +32,20 @@ use std::collections::BTreeMap;
 pub(crate) async fn restore(
     node: &Node,
     body: &[u8],
-    overwrite: bool,
+    options: RestoreOptions,
     key: Option<&RequestKey>,
 ) -> Result<RestoreCounts, ServiceError> {
-    let users = users(body, overwrite, node.clock.unix_ms()).map_err(ServiceError::Malformed)?;
+    let RestoreOptions { overwrite, revives, taken_at } = options;
+    let Items { users, marks } = parse(body, overwrite, node.clock.unix_ms()).map_err(ServiceError::Malformed)?;
     if !users.is_empty() {
         node.homes.peers().links().report(EventReport::Restoring { overwrite }).await;
     }
+    node.homes.restore_deletions(marks).await?;
     let tasks = users.into_iter().enumerate().map(|(position, restored)| async move {
-        let user = restored.user.clone();
-        restore_user(&node.homes, restored, key).await.map(|outcome| (position, (user, outcome)))
+        let (user, latest) = (restored.user.clone(), restored.parts.iter().map(RestorePart::latest).max());
+        let terms =
+            RestoreTerms { taken_at: taken_at.or(latest).unwrap_or(0), revives, groups_max: node.limits.groups };
+        restore_user(&node.homes, restored, terms, key).await.map(|outcome| (position, (user, outcome)))
     });
     let done: BTreeMap<_, _> = stream::iter(tasks).buffer_unordered(RESTORE_CONCURRENCY).try_collect().await?;
     let counts = count(done.into_values());
@@ -62,16 +69,30 @@ pub(crate) async fn raise_revisions(homes: &Homes) -> Result<(), ServiceError> {
 fn count(outcomes: impl Iterator<Item = (UserId, Option<RestoreOutcome>)>) -> RestoreCounts {
     let mut counts = RestoreCounts::default();
     for (user, outcome) in outcomes {
+        let Some(outcome) = outcome else { continue };
+        *if outcome.is_applied() { &mut counts.restored } else { &mut counts.left_alone } += 1;
         match outcome {
-            Some(RestoreOutcome::Accepted) => counts.restored += 1,
-            Some(RestoreOutcome::RestoredEarlier) => counts.restored_earlier += 1,
-            Some(RestoreOutcome::Skipped) => counts.skipped_users.push(user),
-            None => {}
+            RestoreOutcome::Accepted => {}
+            RestoreOutcome::Merged => counts.merged += 1,
+            RestoreOutcome::MergedOverLimit => {
+                counts.merged += 1;
+                counts.over_limit += 1;
+                counts.over_limit_users.push(user);
+            }
+            RestoreOutcome::RestoredEarlier => counts.restored_earlier += 1,
+            RestoreOutcome::Deleted => counts.deleted += 1,
+            RestoreOutcome::Skipped => counts.skipped_users.push(user),
         }
     }
-    counts.left_alone = counts.restored_earlier + counts.skipped_users.len() as u64;
     counts.skipped_users.truncate(SKIPPED_USERS_NAMED_MAX);
+    counts.over_limit_users.truncate(SKIPPED_USERS_NAMED_MAX);
     counts
+}
+
+#[derive(Default)]
+struct Items {
+    users: Vec<RestoredUser>,
+    marks: Vec<(UserDigest, DeletionMark)>,
 }
 
 struct RestoredUser {
@@ -80,16 +101,26 @@ struct RestoredUser {
     restrictions: Option<Restrictions>,
 }
 
-/// The users in the request, or the reason why the request is wrong.
-fn users(mut body: &[u8], overwrite: bool, now: UnixMs) -> Result<Vec<RestoredUser>, String> {
+/// The items in the request, or the reason why the request is wrong.
+fn parse(mut body: &[u8], overwrite: bool, now: UnixMs) -> Result<Items, String> {
     if let Some(Wrapper { description, command }) = Wrapper::detect(body) {
         return Err(format!("the data is {description}: run `{command} FILE | rollcall restore -`"));
     }
-    let mut users: Vec<RestoredUser> = Vec::new();
+    let Items { mut users, mut marks } = Items::default();
     while !body.is_empty() {
         let (len, item) =
             Item::split_off(body).map_err(|e| e.to_string())?.ok_or("the last backup item is truncated")?;
         body = &body[len..];
+        if let Item::Deletion(user, mark) = item {
+            if mark.issued_before.max(Some(mark.deleted_at)) > Some(now + RESTORED_AHEAD_MAX_MS) {
+                // A wrong clock must not lock an id out for good, nor keep the backup from being restored.
+                let issued_before = mark.issued_before.map(|_| now);
+                marks.push((user, DeletionMark { deleted_at: mark.deleted_at.min(now), issued_before }));
+            } else {
+                marks.push((user, mark));
+            }
+            continue;
+        }
         if let Item::Restrictions(user, restrictions) = item {
             users.push(RestoredUser { user, parts: Vec::new(), restrictions: Some(restrictions) });
             continue;
@@ -116,7 +147,7 @@ fn users(mut body: &[u8], overwrite: bool, now: UnixMs) -> Result<Vec<RestoredUs
             None => users.push(RestoredUser { user, parts: vec![part], restrictions: None }),
         }
     }
-    Ok(users)
+    Ok(Items { users, marks })
 }
 
 /// A user has few stored responses, so only two parts get a key: the first must not begin again, and the last has the outcome. The others are ignored
@@ -132,6 +163,7 @@ fn key_of_part(key: &RequestKey, part: &RestorePart) -> Option<RequestKey> {
 async fn restore_user(
     homes: &Homes,
     restored: RestoredUser,
+    terms: RestoreTerms,
     key: Option<&RequestKey>,
 ) -> Result<Option<RestoreOutcome>, ServiceError> {
     let RestoredUser { user, parts, restrictions } = restored;
@@ -143,10 +175,18 @@ async fn restore_user(
     for part in parts {
         let is_last = part.last.is_some();
         let key = key.and_then(|key| key_of_part(key, &part));
-        let intent = Intent::Restore(Box::new(part));
+        let contacts = Vec::from_iter(part.contacts.iter().map(|(other, _)| other.clone()));
+        let intent = Intent::Restore(Box::new(part), Some(terms));
         let written = homes.request(&user, Write { user: user.clone(), intent, key }).await;
         match written {
-            Ok(CommandReply::Restored(outcome)) => done = is_last.then_some(outcome),
+            Ok(CommandReply::Restored(outcome)) => {
+                done = is_last.then_some(outcome);
+                if outcome == RestoreOutcome::Deleted {
+                    // The log has the user's data again, and the backup has the user among the contacts of others.
+                    homes.request(&user, Write { user: user.clone(), intent: Intent::DropRemains, key: None }).await?;
+                    homes.remove_deleted_contact(&user, contacts, Some(terms.taken_at)).await?;
+                }
+            }
             Ok(_) | Err(HomeError::OutcomeUnknown) => {
                 let reason =
                     "a partition leader did not respond; some users may have been restored, and it is safe to retry";

@@ -1,4 +1,4 @@
-//! Stores the last report of each other member, so that a member that is down still counts after this node restarts.
+//! Stores the last report of each member. After a restart, a member that is down still counts, and so do this node's history limits.
 
 use crate::wire::settings::SettingsReport;
 use rollcall_cluster::atomic_file;

@@ -9,6 +9,7 @@ mod local;
 mod table;
 
 pub(crate) use local::LocalSettings;
+pub use table::WrittenLimits;
 
 use crate::{
     edge::{node::Node, sync::HomeSync},
@@ -55,6 +56,7 @@ pub(crate) fn initial_policy(limits: &Limits) -> Policy {
 /// What the comparison reads and changes.
 pub(crate) struct ClusterSettingsParts {
     pub(crate) local: LocalSettings,
+    pub(crate) written_limits: WrittenLimits,
     pub(crate) node: Arc<Node>,
     pub(crate) home_sync: Arc<HomeSync>,
     /// The limits that this node proposes with each log entry.
@@ -87,11 +89,12 @@ impl PeerRequest for SettingsExchange {
 impl ClusterSettings {
     /// Reads the stored reports.
     pub(crate) fn new(parts: ClusterSettingsParts) -> Arc<Self> {
-        let table = ReportTable::new(parts.local.report(), file::read(&parts.local.settings.node.data_dir));
+        let (own, stored) = (parts.local.report(), file::read(&parts.local.settings.node.data_dir));
+        let table = ReportTable::new(own, stored, parts.written_limits);
         Arc::new(Self {
             parts,
             started: Instant::now(),
-            stored: tokio::sync::Mutex::new(table.versions()),
+            stored: tokio::sync::Mutex::default(),
             table: Mutex::new(table),
             compared: Mutex::default(),
             changed: Notify::new(),
@@ -105,6 +108,7 @@ impl ClusterSettings {
         spawn_supervised("comparing settings", move || {
             let this = this.clone();
             async move {
+                this.store().await;
                 tokio::join!(this.exchange_reports(), this.refresh_own_report());
             }
         })
@@ -240,22 +244,22 @@ impl ClusterSettings {
         }
     }
 
-    /// Writes the other members' reports to the file, if they have changed.
+    /// Writes the reports to the file, if they have changed.
     async fn store(&self) {
         let mut stored = self.stored.lock().await;
-        let (versions, others) = {
+        let (versions, reports) = {
             let table = self.table.lock();
-            (table.versions(), table.reports().skip(1).cloned().collect::<Vec<_>>())
+            (table.versions(), table.reports().cloned().collect::<Vec<_>>())
         };
         if *stored == versions {
             return;
         }
         let data_dir = self.parts.local.settings.node.data_dir.clone();
-        let written = spawn_blocking(move || file::write(&data_dir, &others)).await;
+        let written = spawn_blocking(move || file::write(&data_dir, &reports)).await;
         match written.unwrap_or_else(|panic| Err(std::io::Error::other(panic))) {
             Ok(()) => *stored = versions,
             Err(error) => {
-                tracing::warn!(%error, "cannot store the settings of the other nodes; check the data directory")
+                tracing::warn!(%error, "cannot store the settings of the nodes; check the data directory")
             }
         }
     }

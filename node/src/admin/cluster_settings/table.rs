@@ -1,12 +1,27 @@
 //! The last report of each member, and the effective settings that follow from them. It has no clock and does no I/O.
 
 use crate::wire::settings::{ReportVersions, SettingsExchange, SettingsReport};
-use rollcall_presence::{Member, MemberState, NodeName, Placement, Visibility};
+use rollcall_presence::{
+    Member, MemberState, NodeName, Placement, Visibility,
+    limits::{HISTORY_AGE_S, HISTORY_MAX_ENTRIES},
+};
 use std::collections::BTreeMap;
+
+/// Which history limits the settings have written out. Any value other than the default counts as written out too.
+///
+/// A limit that is not written out never falls, or a start without the settings would delete history.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct WrittenLimits {
+    /// `limits.history_entries`.
+    pub(crate) entries: bool,
+    /// `limits.history_age_s`.
+    pub(crate) age: bool,
+}
 
 /// The reports that this node holds.
 pub(super) struct ReportTable {
     own: SettingsReport,
+    written: WrittenLimits,
     /// By Raft id.
     others: BTreeMap<u64, SettingsReport>,
     /// What each peer held when it last responded to this process, by its Raft id.
@@ -20,15 +35,44 @@ fn is_live(member: &Member) -> bool {
     !member.is_down() && member.state != MemberState::Joining
 }
 
+/// Raises the limits of `own` that are not written out to the highest of the `known` ones. Logs that, unless they were so `before`.
+fn with_kept_limits<'a>(
+    own: SettingsReport,
+    written: WrittenLimits,
+    known: impl Iterator<Item = &'a SettingsReport>,
+    before: Option<&SettingsReport>,
+) -> SettingsReport {
+    let limits = |report: &SettingsReport| (report.history_entries, report.history_age_s);
+    let (mut history_entries, mut history_age_s) = limits(&own);
+    for report in known {
+        if !written.entries && own.history_entries == HISTORY_MAX_ENTRIES {
+            history_entries = history_entries.max(report.history_entries);
+        }
+        if !written.age && own.history_age_s == HISTORY_AGE_S {
+            history_age_s = history_age_s.max(report.history_age_s);
+        }
+    }
+    if (history_entries, history_age_s) != limits(before.unwrap_or(&own)) {
+        tracing::warn!(
+            history_entries,
+            history_age_s,
+            "keeping the cluster's history limits, which the settings omit; to lower one, write it out in [limits] on every node"
+        );
+    }
+    SettingsReport { history_entries, history_age_s, ..own }
+}
+
 impl ReportTable {
-    pub(super) fn new(own: SettingsReport, stored: Vec<SettingsReport>) -> Self {
-        let mut table = Self { own, others: BTreeMap::new(), acknowledged: BTreeMap::new(), caught_up: false };
+    pub(super) fn new(own: SettingsReport, stored: Vec<SettingsReport>, written: WrittenLimits) -> Self {
+        let own = with_kept_limits(own, written, stored.iter(), None);
+        let mut table = Self { own, written, others: BTreeMap::new(), acknowledged: BTreeMap::new(), caught_up: false };
         table.merge(stored);
         table
     }
 
     /// Replaces this node's report if its content has changed.
-    pub(super) fn set_own(&mut self, mut own: SettingsReport) {
+    pub(super) fn set_own(&mut self, own: SettingsReport) {
+        let mut own = with_kept_limits(own, self.written, self.reports(), Some(&self.own));
         own.version = self.own.version;
         if own != self.own {
             own.version.sequence += 1;
@@ -147,6 +191,25 @@ mod tests {
     use Visibility::{Contacts, Everyone};
     use rollcall_presence::MemberPhase;
 
+    fn table_of(own: SettingsReport, stored: Vec<SettingsReport>) -> ReportTable {
+        ReportTable::new(own, stored, WrittenLimits::default())
+    }
+
+    #[test]
+    fn a_history_limit_that_is_not_written_out_stays_at_the_highest_known() {
+        let with = |number, history_entries| SettingsReport { history_entries, ..report(number, Everyone) };
+        let unset = || with(1, HISTORY_MAX_ENTRIES);
+        let mut table = table_of(unset(), vec![with(1, 2_000)]);
+        assert_eq!(table.own.history_entries, 2_000, "of its last run");
+        table.merge(vec![with(2, 3_000)]);
+        table.set_own(unset());
+        table.apply_placement(&placement(&[(1, 5)]));
+        table.set_own(unset());
+        assert_eq!(table.history(), Some((3_000, 6)), "of a member that was removed since");
+        let written = ReportTable::new(unset(), vec![with(1, 2_000)], WrittenLimits { entries: true, age: false });
+        assert_eq!(written.own.history_entries, HISTORY_MAX_ENTRIES);
+    }
+
     /// Members `n1`, `n2`, … with these generations and protocol versions. Generation 0 stands for a member that is down.
     fn placement(members: &[(u64, u16)]) -> Placement {
         let members = (1..).zip(members).map(|(raft_id, &(generation, protocol_version))| {
@@ -162,12 +225,11 @@ mod tests {
 
     #[test]
     fn a_new_node_decides_nothing_until_a_live_member_relays_the_report_of_a_down_one() {
-        let (mut new, members) =
-            (ReportTable::new(report(1, Everyone), Vec::new()), placement(&[(1, 5), (1, 5), (0, 5)]));
+        let (mut new, members) = (table_of(report(1, Everyone), Vec::new()), placement(&[(1, 5), (1, 5), (0, 5)]));
         new.apply_placement(&members);
         assert_eq!((new.visibility(&members, true), new.history()), (None, None));
         let strict = SettingsReport { history_entries: 50, history_age_s: 1, ..report(3, Contacts) };
-        let live = ReportTable::new(report(2, Everyone), vec![strict]);
+        let live = table_of(report(2, Everyone), vec![strict]);
         new.apply_response(2, live.message_for(&new.versions()));
         new.apply_placement(&members);
         assert_eq!((new.visibility(&members, false), new.history()), (Some(Contacts), Some((50, 6))));
@@ -178,7 +240,7 @@ mod tests {
 
     #[test]
     fn stored_reports_never_allow_deleting_history() {
-        let mut table = ReportTable::new(report(1, Everyone), vec![report(2, Everyone)]);
+        let mut table = table_of(report(1, Everyone), vec![report(2, Everyone)]);
         let members = placement(&[(1, 5), (2, 5)]);
         table.apply_placement(&members);
         assert_eq!((table.visibility(&members, false), table.visibility(&members, true)), (None, Some(Everyone)));
@@ -191,7 +253,7 @@ mod tests {
             values: [("k".into(), value.into())].into(),
             ..report(number, Everyone)
         };
-        let mut table = ReportTable::new(with(1, "a"), vec![with(2, "a")]);
+        let mut table = table_of(with(1, "a"), vec![with(2, "a")]);
         let agrees = |table: &ReportTable, members: &[(u64, u16)]| table.all_agree_on(&placement(members), &["k"]);
         assert!(!agrees(&table, &[(1, 8), (1, 8)]), "stored reports may be outdated");
         table.caught_up = true;
@@ -204,7 +266,7 @@ mod tests {
 
     #[test]
     fn an_outdated_placement_drops_no_report() {
-        let mut table = ReportTable::new(report(1, Everyone), vec![report(2, Contacts)]);
+        let mut table = table_of(report(1, Everyone), vec![report(2, Contacts)]);
         let outdated = placement(&[(0, 5)]);
         table.apply_placement(&outdated);
         assert_eq!(table.visibility(&outdated, true), Some(Contacts));

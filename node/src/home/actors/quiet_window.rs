@@ -15,7 +15,7 @@ pub(super) fn with_quiet_window(mut intent: Intent, record: &UserRecord, now: Un
                 *window = window_of(&DndRules { schedule: Some(schedule.clone()), ..DndRules::default() });
             }
         }
-        (Intent::Restore(part), _) => {
+        (Intent::Restore(part, _), _) => {
             if let Some(kept) = part.last.as_mut().filter(|kept| kept.extension.dnd.schedule.is_some()) {
                 kept.extension.window = window_of(&kept.extension.dnd);
             }

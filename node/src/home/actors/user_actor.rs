@@ -159,7 +159,7 @@ impl UserState {
         {
             self.changing.push(session.clone());
         }
-        let deletes = matches!(intent, Intent::DeleteUser | Intent::DeleteInactive { .. });
+        let deletes = intent.is_deletion();
         let follows_deletion =
             !deletes && !matches!(intent, Intent::DropRemains) && (self.is_deleting || self.is_deleted());
         self.is_deleting |= deletes;

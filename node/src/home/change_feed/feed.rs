@@ -75,7 +75,7 @@ impl ChangeFeed {
     }
 
     pub(crate) async fn raise_revision(&self) -> Result<(), HomeError> {
-        if !self.webhooks.propose_for_webhook(self.replica.term(), Intent::RaiseRevision).await {
+        if !self.webhooks.propose_for_partition(Intent::RaiseRevision).await {
             return Err(HomeError::OutcomeUnknown);
         }
         self.webhooks.table.notify();

@@ -33,7 +33,7 @@ fn is_growth(replica: &Replica, user: &UserId, record: &UserRecord, intent: &Int
     match intent {
         Intent::OpenSession(opening) => opening.displace != Displace::Idle,
         Intent::Lease(LeaseCommand::Create(_) | LeaseCommand::Claim(_, Grant { epoch: 1, .. }))
-        | Intent::Restore(_) => true,
+        | Intent::Restore(..) => true,
         Intent::Stream(stream, command) => {
             matches!(**command, StreamCommand::Open(_)) && !record.sessions.iter().any(|session| stream.owns(session))
         }

@@ -54,6 +54,11 @@ impl WebhookStore {
         matches!(outcome, Ok(Ok(outcome)) if outcome.reply.is_ok())
     }
 
+    /// The same in the current term, for any intent that concerns no user.
+    pub(crate) async fn propose_for_partition(&self, intent: Intent) -> bool {
+        self.propose_for_webhook(self.replica.term(), intent).await
+    }
+
     /// The stored progress of a webhook; `None` if the webhook is unknown.
     pub(crate) fn webhook_progress(&self, webhook: &str) -> Result<Option<u64>, HomeError> {
         Ok(self.replica.group.read(|view| view.progress(webhook))??)

@@ -2,7 +2,10 @@
 //!
 //! Guarantees that an empty key is never accepted, since anyone could use it, and that a weak key is reported once at the start.
 
-use super::key_file::{self, KeyFileError};
+use super::{
+    key_file::{self, KeyFileError},
+    retirement::unless_retired,
+};
 use rollcall_config::{Settings, text_file};
 use std::path::{Path, PathBuf};
 
@@ -51,17 +54,18 @@ impl ClusterSecrets {
                 file.display()
             );
         }
-        Self::with(settings, &file, &key_file::read_or_create(&file)?)
+        Self::with(settings, &file, key_file::read_or_create(&file)?)
     }
 
     /// Reads the keys that `settings` name. They must exist.
     pub(crate) fn read(settings: &Settings) -> Result<Self, ClusterKeyError> {
         let file = file(settings);
-        Self::with(settings, &file, &key_file::read(&file)?)
+        Self::with(settings, &file, key_file::read(&file)?)
     }
 
-    fn with(settings: &Settings, file: &Path, content: &[u8]) -> Result<Self, ClusterKeyError> {
-        Ok(Self { key: key_candidates(file, content)?, old: old_key(settings)? })
+    fn with(settings: &Settings, file: &Path, content: Vec<u8>) -> Result<Self, ClusterKeyError> {
+        let content = if settings.cluster.key_file.is_some() { content } else { unless_retired(file, content)? };
+        Ok(Self { key: key_candidates(file, &content)?, old: old_key(settings)? })
     }
 
     /// All accepted keys. The first that another node takes is used there.

@@ -32,7 +32,7 @@ pub fn read_or_create(path: &Path) -> Result<Vec<u8>, KeyFileError> {
     let failed = |source| KeyFileError { path: path.to_owned(), source };
     match std::fs::read(path) {
         Ok(content) => Ok(content),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => create(path).map_err(failed),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => create(path, &generate(path)?).map_err(failed),
         Err(error) => Err(failed(error)),
     }
 }
@@ -45,12 +45,16 @@ pub fn read(path: &Path) -> Result<Vec<u8>, KeyFileError> {
     std::fs::read(path).map_err(|source| KeyFileError { path: path.to_owned(), source })
 }
 
-fn create(path: &Path) -> io::Result<Vec<u8>> {
+/// The content of a new key file for `path`.
+pub(super) fn generate(path: &Path) -> Result<Vec<u8>, KeyFileError> {
     let mut key = [0u8; KEY_BYTES];
-    getrandom::fill(&mut key).map_err(io::Error::other)?;
-    let mut content = base16ct::lower::encode_string(&key).into_bytes();
-    content.push(b'\n');
-    match atomic_file::create_new(path, &content) {
+    getrandom::fill(&mut key)
+        .map_err(|error| KeyFileError { path: path.to_owned(), source: io::Error::other(error) })?;
+    Ok((base16ct::lower::encode_string(&key) + "\n").into_bytes())
+}
+
+fn create(path: &Path, content: &[u8]) -> io::Result<Vec<u8>> {
+    match atomic_file::create_new(path, content) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
         // A key that another process has created in the meantime stays.
         _ => std::fs::read(path),

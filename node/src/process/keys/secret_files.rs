@@ -1,5 +1,9 @@
 //! The secret files that the settings name, and a warning if other OS users of this machine can use them.
 
+use super::{
+    key_file::{self, KeyFileError},
+    retirement::unless_retired,
+};
 use crate::process::data_dir::{chmod_advice, excess_permissions, is_own};
 use rollcall_api::CertificateFiles;
 use rollcall_config::{Algorithm, Auth, Scope, Settings};
@@ -20,6 +24,18 @@ pub(crate) fn local_key(settings: &Settings) -> Option<PathBuf> {
         Some(file) => Some(file.clone()),
         None => settings.auth.keys.is_empty().then(|| settings.node.data_dir.join("auth.key")),
     }
+}
+
+/// The key `local`, if the settings need it. `read` reads the generated one.
+pub(crate) fn read_local_key(
+    settings: &Settings,
+    read: fn(&Path) -> Result<Vec<u8>, KeyFileError>,
+) -> Result<Option<Vec<u8>>, KeyFileError> {
+    let key = |file: PathBuf| match settings.auth.key_file {
+        Some(_) => key_file::read(&file),
+        None => unless_retired(&file, read(&file)?),
+    };
+    local_key(settings).map(key).transpose()
 }
 
 /// A warning if no key grants `service` or `admin`. The key `local` grants both.

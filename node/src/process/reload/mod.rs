@@ -15,8 +15,8 @@ use super::{
     keys::{
         certificates::{self, CertificatesInUse, Loaded},
         cluster_key::ClusterSecrets,
-        key_file,
-        secret_files::{local_key, no_privileged_key, warn_if_exposed},
+        key_file, retirement,
+        secret_files::{local_key, no_privileged_key, read_local_key, warn_if_exposed},
     },
     logging,
 };
@@ -161,6 +161,7 @@ impl Reloader {
         for error in self.webhooks.reload_credentials() {
             failures.add("webhook secrets", &error);
         }
+        retirement::record(&self.in_effect);
         self.cluster_settings.set_reloaded(self.in_effect.clone());
         self.update_auth_warnings();
         failures
@@ -285,7 +286,7 @@ impl Reloader {
             trust_store::read(file)?;
         }
         let file = local_key(settings);
-        let local = file.as_deref().map(key_file::read).transpose()?;
+        let local = read_local_key(settings, key_file::read)?;
         self.keys.reload(&settings.auth, local.as_deref()).map_err(|error| error.with_local_path(file.as_deref()))?;
         tracing::info!(kids = ?self.keys, "reloaded the token keys");
         Ok(())

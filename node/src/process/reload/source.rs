@@ -1,10 +1,13 @@
 //! Reads the settings of a running node again, and rejects a file that is valid but has probably lost content.
 
-use crate::process::{
-    empty_config,
-    keys::{cluster_key, secret_files::local_key},
+use crate::{
+    admin::cluster_settings::WrittenLimits,
+    process::{
+        empty_config,
+        keys::{cluster_key, retirement, secret_files::local_key},
+    },
 };
-use rollcall_config::{LoadError, Loaded, Settings};
+use rollcall_config::{LoadError, Loaded, Origin, Settings};
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -36,6 +39,7 @@ pub struct SettingsSource {
     file: Option<PathBuf>,
     /// Whether the node started with an empty file.
     started_empty: bool,
+    written_limits: WrittenLimits,
     pub(super) requested: Arc<Notify>,
 }
 
@@ -44,7 +48,7 @@ impl SettingsSource {
     #[must_use]
     pub fn fixed(settings: Settings) -> Self {
         let loaded = Loaded { settings, effective: Vec::new(), is_file_empty: false, warnings: Vec::new() };
-        Self { load: Arc::new(move || Ok(loaded.clone())), file: None, started_empty: false, requested: Arc::default() }
+        Self::new(None, &loaded.clone(), move || Ok(loaded.clone()))
     }
 
     /// Settings that `load` can load again. `file` is the configuration file, if there is one.
@@ -53,7 +57,21 @@ impl SettingsSource {
         started: &Loaded,
         load: impl Fn() -> Result<Loaded, LoadError> + Send + Sync + 'static,
     ) -> Self {
-        Self { load: Arc::new(load), file, started_empty: started.is_file_empty, requested: Arc::default() }
+        let is_written = |key| started.origin(key).is_some_and(|origin| *origin != Origin::Default);
+        let written_limits =
+            WrittenLimits { entries: is_written("limits.history_entries"), age: is_written("limits.history_age_s") };
+        Self {
+            load: Arc::new(load),
+            file,
+            started_empty: started.is_file_empty,
+            written_limits,
+            requested: Arc::default(),
+        }
+    }
+
+    /// Which history limits the settings of the start have written out.
+    pub(crate) fn written_limits(&self) -> WrittenLimits {
+        self.written_limits
     }
 
     /// The configuration file, if there is one.
@@ -66,9 +84,11 @@ impl SettingsSource {
         Self { requested, ..self }
     }
 
-    /// Records for the next start whether this one had settings from a file. The node must hold the lock of `data_dir`.
-    pub(crate) fn record_start(&self, data_dir: &Path) {
-        empty_config::record(data_dir, self.file.is_some() && !self.started_empty);
+    /// Records for the next start whether this one had settings from a file, and which keys it has retired. The node must hold the lock of
+    /// its data directory.
+    pub(crate) fn record_start(&self, settings: &Settings) {
+        empty_config::record(&settings.node.data_dir, self.file.is_some() && !self.started_empty);
+        retirement::record(settings);
     }
 
     /// Reads the settings that should replace those `in_effect`, and records for the next start whether the file has any.

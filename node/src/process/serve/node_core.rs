@@ -6,7 +6,7 @@ use super::error::ServeError;
 use crate::{
     admin::{
         backups::awaited_restore,
-        cluster_settings::{self, ClusterSettings, ClusterSettingsParts, LocalSettings},
+        cluster_settings::{self, ClusterSettings, ClusterSettingsParts, LocalSettings, WrittenLimits},
         stats_sources::StatsSources,
         status::ClusterView,
     },
@@ -98,6 +98,7 @@ impl NodeCore {
     /// The store, the groups or the actors do not start.
     pub async fn start(
         settings: &Settings,
+        written_limits: WrittenLimits,
         options: Options,
         keys: Keys,
         environment: Environment,
@@ -105,7 +106,7 @@ impl NodeCore {
     ) -> Result<Self, ServeError> {
         let (http, peer) = (options.http_advertise.clone(), options.peer_advertise.clone());
         let (cluster, assembled, keys, cluster_settings) =
-            assemble(settings, options, keys, environment, instruments).await?;
+            assemble(settings, written_limits, options, keys, environment, instruments).await?;
         assembled.node.admission.set_drain_delay_ms(settings.http.shutdown_delay_ms);
         assembled.node.admission.set_starting(true);
         let addresses = (http, peer.unwrap_or_else(|| cluster.peer_addr().to_string()));
@@ -238,6 +239,7 @@ impl NodeCore {
 /// Starts the cluster with the Raft groups of this node, and builds the node on top of them.
 async fn assemble(
     settings: &Settings,
+    written_limits: WrittenLimits,
     options: Options,
     keys: Keys,
     surroundings: Environment,
@@ -278,7 +280,8 @@ async fn assemble(
     let keys = Arc::new(keys.with_clock(TokenClock::new(move || present.steady_unix_ms())));
     let local = LocalSettings::new(settings.clone(), identity.clone(), keys.clone(), cluster_keys);
     let (node, home_sync) = (assembled.node.clone(), assembled.home_sync.clone());
-    let cluster_settings = ClusterSettings::new(ClusterSettingsParts { local, node, home_sync, policy });
+    let cluster_settings =
+        ClusterSettings::new(ClusterSettingsParts { local, written_limits, node, home_sync, policy });
     lane.begin_settings(&cluster_settings);
     Ok((cluster, assembled, keys, cluster_settings))
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use rollcall_api::{
     BackupChunk,
-    service::{BackupService, RestoreCounts, ServiceFuture},
+    service::{BackupService, RestoreCounts, RestoreOptions, ServiceFuture},
 };
 use rollcall_presence::RequestKey;
 
@@ -30,10 +30,15 @@ impl BackupService for NodeService {
         })
     }
 
-    fn restore(&self, items: Bytes, overwrite: bool, key: Option<RequestKey>) -> ServiceFuture<'_, RestoreCounts> {
+    fn restore(
+        &self,
+        items: Bytes,
+        options: RestoreOptions,
+        key: Option<RequestKey>,
+    ) -> ServiceFuture<'_, RestoreCounts> {
         Box::pin(async move {
             self.node.admission.admit_request()?;
-            restore::restore(&self.node, &items, overwrite, key.as_ref()).await
+            restore::restore(&self.node, &items, options, key.as_ref()).await
         })
     }
 

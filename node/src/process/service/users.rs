@@ -47,6 +47,10 @@ impl UserService for NodeService {
     ) -> ServiceFuture<'a, CommandReply> {
         Box::pin(async move {
             tracing::trace!(target: "rollcall::path", hop = "NodeService::write");
+            if intent.is_deletion() {
+                self.node.admission.admit_request()?;
+                return Ok(Box::pin(self.node.homes.delete_user(user, intent, key)).await?);
+            }
             // A key must be committed, or a late repetition could undo a newer sync.
             if let Intent::SyncCalendar(calendar) = &intent
                 && key.is_none()

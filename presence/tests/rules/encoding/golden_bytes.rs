@@ -7,8 +7,8 @@ use base16ct::lower::encode_string as hex;
 use rollcall_presence::{
     Activity, Audience, Cause, Command, CommandReply, Correction, EndCause, Entry, GatewayId, HistoryEntry, Intent,
     KeyTable, Ledger, ListChanges, ListKind, ManualStatus, Meta, Policy, Privacy, Profile, PublicPresence, Reason,
-    Rejection, Session, SessionEnd, SessionKind, SessionSpec, SessionStatus, SessionStatusKind, SessionUpdate, Status,
-    StatusSetting, StatusWrite, TrueStatus, UserRecord, codec,
+    Rejection, RestoreTerms, Session, SessionEnd, SessionKind, SessionSpec, SessionStatus, SessionStatusKind,
+    SessionUpdate, Status, StatusSetting, StatusWrite, TrueStatus, UserRecord, codec,
     command::HISTORY_AGE_NEVER,
     gateway::{Lease, LeaseCommand, OpenStream, StreamCommand, StreamRef},
     outcome::Capacity,
@@ -241,6 +241,12 @@ fn an_entry_that_changes_lists_privacy_or_profile_or_deletes_the_user() {
     golden(&entry(Intent::PutProfile(a_profile())), "01010203040103626f62060700090108416c69636520412e077b2262223a327d");
     golden(&entry(Intent::DeleteProfile), "01010203040103626f620607000a");
     golden(&entry(Intent::DeleteUser), "01010203040103626f620607000b");
+    golden(&Intent::DeleteAndRevoke, "35");
+    golden(
+        &Intent::RemoveDeletedContact { contact: rollcall_presence::UserId::new("b").unwrap(), backed_up_at: Some(2) },
+        "36 0162 0102",
+    );
+    golden(&RestoreTerms { taken_at: 2, revives: true, groups_max: 3 }, "02 01 03");
     golden(&entry(Intent::ConvertRows { rows: 5 }), "01010203040103626f620607001305");
     golden(
         &entry(Intent::SaveWebhookProgress { webhook: "w".into(), revision: 5 }),
@@ -302,10 +308,12 @@ fn a_history_entry() {
         text: Some("lunch".into()),
         reason: Reason::StatusExpired,
         end: None,
+        gap: None,
     };
     golden(&entry, "0102030401056c756e636808");
     let end = |cause| Some(SessionEnd { device: rollcall_presence::Device::new("tv").unwrap(), cause });
     golden(&HistoryEntry { end: end(Some(Cause::Slow)), ..entry.clone() }, "01020304 03 027476 0104 056c756e6368 08");
+    golden(&HistoryEntry { gap: Some(2..3), text: None, ..entry.clone() }, "01020304 04 0203 08");
     golden(&HistoryEntry { end: end(None), text: None, ..entry }, "01020304 02 027476 00 08");
 }
 

@@ -16,6 +16,7 @@ fn a_part() -> RestorePart {
         text: Some("lunch".into()),
         reason: Reason::StatusExpired,
         end: None,
+        gap: None,
     };
     let kept = BackupRecord {
         setting: StatusSetting {
@@ -48,7 +49,7 @@ fn a_part() -> RestorePart {
 #[test]
 fn a_restored_part() {
     golden(
-        &Intent::Restore(Box::new(a_part())),
+        &Intent::Restore(Box::new(a_part()), None),
         "0e 0e0f010102 0103626f6210 01056361726f6c11 01 0102030401056c756e636808 01 0200027b7d0104 0100 02010a010b0c 010d \
             01010141027b7d",
     );

@@ -107,7 +107,7 @@ fn a_restore_keeps_the_snooze_and_the_ended_periods() {
     let (mut old, mut new) = (online_before_the_night(), World::new());
     old.put(0, change(DndChange::End));
     old.put(0, change(DndChange::Snooze { expires_in_s: 5 }));
-    let restore = Intent::Restore(Box::new(parts(&old.users[0], 9, false).remove(0)));
+    let restore = Intent::Restore(Box::new(parts(&old.users[0], 9, false).remove(0)), None);
     assert_eq!(new.put(0, restore).after.known().dnd_rules(), old.users[0].known().dnd_rules());
     assert_eq!(status(&mut new, opening().into()), Status::Dnd);
 }
@@ -120,7 +120,9 @@ fn a_user_without_a_snooze_or_a_schedule_costs_no_bytes() {
     for intent in [put_schedule(NIGHT), change(DndChange::Snooze { expires_in_s: 5 }), change(DndChange::End)] {
         world.put(0, intent);
     }
-    golden(&world.put(0, change(DndChange::DeleteSchedule)).after.known(), "0000027b7d000000000300000000000000 00");
+    let record = world.put(0, change(DndChange::DeleteSchedule)).after.known();
+    golden(&record, "0000027b7d000000000300000000000000 40 fc40420f00 30 00");
+    golden(&UserRecord { origin: None, ..record }, "0000027b7d000000000300000000000000 00");
 }
 
 #[test]

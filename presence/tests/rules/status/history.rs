@@ -98,6 +98,7 @@ proptest! {
                 text: text(&record).filter(|_| !record.sessions.is_empty()),
                 reason,
                 end: session_end(&done),
+gap: None,
             });
             prop_assert_eq!(entries, Vec::from_iter(expected));
         }

@@ -117,7 +117,7 @@ fn a_restore_shows_what_viewers_saw_until_it_expires() {
         let mut new = World::new();
         new.clock += after_ms;
         for part in parts(&invisible_with_an_edit().users[ALICE], 9, false) {
-            new.put(ALICE, Intent::Restore(Box::new(part)));
+            new.put(ALICE, Intent::Restore(Box::new(part), None));
         }
         assert_eq!(text(&new).as_deref(), expected);
     }

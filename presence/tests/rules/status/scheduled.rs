@@ -321,7 +321,7 @@ fn a_restore_starts_and_erases_what_has_become_due() {
         new.clock += after_ms;
         for part in parts(&old.users[ALICE], 9, false) {
             assert_eq!(part.validation_error(now), None);
-            let intent = Intent::Restore(Box::new(part));
+            let intent = Intent::Restore(Box::new(part), None);
             new.put(ALICE, intent);
         }
         let stored = new.users[ALICE].known().scheduled;
@@ -353,14 +353,17 @@ fn entries_keep_their_bytes_and_cost_none_once_they_have_ended() {
     world.clock = 1;
     let done = world.put(ALICE, intent);
     golden::<CommandReply>(&done.outcome.reply.unwrap(), "09 0161 02 010162 09 00 05 00");
-    let (record, entries) = (done.after.known(), "01 01 0161 02 010162 09 00 05 00");
+    let (record, entries) = (UserRecord { origin: None, ..done.after.known() }, "01 01 0161 02 010162 09 00 05 00");
     golden(&record, &format!("0000027b7d00 00 0000 03000000 00000000 20 {entries}"));
     golden(
         &BackupRecord::of(&record, None),
         &format!("0000027b7d00 0000 03000000 00 02 000000 000000 00 02 {entries}"),
     );
     wait(&mut world, 8);
-    assert_eq!(codec::encode(&world.users[ALICE].known()), codec::encode(&UserRecord::unknown()));
+    assert_eq!(
+        codec::encode(&UserRecord { origin: None, ..world.users[ALICE].known() }),
+        codec::encode(&UserRecord::unknown())
+    );
 }
 
 /// Alice is in a meeting, and has written a text that lasts for a second.
@@ -388,8 +391,9 @@ fn a_restored_text_stays_overridden_unless_the_manual_one_has_expired() {
     for (after_ms, text) in [(999, "manual"), (1_000, "In a meeting")] {
         let mut new = World::new();
         new.clock += after_ms;
-        let restores =
-            Vec::from_iter(parts(&old.users[ALICE], 9, false).into_iter().map(Box::new).map(Intent::Restore));
+        let restores = Vec::from_iter(
+            parts(&old.users[ALICE], 9, false).into_iter().map(Box::new).map(|part| Intent::Restore(part, None)),
+        );
         restores.into_iter().for_each(|intent| drop(new.put(ALICE, intent)));
         assert_eq!(new.put(ALICE, opening().into()).shown_after().text.as_deref(), Some(text));
     }

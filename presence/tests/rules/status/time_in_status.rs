@@ -89,7 +89,8 @@ fn restore(world: &mut World, (stored, backed_up): &(Stored, Timeline)) -> Timel
     if !stored.known().sessions.is_empty() && world.users[USER].known().sessions.is_empty() {
         timeline.0.extend(stored.history.values().next_back().map(|last| (last.at, None)));
     }
-    let restores = parts(stored, 9, true).into_iter().map(|part| world.put(USER, Intent::Restore(Box::new(part))));
+    let restores =
+        parts(stored, 9, true).into_iter().map(|part| world.put(USER, Intent::Restore(Box::new(part), None)));
     timeline.observe(&restores.last().unwrap());
     timeline
 }

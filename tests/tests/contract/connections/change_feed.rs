@@ -32,7 +32,7 @@ async fn a_backend_is_notified_of_every_user_who_changes() {
     let told = until(&mut events, &alice, |one| one["status"] == "dnd").await;
     assert_eq!(told, alice.sees("me").await);
     assert!(told["version"].as_u64() > set["presence"]["version"].as_u64());
-    let deleted = server().service().delete(&format!("/v1/users/{}", alice.id)).await;
+    let deleted = server().service().delete(&format!("/v1/users/{}?revoke=false", alice.id)).await;
     assert_eq!(deleted.status, 204);
     let gone = until(&mut events, &alice, |one| one["since"].is_null()).await;
     assert!(gone["version"].as_u64() > told["version"].as_u64(), "the version of the deletion: {gone}");

@@ -29,7 +29,7 @@ async fn the_status_has_exactly_the_listed_fields() {
     assert_eq!(fields(&status["ring"]), ["epoch", "partitions", "replication"]);
     let node = "build connections disk_available_bytes disk_size_bytes down_since gateways http name partitions_held partitions_led \
         peer peer_rtt_ms protocol replica_lag_entries replica_lag_ms rss_bytes sessions state store_bytes sync_p99_ms \
-        uptime_s user_actors version zone";
+        unerased_since uptime_s user_actors version zone";
     for row in status["nodes"].as_array().expect("nodes") {
         assert_eq!(fields(row), node.split(' ').collect::<Vec<_>>());
     }

@@ -116,7 +116,7 @@ async fn a_heartbeat_of_an_ended_session_retried_with_its_key_stays_404() {
 async fn the_deletion_of_a_user_takes_a_key_too() {
     let [alice] = server().people(["alice"]);
     let service = server().service();
-    let path = format!("/v1/users/{}", alice.id);
+    let path = format!("/v1/users/{}?revoke=false", alice.id);
     let key = [("idempotency-key", "forget-1")];
     alice.open("web", "active").await;
     for _ in 0..2 {

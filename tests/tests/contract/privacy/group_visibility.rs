@@ -220,7 +220,8 @@ async fn deleting_the_group_or_the_watched_user_revokes_the_view() {
     for deletes_group in [true, false] {
         let (alice, bob, group) = colleagues().await;
         let mut watchers = Watchers::new(&bob, &alice).await;
-        let path = if deletes_group { format!("/v1/groups/{group}") } else { format!("/v1/users/{}", alice.id) };
+        let path =
+            if deletes_group { format!("/v1/groups/{group}") } else { format!("/v1/users/{}?revoke=false", alice.id) };
         let _ = server().service().delete(&path).await.must(204);
         alice.open("tv", "active").await;
         set_text(&alice, "secret").await;

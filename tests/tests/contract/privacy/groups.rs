@@ -198,7 +198,7 @@ async fn a_deleted_user_leaves_all_groups() {
     for group in [group_of(&alice), group_of(&bob)] {
         add(&service, &group, &[&alice, &bob]).await;
     }
-    let _ = service.delete(&format!("/v1/users/{}", alice.id)).await.must(204);
+    let _ = service.delete(&format!("/v1/users/{}?revoke=false", alice.id)).await.must(204);
     alice.open("web", "active").await;
     assert!(groups(&alice).await.is_empty());
     for group in [group_of(&alice), group_of(&bob)] {

@@ -104,7 +104,7 @@ async fn an_old_token_cannot_undo_a_services_call_or_a_deletion() {
     for (user, path, left) in [
         ("olga", "/v1/groups/main-acme/members/main-olga", &[][..]),
         ("paul", "/v1/groups/never-joined/members/main-paul", &["main-acme"]),
-        ("quinn", "/v1/users/main-quinn", &[]),
+        ("quinn", "/v1/users/main-quinn?revoke=false", &[]),
     ] {
         assert_eq!(groups_after(&member(user, json!(["acme"]), began)).await, ["main-acme"]);
         let _ = stage().service().delete(path).await.must(204);

@@ -44,7 +44,7 @@ async fn an_earlier_token_undoes_neither_an_edit_nor_a_deletion() {
     let service = stage().service();
     let _ = service.put("/v1/users/named-bob/profile", json!({"name": "Edited"})).await.must(200);
     assert_eq!(profile_after("bob", 100, &[("name", "Bob")]).await["name"], "Edited");
-    let _ = service.delete("/v1/users/named-bob").await.must(204);
+    let _ = service.delete("/v1/users/named-bob?revoke=false").await.must(204);
     assert_eq!(profile_after("bob", 50, &[("name", "Robert")]).await["name"], Value::Null);
 }
 

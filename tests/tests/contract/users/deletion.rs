@@ -5,7 +5,7 @@ use rollcall_tests::{Client, befriend};
 use serde_json::{Value, json};
 
 async fn delete(user: &Client) {
-    let _ = server().service().delete(&format!("/v1/users/{}", user.id)).await.must(204);
+    let _ = server().service().delete(&format!("/v1/users/{}?revoke=false", user.id)).await.must(204);
 }
 
 #[tokio::test]
@@ -62,7 +62,7 @@ async fn sessions_of_a_deleted_user_end_and_cannot_be_resumed() {
 }
 
 #[tokio::test]
-async fn every_kind_of_watcher_sees_a_deleted_user_as_never_seen() {
+async fn watchers_see_a_deleted_user_as_never_seen_and_contacts_lose_the_user() {
     let [alice, bob] = server().people(["alice", "bob"]);
     befriend(&alice, &bob).await;
     alice.open("web", "active").await;
@@ -77,15 +77,15 @@ async fn every_kind_of_watcher_sees_a_deleted_user_as_never_seen() {
     delete(&alice).await;
     let never = bob.sees(&alice.id).await;
     assert_eq!(never["version"], 0);
-    for socket in [&mut contacts, &mut explicit, &mut service] {
+    for socket in [&mut explicit, &mut service] {
         assert_eq!(socket.until_held(&alice.id, |p| p["version"] == 0).await, never);
     }
-    let told = events.until(|t| t.data["presences"][0]["version"] == 0).await;
-    assert_eq!(told.data["presences"], json!([never]));
+    assert_eq!(contacts.until(|frame| frame["type"] == "unwatched").await["users"], json!([alice.id]));
+    events.until(|t| t.data["users"] == json!([alice.id])).await;
 }
 
 #[tokio::test]
-async fn others_keep_a_deleted_user_in_their_contacts_and_blocks() {
+async fn blocks_and_one_sided_contacts_keep_a_deleted_user() {
     let [alice, bob, carol] = server().people(["alice", "bob", "carol"]);
     alice.open("web", "active").await;
     bob.adds(&alice).await;
@@ -139,7 +139,7 @@ async fn only_a_service_deletes_users() {
     }
     bob.delete(&format!("/v1/users/{}", alice.id)).await.problem(403, "forbidden");
     assert_eq!(alice.sees("me").await["status"], "online");
-    let _ = server().admin().delete(&format!("/v1/users/{}", alice.id)).await.must(204);
+    let _ = server().admin().delete(&format!("/v1/users/{}?revoke=false", alice.id)).await.must(204);
     assert_eq!(alice.sees("me").await["version"], 0, "admin includes service");
 }
 

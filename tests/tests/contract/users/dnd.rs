@@ -260,7 +260,7 @@ async fn dnd_is_exported_and_deleted_with_the_user() {
     snooze(&alice, 600).await;
     let dnd = schedule(&alice, &running().0).await;
     assert_eq!(export().await["dnd"], dnd);
-    let _ = service.delete(&format!("/v1/users/{}", alice.id)).await.must(204);
+    let _ = service.delete(&format!("/v1/users/{}?revoke=false", alice.id)).await.must(204);
     assert!(!export().await.to_string().contains("time_zone"));
     assert_eq!(alice.get(DND).await.must(200), unset());
     alice.open("web", "active").await;

@@ -163,10 +163,11 @@ async fn a_deleted_user_reads_as_never_seen_until_it_returns_with_higher_version
     let mut socket = alice.connect("watch=none").await;
     alice.set_status(json!({"status": "dnd", "text": "x"})).await;
     let _ = alice.put("/v1/users/me/profile", json!({"name": "Alice"})).await.must(200);
-    let mut friend = bob.connect("session=false").await;
+    let mut friend = bob.connect("session=false&watch=none").await;
+    friend.watch(json!([alice.id])).await;
     let before = friend.until_status(&alice.id, "dnd").await;
 
-    let reply = server().service().delete(&format!("/v1/users/{}", alice.id)).await;
+    let reply = server().service().delete(&format!("/v1/users/{}?revoke=false", alice.id)).await;
     assert_eq!((reply.status, reply.body.as_str()), (204, ""));
     friend.until_held(&alice.id, |p| p["version"] == 0).await;
     socket.ends_with("revoked", 4003, false).await;
@@ -180,14 +181,14 @@ async fn a_deleted_user_reads_as_never_seen_until_it_returns_with_higher_version
         assert_eq!(alice.get(&format!("/v1/users/me/{path}")).await.must(200), empty, "{path}");
     }
     let list = bob.get("/v1/users/me/contacts").await.must(200);
-    assert_eq!(list["contacts"][0]["user"], alice.id.as_str(), "others' lists keep the id");
-    let _ = server().service().delete(&format!("/v1/users/{}", alice.id)).await.must(204);
+    assert_eq!(list["contacts"], json!([]), "a new owner of the id inherits no contact");
+    let _ = server().service().delete(&format!("/v1/users/{}?revoke=false", alice.id)).await.must(204);
 
     alice.open("web", "active").await;
     let back = alice.sees("me").await;
     assert_eq!(back["status"], "online", "afresh: the setting is gone");
     assert!(back["version"].as_u64() > before["version"].as_u64(), "{before}, then {back}");
-    alice.adds(&bob).await;
+    befriend(&alice, &bob).await;
     assert_eq!(friend.until_status(&alice.id, "online").await, back);
     assert_eq!(alice.reasons().await, ["connected"]);
 }

@@ -54,7 +54,7 @@ async fn an_entry_of_an_absent_user_shows_only_in_the_activity_and_goes_with_the
     let activity = service.post("/v1/activity/query", json!({"users": [alice.id]})).await.must(200);
     assert_eq!(activity["activities"][0]["dnd"], true);
     assert_eq!(service.get(&format!("{path}/export")).await.must(200)["scheduled_statuses"], json!([entry]));
-    assert_eq!(service.delete(&path).await.status, 204);
+    assert_eq!(service.delete(&format!("{path}?revoke=false")).await.status, 204);
     assert_eq!(listed(&alice).await, json!([]));
     assert_eq!(service.delete(&call).await.status, 204);
 }

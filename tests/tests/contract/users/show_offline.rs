@@ -53,6 +53,7 @@ async fn a_service_sets_the_text_of_a_user_who_has_never_connected() {
     let _ = service.put(&path, on_leave()).await.must(200);
     let held = watcher.until_held(&alice.id, |held| shown(held) == offline_on_leave()).await;
     assert!(held["version"] != 0 && held["since"].is_null() && held["last_seen"].is_null(), "{held}");
+    watcher.watch(json!([alice.id])).await;
     let _ = service.delete(&format!("/v1/users/{}", alice.id)).await.must(204);
     watcher.until_held(&alice.id, |held| shown(held) == offline()).await;
 }

@@ -1,6 +1,7 @@
 //! Backups and restores.
 
 mod lost_site;
+mod merging;
 mod partition_count;
 mod pipes;
 mod restore_options;

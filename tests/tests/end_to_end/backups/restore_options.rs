@@ -97,14 +97,15 @@ async fn a_cluster_can_stop_waiting_without_a_backup() {
 
 #[tokio::test]
 async fn skipped_users_are_named_and_repaired_without_touching_others() {
-    let ((_old, file), server) = (backed_up().await, launch().start());
+    let server = launch().start();
+    server.client("alice", "user").open("web", "active").await;
+    let (_old, file) = backed_up().await;
     restore(&server, &[&file, "--user", "bob", "--user", "nobody"], 1, "does not contain nobody;");
     restore(&server, &[&file, "--user", "banned-1"], 0, "merged from the backup: 1");
     for (user, status) in [("banned-1", 403), ("banned-2", 200)] {
         assert_eq!(server.client(user, "user").get("/v1/users/me/status").await.status, status, "{user}");
     }
 
-    server.client("alice", "user").open("web", "active").await;
     assert!(restore(&server, &[&file], 0, "2 users restored and 1 skipped").contains("  alice"));
     server.client("bob", "user").set_status(json!({"status": "invisible"})).await;
     assert!(!restore(&server, &[&file, "--strict"], 1, "  alice").contains("  bob"));
@@ -172,16 +173,16 @@ async fn an_operator_repeats_erasures_before_clients_are_admitted() {
             assert!(admin.send(method, path, &[], body.as_ref()).await.status < 300, "{path}");
         }
     };
-    // Too early, but it must not make the restore skip anyone.
+    // What precedes the restore counts too.
     erase().await;
     admin.post(MEMBERS, json!({"add": ["alice"]})).await.problem(503, "unavailable");
-    restore(&server, &[&file, "--strict", "--no-complete"], 0, "3 users restored");
-    assert!(at(&server, &["export", "carol"]).1.contains("team"));
+    restore(&server, &[&file, "--strict", "--no-complete"], 0, "2 users restored");
+    assert_eq!(admin.get("/v1/users/carol/export").await.must(200)["groups"], json!([]));
     erase().await;
     assert_waits(&server).await;
 
     restore(&server, &["--complete"], 0, "admits clients");
-    assert_ne!(manual_status(&server, "alice").await, "dnd");
+    assert_ne!(admin.get("/v1/users/alice/status").await.must(200)["setting"]["status"], "dnd");
     assert_eq!(server.client("bob", "user").get("/v1/users/me/status").await.status, 403);
     assert_eq!(admin.get(MEMBERS).await.must(200)["presences"], json!([]));
 }

@@ -289,7 +289,7 @@ async fn existing_users_are_skipped_unless_overwritten_and_watchers_are_notified
     let history = alice.history().await;
     back_up(&server, "b");
 
-    let _ = server.service().delete(&format!("/v1/users/{}", gone.id)).await.must(204);
+    let _ = server.service().delete(&format!("/v1/users/{}?revoke=false", gone.id)).await.must(204);
     let _ = alice.put("/v1/users/me/profile", json!({"name": "as it is"})).await.must(200);
     let _ = alice.put_bare("/v1/users/me/contacts/dora").await.must(204);
     let _ = alice.delete("/v1/users/me/blocks/carl").await.must(204);
@@ -299,7 +299,7 @@ async fn existing_users_are_skipped_unless_overwritten_and_watchers_are_notified
     of_bob.watch(json!([alice.id])).await;
     of_bob.until_status(&alice.id, "away").await;
     let as_it_is = everything(&alice).await;
-    let (code, printed) = at(&server, &["restore", "b"]);
+    let (code, printed) = at(&server, &["restore", "b", "--user", &alice.id, "--user", &gone.id]);
     assert!(code == Some(0) && printed.contains("1 users restored and 1 skipped"), "{printed}");
     assert_eq!(everything(&alice).await, as_it_is);
     assert_eq!(gone.get("/v1/users/me/profile").await.must(200)["name"], "as it was");

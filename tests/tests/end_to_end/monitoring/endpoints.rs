@@ -54,7 +54,7 @@ async fn the_status_has_correct_statistics_for_one_node() {
     let node = &status["nodes"][0];
     let names = "build connections disk_available_bytes disk_size_bytes down_since gateways http name partitions_held partitions_led \
         peer peer_rtt_ms protocol replica_lag_entries replica_lag_ms rss_bytes sessions state store_bytes sync_p99_ms \
-        uptime_s user_actors version zone";
+        unerased_since uptime_s user_actors version zone";
     assert_eq!(fields(node), names.split(' ').collect::<Vec<_>>());
     assert_eq!(
         (&node["name"], &node["state"], &node["http"]),

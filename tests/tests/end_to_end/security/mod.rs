@@ -4,6 +4,7 @@ mod audit_log;
 mod authentication;
 mod bans;
 pub(crate) mod certificates;
+mod deletions;
 mod ignored_claims;
 mod monitor_scope;
 mod pictures;

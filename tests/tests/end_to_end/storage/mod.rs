@@ -3,4 +3,5 @@
 mod bad_start;
 mod damaged_files;
 mod disk_snapshots;
+mod erasure;
 mod restart;

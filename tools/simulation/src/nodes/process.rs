@@ -44,7 +44,7 @@ pub(crate) async fn start(
     let (world, own) = (Arc::clone(world), Arc::clone(incarnation));
     let monotonic_clock = Arc::new(move || own.monotonic_us(world.now()) / 1_000);
     let instruments = Instruments { observer: Some(observer), monotonic_clock: Some(monotonic_clock) };
-    let core = NodeCore::start(&settings, options, keys, environment, instruments).await?;
+    let core = NodeCore::start(&settings, Default::default(), options, keys, environment, instruments).await?;
     let (cluster, service) = (Arc::clone(core.cluster()), core.service());
     let node = Arc::clone(incarnation.node.get_or_init(|| Arc::new(WholeNode { core, service })));
     let incarnation = Arc::clone(incarnation);

@@ -43,7 +43,7 @@ class AsyncUsers:
 
         Args:
             user: The user ID.
-            keep_for: The seconds for which old tokens are rejected. Use your longest token lifetime. Default: a day.
+            keep_for: The seconds for which old tokens are rejected. Default: forever.
             issued_before: The cutoff for `iat`, at most 300 s ahead. An integer is in Unix milliseconds.
                 Default: the next full second.
         """
@@ -58,6 +58,11 @@ class AsyncUsers:
         """Everything that is stored for the user, including private data."""
         return cast(UserExport, await self._transport.call("GET", f"{user_path(user)}/export"))
 
-    async def delete(self, user: str) -> None:
-        """Ends the user's sessions and deletes their data. Their tokens stay valid: call `revoke_tokens` first."""
-        await self._transport.call("DELETE", user_path(user))
+    async def delete(self, user: str, *, revoke: bool = True) -> None:
+        """Revokes the user's tokens, ends their sessions and mutual contacts, and deletes their data.
+
+        Args:
+            user: The user's ID.
+            revoke: `False` keeps the tokens valid, for tests.
+        """
+        await self._transport.call("DELETE", user_path(user), query=None if revoke else {"revoke": "false"})

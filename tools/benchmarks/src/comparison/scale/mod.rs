@@ -6,6 +6,7 @@
 
 mod catch_up;
 mod cluster;
+mod erasure;
 pub(super) mod failover;
 pub(super) mod friends;
 pub(super) mod gateways;
@@ -19,6 +20,7 @@ mod results;
 mod sockets;
 mod storage;
 pub(super) mod storm;
+mod sync_probe;
 mod users;
 mod view;
 
@@ -52,6 +54,8 @@ pub(crate) enum Part {
     CatchUp,
     /// The disk space of history
     History,
+    /// Erasing 1,000 deleted users from the files, during 300 changes/s
+    Erasure,
 }
 
 // The parts and sizes of a run. Not a doc comment, which clap would show as the description of the whole command.
@@ -355,5 +359,8 @@ pub(super) async fn measure(plan: &Plan, results: &mut Results) {
     }
     if plan.scale.has(Part::History) {
         storage::history(plan, results).await;
+    }
+    if plan.scale.has(Part::Erasure) {
+        erasure::measure(plan, results).await;
     }
 }

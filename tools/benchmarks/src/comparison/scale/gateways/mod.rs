@@ -2,7 +2,6 @@
 
 mod client;
 mod quorum;
-mod sync_probe;
 mod timeline;
 mod transitions;
 

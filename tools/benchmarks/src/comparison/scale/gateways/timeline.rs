@@ -1,11 +1,11 @@
 //! The latency of a long run in windows of ten seconds, beside the merges and purges of the stores, and the stalls of the disk.
 
 use super::{
+    super::sync_probe::{INTERVAL, SyncProbe},
     super::{
         cluster::ScaleCluster,
         results::{Results, Target},
     },
-    sync_probe::{INTERVAL, SyncProbe},
 };
 use hdrhistogram::Histogram;
 use std::{collections::BTreeSet, fmt::Write as _, fs, time::Duration};

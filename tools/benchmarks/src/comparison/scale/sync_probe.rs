@@ -1,6 +1,6 @@
 //! Syncs a file of its own beside the nodes' data, to show when the file system or the machine stalls for every process.
 
-use super::super::sockets::lock;
+use super::sockets::lock;
 use std::{
     io,
     os::unix::fs::FileExt as _,
