@@ -3,7 +3,8 @@
 use crate::storage::{
     data_dir::{self, OpenedDir},
     layout::Layout,
-    rewrite::{Rewrite, RewriteError, mb},
+    rewrite::Rewrite,
+    rewrite_error::{RewriteError, mb},
     space::{FileSystemSpace, RowTotals, database_bytes},
     start_error::StartError,
 };

@@ -5,7 +5,8 @@
 
 use super::{
     data_dir::OpenedDir,
-    rewrite::{Rewrite, RewriteError, mb},
+    rewrite::Rewrite,
+    rewrite_error::{RewriteError, mb},
     space::{Extent, Measurement, database_bytes},
     start_error::StartError,
 };

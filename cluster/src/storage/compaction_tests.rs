@@ -9,8 +9,9 @@ use crate::{
     storage::{
         data_dir,
         disk::{Batch, Disk},
+        files::COPY_DIR,
         fjall_disk::FjallDisk,
-        layout::{COPY_DIR, Engines},
+        layout::Engines,
         replacement::CompactionStep,
         space::RowTotals,
     },

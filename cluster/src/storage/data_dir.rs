@@ -10,8 +10,9 @@ use super::{
     checks::{self, ExpectedNode},
     copy_markers::{self, write_marker},
     disk::{Disk, Disks, OpenDisk, is_full},
+    files::{create_private_dir, indexes, remove_dir},
     fjall_disk, key,
-    layout::{self, Engines, Layout, STATE_DIR, TEMPORARY_DIR, indexes},
+    layout::{self, Engines, Layout, STATE_DIR, TEMPORARY_DIR},
     lock::DirectoryLock,
     metadata::{BatchRow, MetadataRow, StateHeader, StoredIdentity, metadata_digest},
     page_cache::sync_and_evict,
@@ -29,9 +30,8 @@ use rollcall_presence::{PROTOCOL_VERSION, PartitionId};
 use rustix::io::Errno;
 use std::{
     collections::BTreeMap,
-    fs::{DirBuilder, File},
+    fs::File,
     io,
-    os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, Instant},
@@ -116,7 +116,7 @@ pub(super) fn open_locked(
     budget: u64,
 ) -> Result<OpenedDir, StartError> {
     let (is_marked, store, since) = (path.join(CHECK_REQUIRED).exists(), path.join("store"), Instant::now());
-    layout::remove_dir(&store.join(TEMPORARY_DIR)).map_err(|source| StartError::Io { path: store.clone(), source })?;
+    remove_dir(&store.join(TEMPORARY_DIR)).map_err(|source| StartError::Io { path: store.clone(), source })?;
     for kept in [path.join("watermark"), store.clone()] {
         sync_and_evict(&kept).map_err(|source| StartError::Io { path: kept, source })?;
     }
@@ -196,7 +196,7 @@ fn open_files(
     };
     if watermark_batch == 0 {
         // Nothing was acknowledged yet, so the remains of an interrupted first start can go.
-        layout::remove_dir(&store_path).map_err(io(&store_path))?;
+        remove_dir(&store_path).map_err(io(&store_path))?;
     } else if !store_path.join("db").exists() {
         return Err(corrupt("the database is missing".into()));
     }
@@ -343,11 +343,6 @@ fn mark_if_damaged(store: &Path) {
     if let Err(error) = marked {
         tracing::warn!(%error, "cannot determine or record whether the log store needs a rebuild");
     }
-}
-
-/// Creates a directory that only its owner can open, if there is none: sled makes its files readable for every user.
-pub(super) fn create_private_dir(path: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o700).create(path)
 }
 
 /// Whether the cause is the disk or its permissions, not the database. The user must not be advised to move the database away then.

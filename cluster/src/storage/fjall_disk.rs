@@ -6,6 +6,7 @@
 use super::{
     disk::{Batch, Bytes, Disk, Headroom, Row, Scan, catch_panic, closed, guarded_scan},
     erasure::{fjall_files::FjallErasure, step::ErasureStep},
+    fjall_error::io_error,
     merge_size::Levels,
     space::{FileSystemSpace, allocated_bytes},
     writeback::{SYNC_TABLE, SyncFile, Writeback},
@@ -20,7 +21,6 @@ use fjall::{
 };
 use parking_lot::{Mutex, RwLock};
 use std::{
-    error::Error,
     fs::{self, File},
     io,
     path::{Path, PathBuf},
@@ -68,19 +68,6 @@ impl OpenDatabase {
     /// Some file systems report no size.
     fn lacks(&self, bytes: u64) -> bool {
         FileSystemSpace::of(self.rows.path()).is_ok_and(|space| space.size_bytes > 0 && space.available_bytes < bytes)
-    }
-}
-
-/// Keeps the operating system's error if there is one, because a full disk must not be reported as corruption.
-pub(super) fn io_error(error: fjall::Error) -> io::Error {
-    let mut causes = std::iter::successors(error.source(), |cause| (*cause).source());
-    match (causes.find_map(|cause| cause.downcast_ref::<io::Error>()?.raw_os_error()), &error) {
-        (Some(code), _) => io::Error::from_raw_os_error(code),
-        (None, fjall::Error::Locked) => io::ErrorKind::WouldBlock.into(),
-        (None, fjall::Error::Poisoned) => {
-            io::Error::other("a background write of the state failed; check the free disk space")
-        }
-        (None, _) => io::Error::new(io::ErrorKind::InvalidData, format!("the state store is unreadable: {error:?}")),
     }
 }
 

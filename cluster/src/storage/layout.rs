@@ -9,7 +9,14 @@
 //! | `protocol-6` | empty; exists once the cluster has reached that version |
 
 pub(super) use super::space::STATE_DIR;
-use super::{checkpoint_row::CheckpointRow, disk::OpenDisk, fjall_disk::FjallDisk, metadata::BatchRow, wal_disk};
+use super::{
+    checkpoint_row::CheckpointRow,
+    disk::OpenDisk,
+    files::{COPY_DIR, remove_dir},
+    fjall_disk::FjallDisk,
+    metadata::BatchRow,
+    wal_disk,
+};
 use std::{
     fs::{self, File},
     io,
@@ -17,8 +24,6 @@ use std::{
     sync::Arc,
 };
 
-/// The directory of the copy of sled's database.
-pub(super) const COPY_DIR: &str = "compacting";
 /// The directory of an [undo](super::undo). With this prefix, 0.2.0 also removes what a crash leaves of it.
 pub(super) const TEMPORARY_DIR: &str = "state-copy-preview";
 const STATE_COPY_PREFIX: &str = "state-copy-";
@@ -86,29 +91,4 @@ pub(super) fn remove_unused(store: &Path, layout: Layout, keep: Option<&Path>) {
             tracing::warn!("cannot remove the unused directory {}: {error}", path.display());
         }
     }
-}
-
-/// Removes a directory with its content, if it exists.
-pub(super) fn remove_dir(path: &Path) -> io::Result<()> {
-    match fs::remove_dir_all(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => removed,
-    }
-}
-
-/// sled's indexes of the pages of a database.
-///
-/// # Errors
-/// When the directory cannot be read.
-pub(super) fn indexes(store_path: &Path) -> io::Result<Vec<PathBuf>> {
-    let files = match fs::read_dir(store_path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        files => files?,
-    };
-    let paths = files.map(|file| Ok(file?.path())).collect::<io::Result<Vec<PathBuf>>>()?;
-    Ok(paths.into_iter().filter(|path| is_index(path)).collect())
-}
-
-fn is_index(path: &Path) -> bool {
-    path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("snap."))
 }

@@ -3,9 +3,11 @@
 use super::{
     data_dir::{self, OpenedDir, REBUILD_REQUIRED},
     disk::Disks,
-    layout::{self, COPY_DIR, Engines},
+    files::{COPY_DIR, copy_permissions, create_private_dir},
+    layout::{self, Engines},
     packed_disk, replacement,
-    rewrite::{RewriteError, copy_permissions, log_rows, seal_log_copy},
+    rewrite::{log_rows, seal_log_copy},
+    rewrite_error::RewriteError,
     sled_disk::SledDisk,
     space::{FileSystemSpace, allocated_bytes},
     start_error::StartError,
@@ -59,7 +61,7 @@ fn copy(store: &Path, opened: &OpenedDir) -> Result<(), RewriteError> {
     if free < needed {
         return Err(RewriteError::NoSpace { needed, free });
     }
-    data_dir::create_private_dir(&dir)?;
+    create_private_dir(&dir)?;
     let rows = log_rows(opened, opened.position.metadata.clone());
     SledDisk::create(&dir, LOG_CACHE_BYTES, packed_disk::stored_rows(rows))?;
     copy_permissions(store, &dir)?;

@@ -3,7 +3,7 @@
 //! Neither database may be opened without its index. sled would begin its recovery at the newest segment that a header calls stable. An
 //! earlier start may have erased that segment as unused, and sled then takes the whole file for a torn write and empties it.
 
-use super::layout::{COPY_DIR, indexes};
+use super::files::{COPY_DIR, indexes};
 use std::{
     fs::{self, File},
     io,

@@ -6,13 +6,15 @@
 use super::{
     data_dir::{self, OpenedDir},
     disk::{Disk, Disks, Row},
+    files::{COPY_DIR, copy_permissions, create_private_dir, remove_dir},
     fjall_disk::FjallDisk,
     key,
-    layout::{self, COPY_DIR, Engines},
+    layout::{self, Engines},
     metadata::{BatchRow, MetadataRow, StateHeader, metadata_digest},
     packed_disk,
     page_cache::sync_and_evict,
     replacement::{self, CompactionStep},
+    rewrite_error::{RewriteError, mb},
     sled_disk::SledDisk,
     space::{Extent, FileSystemSpace, Measurement, RowTotals, allocated_bytes, database_bytes},
     start_error::StartError,
@@ -26,38 +28,13 @@ use std::{
     collections::BTreeMap,
     fs::{self, File},
     io,
-    os::unix::fs::{MetadataExt, chown},
     path::Path,
     sync::Arc,
     time::{Duration, Instant},
 };
-use thiserror::Error;
 
 /// Called after each step of a compaction or a migration.
 pub type AfterStep = Arc<dyn Fn(CompactionStep) + Send + Sync>;
-
-/// Why a rewrite was abandoned.
-#[derive(Debug, Error)]
-pub(crate) enum RewriteError {
-    #[error("the copy needs {} MB of free disk space, but only {} MB are available", mb(*needed), mb(*free))]
-    NoSpace { needed: u64, free: u64 },
-    #[error("compaction would take about {} s, above the limit of {} s; run `rollcall compact` on the stopped node, or \
-     raise limits.compaction_s (capped at half of cluster.replace_after_ms)", .expected.as_secs(), .time_limit.as_secs())]
-    TooSlow { expected: Duration, time_limit: Duration },
-    #[error("the compacted copy is not smaller; set limits.compaction_s = 0 to skip the attempt")]
-    NotSmaller,
-    #[error("the copy failed verification: {0}")]
-    VerificationFailed(String),
-    #[error("store/db is a symbolic link; link the directory `store` instead")]
-    Linked,
-    #[error(transparent)]
-    Io(#[from] io::Error),
-}
-
-/// Whole megabytes, for messages.
-pub(crate) fn mb(bytes: u64) -> u64 {
-    bytes / 1_000_000
-}
 
 /// The limits of a rewrite.
 #[derive(Clone)]
@@ -202,9 +179,9 @@ impl Copier<'_> {
 
     /// Writes the state store in runs, each of which is durable by itself. Continues after the runs that `dir` has already.
     fn copy_states(&mut self, dir: &Path) -> io::Result<()> {
-        let open = || data_dir::create_private_dir(dir).and_then(|()| FjallDisk::open(dir, self.limits.cache_bytes));
+        let open = || create_private_dir(dir).and_then(|()| FjallDisk::open(dir, self.limits.cache_bytes));
         // An interrupted creation leaves a directory that does not open.
-        let copy = open().or_else(|_| layout::remove_dir(dir).and_then(|()| open()))?;
+        let copy = open().or_else(|_| remove_dir(dir).and_then(|()| open()))?;
         let last = copy.scan_back(&[0], &[u8::MAX]).next().transpose()?;
         let mut metadata = BTreeMap::new();
         if last.is_none() {
@@ -233,7 +210,7 @@ impl Copier<'_> {
         metadata.extend(self.headers());
         metadata.insert(key::CHECKPOINT.to_vec(), layout::copy_position(opened.position.last_batch).sealed());
         let rows = log_rows(opened, metadata);
-        data_dir::create_private_dir(dir)?;
+        create_private_dir(dir)?;
         SledDisk::create(dir, LOG_CACHE_BYTES, packed_disk::stored_rows(rows.map(|row| self.count(row))))
     }
 
@@ -289,14 +266,4 @@ pub(super) fn seal_log_copy(dir: &Path) -> Result<(), RewriteError> {
     }
     // sled splits and merges pages when it reads them, so the check may have written to the copy.
     Ok(File::open(dir.join("db"))?.sync_all()?)
-}
-
-/// Gives the copy the owner and the permissions of the old database.
-pub(super) fn copy_permissions(store: &Path, dir: &Path) -> io::Result<()> {
-    let (old, new) = (fs::metadata(store.join("db"))?, dir.join("db"));
-    let created = fs::metadata(&new)?;
-    if (created.uid(), created.gid()) != (old.uid(), old.gid()) {
-        chown(&new, Some(old.uid()), Some(old.gid()))?;
-    }
-    fs::set_permissions(&new, old.permissions())
 }

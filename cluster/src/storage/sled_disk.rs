@@ -4,10 +4,11 @@
 use super::{
     disk::{Batch, Bytes, Disk, Row, Scan, catch_panic, closed, guarded_scan},
     erasure::{sled_copy, step::ErasureStep},
-    layout::{self, COPY_DIR},
+    files::{COPY_DIR, remove_dir},
     read_sync::{ReadSync, written},
     replacement::{self, CompactionStep},
 };
+use crate::base::limits::LOG_CACHE_BYTES;
 use parking_lot::Mutex;
 use std::{
     collections::BTreeSet,
@@ -196,11 +197,11 @@ impl Disk for SledDisk {
     fn erase(&self, done: &dyn Fn(ErasureStep)) -> io::Result<()> {
         let _erasing = self.erasing.lock();
         let proceed = || if self.is_closing.load(Relaxed) { Err(closed()) } else { Ok(()) };
-        let remove_copy =
-            || layout::remove_dir(&self.path.join(COPY_DIR)).and_then(|()| File::open(&self.path)?.sync_all());
+        let remove_copy = || remove_dir(&self.path.join(COPY_DIR)).and_then(|()| File::open(&self.path)?.sync_all());
         proceed().and_then(|()| self.with(|_| Ok(()))).and_then(|()| remove_copy())?;
         *self.changed.lock() = Some(BTreeSet::new());
-        let erased = sled_copy::create(self, &self.path, proceed).and_then(|copy| {
+        let open = |dir: &Path| Self::open(dir, LOG_CACHE_BYTES);
+        let erased = sled_copy::create(self, &self.path, open, proceed).and_then(|copy| {
             done(ErasureStep::Log(CompactionStep::Copied));
             let changed = self.changed.lock().replace(BTreeSet::new());
             self.catch_up(&copy, changed.unwrap_or_default())?;

@@ -4,7 +4,8 @@
 //! only if it is needed, and table files are only linked.
 
 use super::{
-    layout::{self, TEMPORARY_DIR},
+    files::remove_dir,
+    layout::TEMPORARY_DIR,
     page_cache::{files, is_table},
     reserve::RESERVE_FILE,
     space::{FileSystemSpace, allocated_bytes},
@@ -46,7 +47,7 @@ impl Undo {
 impl Drop for Undo {
     fn drop(&mut self) {
         // The next start tries again.
-        let _ = layout::remove_dir(&self.store.join(TEMPORARY_DIR));
+        let _ = remove_dir(&self.store.join(TEMPORARY_DIR));
     }
 }
 

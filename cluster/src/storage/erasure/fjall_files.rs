@@ -3,7 +3,7 @@
 use super::{free_space::check_space, step::ErasureStep};
 use crate::{
     base::limits::{BYTES_PER_SYNC, ERASURE_FRESH_TABLES_MAX, ERASURE_POLL_MS, VALUE_MAX_BYTES},
-    storage::{fjall_disk::io_error, writeback},
+    storage::{fjall_error::io_error, writeback},
 };
 use fjall::{AbstractTree as _, Database, Keyspace, PersistMode};
 use parking_lot::Mutex;

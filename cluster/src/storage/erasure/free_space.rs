@@ -2,7 +2,7 @@
 
 use crate::{
     base::limits::COMPACTION_SPARE_BYTES,
-    storage::{rewrite::RewriteError, space::FileSystemSpace},
+    storage::{rewrite_error::RewriteError, space::FileSystemSpace},
 };
 use std::{io, path::Path};
 

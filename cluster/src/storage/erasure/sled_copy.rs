@@ -2,32 +2,31 @@
 
 use super::free_space::check_space;
 use crate::{
-    base::limits::{CHECKPOINT_BATCH_BYTES, LOG_CACHE_BYTES},
+    base::limits::CHECKPOINT_BATCH_BYTES,
     storage::{
-        data_dir::create_private_dir,
         disk::{Batch, ChangedRow, Disk},
-        layout::COPY_DIR,
+        files::{COPY_DIR, copy_permissions, create_private_dir},
         metadata::Digest,
-        rewrite::{RewriteError, copy_permissions},
-        sled_disk::SledDisk,
+        rewrite_error::RewriteError,
         space::allocated_bytes,
     },
 };
 use std::{io, path::Path};
 
 /// Copies the rows of `source`, whose files are in `store`, and opens the copy. Rows that change meanwhile may be outdated or missing.
-pub(in crate::storage) fn create(
-    source: &dyn Disk,
+pub(in crate::storage) fn create<D: Disk>(
+    source: &D,
     store: &Path,
+    open: impl Fn(&Path) -> io::Result<D>,
     proceed: impl Fn() -> io::Result<()>,
-) -> io::Result<SledDisk> {
+) -> io::Result<D> {
     let (db, dir) = (store.join("db"), store.join(COPY_DIR));
     if db.is_symlink() {
         return Err(io::Error::other(RewriteError::Linked));
     }
     check_space(store, allocated_bytes(&db))?;
     create_private_dir(&dir)?;
-    let (copy, mut written) = (SledDisk::open(&dir, LOG_CACHE_BYTES)?, Digest::default());
+    let (copy, mut written) = (open(&dir)?, Digest::default());
     let rows = source.scan(&[], &[u8::MAX]).map(|row| {
         let (key, value) = proceed().and(row)?;
         written.add(&key, &value);
@@ -38,7 +37,7 @@ pub(in crate::storage) fn create(
     filled?;
     copy_permissions(store, &dir).map_err(io::Error::other)?;
     // This opening writes the index of the pages, and shows that the file can be recovered.
-    let (copy, mut read) = (SledDisk::open(&dir, LOG_CACHE_BYTES)?, Digest::default());
+    let (copy, mut read) = (open(&dir)?, Digest::default());
     for row in copy.scan(&[], &[u8::MAX]) {
         let (key, value) = proceed().and(row)?;
         read.add(&key, &value);
