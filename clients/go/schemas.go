@@ -159,6 +159,7 @@ const (
 	HistoryCauseDisplaced        HistoryCause = "displaced"
 	HistoryCauseGatewayLost      HistoryCause = "gateway_lost"
 	HistoryCauseNodeLost         HistoryCause = "node_lost"
+	HistoryCauseRestored         HistoryCause = "restored"
 )
 
 // HistoryEntry: A change of a user's presence.
@@ -171,7 +172,8 @@ type HistoryEntry struct {
 	Reason HistoryReason `json:"reason"`
 	// The text after the change.
 	Text *string `json:"text"`
-	// Why the session on `device` ended. Null for other changes, and if it is not known. Nodes before 0.6.0 omit it.
+	// Why the session on `device` ended. With `restored`, there is no device. Null for other changes, and if it is
+	// not known. Nodes before 0.6.0 omit it.
 	Cause HistoryCause `json:"cause,omitzero"`
 	// The device of the session whose end caused the change, or else null. Nodes before 0.6.0 omit it.
 	Device string `json:"device,omitzero"`
@@ -355,7 +357,7 @@ type ReplacedScheduledStatuses struct {
 type RevokedTokens struct {
 	// The cutoff, in Unix milliseconds.
 	IssuedBefore int64 `json:"issued_before"`
-	// When the revocation ends, in Unix milliseconds.
+	// When the revocation ends, in Unix milliseconds. The end of the year 9999 stands for never.
 	ExpiresAt int64 `json:"expires_at"`
 }
 

@@ -79,6 +79,14 @@ impl Output {
             .unwrap_or_else(|| panic!("no line with {what}; printed was:\n{self}"))
     }
 
+    /// Waits until standard error contains `text`.
+    ///
+    /// # Panics
+    /// If it does not in time.
+    pub async fn until_logged(&self, text: &str) {
+        crate::wait::eventually(text, async || self.err().contains(text).then_some(())).await;
+    }
+
     /// Waits until the child has closed both streams, which happens when it ends. Returns `false` after the deadline.
     #[must_use]
     pub fn ended(&self) -> bool {

@@ -96,6 +96,7 @@ HistoryCause = Literal[
     "displaced",
     "gateway_lost",
     "node_lost",
+    "restored",
 ]
 """
 Why a session ended.
@@ -206,7 +207,7 @@ class RevokedTokens(TypedDict):
 
     expires_at: int
     """
-    When the revocation ends, in Unix milliseconds.
+    When the revocation ends, in Unix milliseconds. The end of the year 9999 stands for never.
     """
     issued_before: int
     """
@@ -512,7 +513,7 @@ class HistoryEntry(TypedDict):
     """
     cause: NotRequired[HistoryCause | None]
     """
-    Why the session on `device` ended. Null for other changes, and if it is not known. Nodes before 0.6.0 omit it.
+    Why the session on `device` ended. With `restored`, there is no device. Null for other changes, and if it is not known. Nodes before 0.6.0 omit it.
     """
     device: NotRequired[Device | None]
     """

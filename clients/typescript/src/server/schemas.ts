@@ -215,7 +215,7 @@ export interface components {
          * @description Why a session ended.
          * @enum {string}
          */
-        HistoryCause: "closed" | "connection_lost" | "ping_timeout" | "token_expired" | "slow" | "protocol_error" | "heartbeat_timeout" | "revoked" | "displaced" | "gateway_lost" | "node_lost";
+        HistoryCause: "closed" | "connection_lost" | "ping_timeout" | "token_expired" | "slow" | "protocol_error" | "heartbeat_timeout" | "revoked" | "displaced" | "gateway_lost" | "node_lost" | "restored";
         /** @description A change of a user's presence. */
         HistoryEntry: {
             /**
@@ -224,7 +224,7 @@ export interface components {
              * @example 1732400000000
              */
             at: number;
-            /** @description Why the session on `device` ended. Null for other changes, and if it is not known. Nodes before 0.6.0 omit it. */
+            /** @description Why the session on `device` ended. With `restored`, there is no device. Null for other changes, and if it is not known. Nodes before 0.6.0 omit it. */
             cause?: components["schemas"]["HistoryCause"] | null;
             /** @description The device of the session whose end caused the change, or else null. Nodes before 0.6.0 omit it. */
             device?: components["schemas"]["Device"] | null;
@@ -453,7 +453,7 @@ export interface components {
         RevokedTokens: {
             /**
              * Format: int64
-             * @description When the revocation ends, in Unix milliseconds.
+             * @description When the revocation ends, in Unix milliseconds. The end of the year 9999 stands for never.
              * @example 1732400000000
              */
             expires_at: number;

@@ -298,7 +298,7 @@ async fn a_user_deleted_in_the_middle_of_its_writes_ends_consistently() {
         let storm = Storm::of(&alice);
         watcher.until_held(&alice.id, |p| p["version"].as_u64() > Some(version)).await;
         version = watcher.version(&alice.id);
-        let _ = service.delete(&format!("/v1/users/{}", alice.id)).await.must(204);
+        let _ = service.delete(&format!("/v1/users/{}?revoke=false", alice.id)).await.must(204);
         storm.calm().await;
         drop(socket);
         let now = service.sees(&alice.id).await;

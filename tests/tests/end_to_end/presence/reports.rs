@@ -67,6 +67,7 @@ async fn the_time_between_a_backup_and_its_restore_is_unknown() {
     let (old, new) = (Server::launch().start(), Server::launch().start());
     old.client("alice", "user").open("web", "active").await;
     let backup = back_up(&old, "users.backup").display().to_string();
+    let backed_up = now_ms();
     assert_eq!(at(&new, &["restore", &backup]).0, Some(0));
     let history = new.client("alice", "user").history().await;
     let mut times = Vec::from_iter(history.iter().map(|entry| entry["at"].as_u64().expect("a time")));
@@ -75,6 +76,7 @@ async fn the_time_between_a_backup_and_its_restore_is_unknown() {
     for to in [restored - 1, restored, restored + 1] {
         let body = json!({"users": ["alice"], "from": from, "to": to});
         let time = new.service().post("/v1/time-in-status/query", body).await.must(200)["users"][0].take();
-        assert_eq!([&time["online_ms"], &time["unknown_ms"]], [0, to.min(restored) - from], "{time}");
+        let [online, unknown] = ["online_ms", "unknown_ms"].map(|name| time[name].as_u64().expect("a time"));
+        assert!(online <= backed_up - from && online + unknown == to.min(restored) - from, "{time}");
     }
 }

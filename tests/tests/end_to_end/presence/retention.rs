@@ -79,7 +79,7 @@ async fn data_left_after_a_deletion_is_removed_on_time_and_never_returns() {
         client.set_status(json!({"status": "dnd", "text": "own-words"})).await;
         node.write("PUT", &format!("{path}/profile"), None, Some(json!({"name": "own-words"}))).await;
         node.write("PUT", &format!("/v1/groups/own-group/members/{user}"), None, None).await;
-        node.write("DELETE", &path, Some("deletion-key"), None).await;
+        node.write("DELETE", &format!("{path}?revoke=false"), Some("deletion-key"), None).await;
         socket.ended().await;
         for part in ["presence", "status", "profile", "history", "groups"] {
             assert!(!client.get(&format!("{path}/{part}")).await.body.contains("own-"), "{part}");
@@ -89,7 +89,7 @@ async fn data_left_after_a_deletion_is_removed_on_time_and_never_returns() {
     node.write("POST", "/v1/users/id-revoked/revoke-tokens", None, Some(json!({"keep_s": 48 * 3_600}))).await;
     node.write("PUT", "/v1/users/id-banned/ban", None, None).await;
     for user in &users[1..4] {
-        node.write("DELETE", &format!("/v1/users/{user}"), None, None).await;
+        node.write("DELETE", &format!("/v1/users/{user}?revoke=false"), None, None).await;
     }
     let content = ["own-words", "own-group"];
     node.after(Duration::ZERO, &["deletion-key", "id-plain"], &content, &["own-", "id-"]).await;

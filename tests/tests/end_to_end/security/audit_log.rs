@@ -166,7 +166,9 @@ async fn a_line_has_the_parameters_and_says_how_the_call_ended() {
 
     let (code, printed) = at(&server, &["restore", "users.backup", "--overwrite"]);
     assert_eq!(code, Some(0), "{printed}");
-    let line = line_with(&server, json!({"action": "restore", "result": "ok", "parameters": "overwrite=true"})).await;
+    let line = line_with(&server, json!({"action": "restore", "result": "ok"})).await;
+    let parameters = line["parameters"].as_str().expect("a string");
+    assert!(parameters.starts_with("overwrite=true revive=false taken_at="), "{line}");
     assert!(line["restored"].is_u64(), "{line}");
     let ids = request_ids_at_exit(server);
     assert!(ids.windows(2).all(|pair| pair[0] != pair[1]), "{ids:?}");

@@ -28,7 +28,7 @@ async fn a_deletion_revokes_tokens_and_leaves_blocks_but_no_mutual_contacts() {
     let mut socket = alice.socket("").await;
     let key = [("idempotency-key", "once")];
     let _ = service.send("DELETE", "/v1/users/alice", &key, None).await.must(204);
-    socket.ends_with("revoked", 4403, false).await;
+    socket.ends_with("revoked", 4003, false).await;
     alice.get("/v1/users/bob/presence").await.problem(401, "unauthenticated");
     assert_eq!(
         (listed(&service, "bob", "contacts").await, listed(&service, "carol", "blocks").await),
@@ -90,8 +90,8 @@ async fn cutoffs_survive_a_restore_with_other_keys_and_partitions_and_backups_la
 
 #[tokio::test]
 async fn a_deletion_that_cannot_reach_a_contact_revokes_first_and_a_repetition_finishes_it() {
-    let mut cluster = ProcessCluster::plan(3).set("cluster.replication", 1).set("cluster.partitions", 6).start().await;
-    let away = 2;
+    let mut cluster = ProcessCluster::plan(2).set("cluster.replication", 1).set("cluster.partitions", 6).start().await;
+    let away = 1;
     let (alice, bob) = (cluster.person_at_home(0, "alice", 0).await, cluster.person_at_home(0, "bob", away).await);
     befriend(&alice, &bob).await;
     let (service, path) = (cluster.service(0), format!("/v1/users/{}", alice.id));
@@ -113,7 +113,7 @@ async fn a_resuming_gateway_cannot_open_a_user_who_was_deleted_meanwhile() {
     let resume = gateway.resume();
     drop(gateway);
     let _ = service.delete("/v1/users/alice").await.must(204);
-    let mut gateway = service.gateway(&resume).await;
+    let mut gateway = service.gateway(&format!("resume={resume}")).await;
     let failed = gateway.ask(open).await["failed"].take();
     assert_eq!((&failed[0]["stream"], &failed[0]["code"], &failed[1]), (&json!(1), &json!("revoked"), &Value::Null));
     assert_eq!(service.get("/v1/users/alice/export").await.must(200)["history"], json!([]));

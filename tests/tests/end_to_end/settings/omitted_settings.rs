@@ -36,7 +36,7 @@ async fn a_history_limit_falls_only_when_a_lower_one_is_written_out() {
         server.restart();
         write(&server, ENTRIES + start).await;
         assert_eq!(history_length(&server).await, ENTRIES + start);
-        server.output().line("the warning", |line| line.contains("keeping the cluster's history limits"));
+        server.output().until_logged("keeping the cluster's history limits").await;
     }
     server.relaunch(|launch| launch.set("limits.history_entries", 1_000));
     server.restart();
@@ -56,9 +56,9 @@ async fn a_replaced_generated_key_counts_again_only_if_a_setting_names_it() {
         });
         server.restart();
         if key_file.is_none() && status == 401 {
-            server.output().line("the warning", |line| line.contains("auth.key is not accepted"));
+            server.output().until_logged("auth.key is not accepted").await;
             server.hang_up();
-            server.output().line("the reload", |line| line.contains("reloaded the token keys"));
+            server.output().until_logged("reloaded the token keys").await;
         }
         let admin = Client::new(&server.address, "ops", token.clone());
         assert_eq!(admin.get("/v1/cluster/status").await.status, status, "{key_file:?}");

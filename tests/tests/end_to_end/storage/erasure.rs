@@ -73,8 +73,7 @@ async fn a_pending_erasure_is_shown_survives_a_kill_and_warns_while_it_fails() {
     fs::rename(&database, &elsewhere).and_then(|()| std::os::unix::fs::symlink(&elsewhere, &database)).expect("a link");
     node.relaunch(|launch| launch.set("cluster.erase_within_s", 2));
     node.restart();
-    node.output()
-        .line("the warning", |line| line.contains("not erased from the files yet") && line.contains("symbolic link"));
+    node.output().until_logged("not erased from the files yet: store/db is a symbolic link").await;
     assert_eq!(unerased_since(&node).await, since);
     assert_eq!(node.metric(r#"rollcall_warnings{code="erasure_late"}"#).await, 1);
     let _ = node.service().put("/v1/users/bob/status", json!({"status": "away"})).await.must(200);

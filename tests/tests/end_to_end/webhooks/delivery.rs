@@ -77,7 +77,7 @@ async fn a_receiver_that_fails_intermittently_converges_on_the_state_of_the_home
     for person in &people {
         person.open("web", "active").await;
     }
-    let gone = cluster.service(0).delete("/v1/users/c-3").await;
+    let gone = cluster.service(0).delete("/v1/users/c-3?revoke=false").await;
     assert_eq!(gone.status, 204);
     cluster.kill9(2);
     for (n, person) in people.iter().enumerate().filter(|(n, _)| n % 3 == 1) {
