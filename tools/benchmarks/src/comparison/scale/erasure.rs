@@ -103,14 +103,14 @@ async fn is_erased(cluster: &ScaleCluster<'_>) -> bool {
     cluster.metric("rollcall_unerased_age_seconds").await == Some(0)
 }
 
-/// The durations that the nodes have logged.
+/// The duration of the latest erasure that each node has logged. An earlier one follows the forming of the cluster.
 fn erasure_seconds(cluster: &ScaleCluster<'_>) -> Vec<f64> {
-    let logs: String = (0..NODES).map(|at| cluster.nodes.node(at).output().to_string()).collect();
-    let lines = logs.lines().filter(|line| line.contains("erased deleted data"));
-    let milliseconds = |line: &str| {
-        line.split_once("took_ms")?.1.split(|c: char| !c.is_ascii_digit()).find_map(|word| word.parse::<f64>().ok())
+    let of = |at| {
+        let log = cluster.nodes.node(at).output().to_string();
+        let (_, rest) = log.rsplit_once("erased deleted data")?.1.split_once("took_ms")?;
+        rest.split(|c: char| !c.is_ascii_digit()).find_map(|word| word.parse::<f64>().ok())
     };
-    lines.filter_map(milliseconds).map(|ms| ms / 1e3).collect()
+    (0..NODES).filter_map(of).map(|ms| ms / 1e3).collect()
 }
 
 fn files_with_secret(cluster: &ScaleCluster<'_>) -> f64 {
