@@ -54,10 +54,12 @@ impl RestoredUser {
 
 impl<R: Relations> Transaction<'_, R> {
     /// Adds to `user` what an overwrite keeps.
-    pub(super) fn keep_protections(&self, user: &mut RestoredUser, terms: RestoreTerms) {
-        let origin = self.record.origin;
+    pub(super) fn keep_protections(&mut self, user: &mut RestoredUser, terms: RestoreTerms) {
+        let (origin, edits) = (self.record.origin, self.relations.edits());
         let is_newer = |part| {
-            origin.is_none_or(|origin| origin.written.contains(part) || origin.restored_as_of > Some(terms.taken_at))
+            origin.is_none_or(|origin| {
+                origin.written.with(edits.written).contains(part) || origin.restored_as_of > Some(terms.taken_at)
+            })
         };
         let privacy = self.record.privacy;
         let hiding = [
@@ -65,11 +67,12 @@ impl<R: Relations> Transaction<'_, R> {
             (Parts::LAST_SEEN_AUDIENCE, privacy.last_seen == Audience::Nobody),
             (Parts::DEVICES_AUDIENCE, privacy.devices == Audience::Nobody),
         ];
-        for (part, hides) in hiding {
-            self.keep_parts(&mut user.record, part.only_if(hides && is_newer(part)));
-        }
+        let kept = hiding.into_iter().map(|(part, hides)| part.only_if(hides && is_newer(part)));
+        let kept = kept.fold(Parts::default(), Parts::with);
+        self.keep_parts(&mut user.record, kept);
+        // What came from a newer backup must also outlast a repetition, which no longer knows that backup's time.
+        self.record.origin.iter_mut().for_each(|origin| origin.written = origin.written.with(kept));
         user.blocks.extend(self.own_list(ListKind::Blocks).into_iter().filter(|(_, added)| *added >= terms.taken_at));
-        let edits = self.relations.edits();
         user.contacts.retain(|other, _| {
             !edits.has(Removal::DeletedContact(other)) || self.relations.added_at(ListKind::Contacts, other).is_some()
         });

@@ -141,6 +141,7 @@ impl Model {
             (_, true) => false,
             (_, false) => !fact.is_setting() || self.decided.contains(fact),
         });
+        self.decided.extend(self.facts.keys().filter(|fact| fact.is_setting()));
         restored.append(&mut self.facts);
         (self.facts, self.restored_as_of) = (restored, taken_at);
     }
@@ -340,6 +341,20 @@ fn only_a_revival_brings_back_a_deleted_user_and_nothing_brings_back_a_deleted_c
     assert!(world.users[0].deletion.unwrap().issued_before.is_some(), "the old tokens stay revoked");
     let other = Backup { taken_at: backup.taken_at - 1, ..backup };
     assert_eq!(other.restore(&mut world), RestoreOutcome::Skipped, "the user no longer counts as deleted");
+}
+
+#[test]
+fn repeated_overwrites_keep_the_invisibility_of_a_newer_backup() {
+    let mut old = World::new();
+    old.put(0, Fact::Group(1).write(true));
+    let older = Backup::of(&mut old);
+    old.put(0, Fact::Invisible.write(true));
+    let (newer, mut new) = (Backup::of(&mut old), successor(&old));
+    newer.restore(&mut new);
+    for _ in 0..2 {
+        older.send(&mut new, true, false, usize::MAX);
+        assert_eq!(facts_of(&new), [Fact::Group(1), Fact::Invisible]);
+    }
 }
 
 #[test]
