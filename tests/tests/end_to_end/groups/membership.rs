@@ -34,9 +34,9 @@ async fn membership_survives_a_crash_and_is_restored_from_a_backup() {
     let new = Server::launch().set("cluster.partitions", 5).start();
     put(&new, "umbrella", "alice").await;
     let (code, printed) = at(&new, &["restore", &file]);
-    assert!(code == Some(0) && printed.contains("1 skipped"), "{printed}");
+    assert!(code == Some(0) && printed.contains("2 users restored and 0 skipped"), "{printed}");
     let restored = membership(&new).await;
-    assert_eq!((&restored[1], &restored[3]["members"]), (&before[1], &json!(2)));
+    assert_eq!((&restored[1], &restored[2]["members"], &restored[3]["members"]), (&before[1], &json!(2), &json!(2)));
     let (code, printed) = at(&new, &["restore", &file, "--overwrite"]);
     assert!(code == Some(0) && printed.contains("2 users restored"), "{printed}");
     assert_eq!(membership(&new).await, before);
