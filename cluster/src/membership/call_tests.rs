@@ -150,6 +150,7 @@ fn verify() {
         seen,
         diverged: [8].into(),
         replicas: Some([(group, replica)].into()),
+        election_timeout_ms: 12,
     };
     let (diverged, commits) = ([8].into(), [(group, commit)].into());
     assert_pinned(
@@ -158,7 +159,7 @@ fn verify() {
         &[
             (
                 Ok(evidence),
-                &[0, 1, b'n', 7, 2, 2, 0, 11, 1, 9, 10, 1, 8, 1, 1, 3, 4, 5, 1, 6, 0, 1, 4, 2, 3, 0, 1, 2, 0, 0],
+                &[0, 1, b'n', 7, 2, 2, 0, 11, 1, 9, 10, 1, 8, 1, 1, 3, 4, 5, 1, 6, 0, 1, 4, 2, 3, 0, 1, 2, 0, 12, 0],
             ),
             (Err("c".into()), &[1, 1, b'c']),
         ],

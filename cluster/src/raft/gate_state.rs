@@ -12,7 +12,10 @@ use crate::{
 };
 use bincode::{Decode, Encode};
 use rollcall_presence::{NodeName, PartitionId, limits::MEMBERS_MAX};
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 use tokio::time::Instant;
 
 /// What a node has done since its start.
@@ -55,6 +58,9 @@ pub(crate) struct VerifiedRun {
     pub(crate) generation: u64,
     /// What it had committed in each group then, and its last entry there if it can be elected.
     pub(crate) logs: BTreeMap<PartitionId, (StoredLogId, Option<StoredLogId>)>,
+    /// How long it may need to win an election. For that long after the gate's release, a candidate needs all of its entries, and not
+    /// only the committed ones.
+    pub(crate) time_to_win: Duration,
 }
 
 /// What a restarted node waits for before any message passes.
@@ -74,8 +80,8 @@ pub(crate) struct GateState {
     standing: Standing,
     /// Whether all messages wait, because the members that are not verified have yet to be asked.
     is_held: bool,
-    /// Until when a candidate needs every entry of the peers, and not only the committed ones.
-    prefers_longest_until: Option<Instant>,
+    /// When messages stopped waiting.
+    released_at: Option<Instant>,
     closure: Option<Closure>,
     records: PeerRecords,
     /// The verified runs, and when each was last heard.
@@ -138,10 +144,10 @@ impl GateState {
         (self.is_held && (!self.verified.is_empty() || unverified.is_empty())).then_some(Hold::Survey)
     }
 
-    /// Lets the messages of verified peers pass. If they were held, a candidate needs the longest log until `prefers_longest_until`.
-    pub(crate) fn release(&mut self, prefers_longest_until: Instant) {
+    /// Lets the messages of verified peers pass.
+    pub(crate) fn release(&mut self, now: Instant) {
         if std::mem::take(&mut self.is_held) {
-            self.prefers_longest_until = Some(prefers_longest_until);
+            self.released_at = Some(now);
         }
     }
 
@@ -194,9 +200,11 @@ impl GateState {
     /// Whether a candidate whose log ends at `last` lacks an entry that a peer has committed, or may have. With the vote of an old
     /// copy, it could win nevertheless.
     fn is_behind_a_peer(&self, group: PartitionId, last: Option<StoredLogId>, now: Instant) -> bool {
-        let prefers_longest = self.prefers_longest_until.is_some_and(|until| now < until);
-        let mut logs = self.verified.keys().filter_map(|raft_id| self.run_of(*raft_id, now)?.logs.get(&group));
-        logs.any(|(committed, theirs)| last < Some(*committed) || (prefers_longest && last < *theirs))
+        self.verified.keys().filter_map(|raft_id| self.run_of(*raft_id, now)).any(|run| {
+            let prefers_longest = self.released_at.is_some_and(|at| now < at + run.time_to_win);
+            let log = run.logs.get(&group);
+            log.is_some_and(|(committed, theirs)| last < Some(*committed) || (prefers_longest && last < *theirs))
+        })
     }
 
     /// Records that this node takes part in a vote or a commit.

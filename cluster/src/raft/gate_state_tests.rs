@@ -19,7 +19,8 @@ fn id(index: u64) -> StoredLogId {
 
 /// Verifies the peer, which has committed entry 5 and has entries up to 8.
 fn verify(state: &mut GateState, now: Instant) {
-    let run = VerifiedRun { position: POSITION, generation: 1, logs: [(GROUP, (id(5), Some(id(8))))].into() };
+    let logs = [(GROUP, (id(5), Some(id(8))))].into();
+    let run = VerifiedRun { position: POSITION, generation: 1, logs, time_to_win: Duration::from_secs(1) };
     state.accept(PEER, false, Some(run), now);
 }
 
@@ -54,7 +55,7 @@ fn a_restarted_node_holds_messages_and_then_prefers_the_longest_log_for_a_while(
     let (mut state, now) = with_verified_peer(Standing::Starting, true);
     assert_eq!((vote(&mut state, 8, now), state.hold(&[3])), (None, Some(Hold::Survey)));
     let until = now + Duration::from_secs(1);
-    state.release(until);
+    state.release(now);
     assert_eq!([7, 8].map(|last| vote(&mut state, last, now)), [Some(false), Some(true)]);
     assert_eq!([4, 5].map(|last| vote(&mut state, last, until)), [Some(false), Some(true)]);
     assert_eq!(state.hold(&[3]), None);

@@ -20,7 +20,8 @@ pub(crate) const VERIFICATION_RETRY: Duration = Duration::from_millis(100);
 /// a member that silently drops packets takes this long.
 pub(crate) const SURVEY_TIMEOUT: Duration = Duration::from_millis(500);
 /// For this many election timeouts, a restarted node votes only for the longest log among its peers. Its own disk may lack an entry that
-/// it had acknowledged a moment before it was reverted. That is long enough for the voter with that log to win.
+/// it had acknowledged a moment before it was reverted. That is long enough for the voter with that log to win,
+/// because its timeout counts if it is longer than the node's own.
 pub(crate) const LONGEST_LOG_ELECTIONS: u32 = 4;
 /// How often a diverged node tries to report that to a member before it exits. Each later start reports it again.
 pub(crate) const DIVERGENCE_REPORTS: u32 = 5;

@@ -84,6 +84,7 @@ mod tests {
             synced: 10,
             seen: None,
             diverged: BTreeSet::new(),
+            election_timeout_ms: 0,
             replicas: Some(
                 [(GROUP, ReplicaEvidence { commit, last: None, agreement: theirs.0, is_serving: theirs.1 })].into(),
             ),

@@ -77,6 +77,7 @@ impl LocalCopy {
             return Some(Err(cluster_id));
         }
         self.gate.state().learn_diverged(raft_id, &inquiry.diverged);
+        let election_timeout_ms = replicas.map_or(0, |set| set.context().config.election_timeout_max);
         let replicas = replicas.map(|set| {
             let evidence = set.replicas().into_iter().filter_map(|(id, replica)| {
                 let agreement = inquiry.commits.get(&id).map_or(Agreement::Consistent, |it| replica.compare(*it));
@@ -106,6 +107,7 @@ impl LocalCopy {
             seen: state.records().positions.get(&inquiry.raft_id).copied().filter(|_| is_witness),
             diverged: state.records().diverged.clone(),
             replicas: replicas.filter(|_| state.closure().is_none()),
+            election_timeout_ms,
         }))
     }
 

@@ -44,8 +44,21 @@ pub(crate) struct Evidence {
     pub(crate) diverged: BTreeSet<u64>,
     /// Its replicas that have committed anything; `None` while its groups do not run.
     pub(crate) replicas: Option<BTreeMap<PartitionId, ReplicaEvidence>>,
+    /// The longest election timeout of its groups. Members may have different ones.
+    pub(crate) election_timeout_ms: u64,
 }
-message_codec!(Evidence { name, raft_id, generation, standing, lineage, synced, seen, diverged, replicas });
+message_codec!(Evidence {
+    name,
+    raft_id,
+    generation,
+    standing,
+    lineage,
+    synced,
+    seen,
+    diverged,
+    replicas,
+    election_timeout_ms
+});
 
 /// What a node knows of one of its replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -179,8 +179,7 @@ impl Verifier {
 
     /// Lets the messages of verified peers pass.
     fn release(&self) {
-        let election = Duration::from_millis(self.node.replica_set.context().config.election_timeout_max);
-        self.copy.gate.update(|state| state.release(Instant::now() + election * LONGEST_LOG_ELECTIONS));
+        self.copy.gate.update(|state| state.release(Instant::now()));
     }
 
     fn verify(&self, target: Target) -> BoxFuture<'_, Step> {
@@ -216,6 +215,9 @@ impl Verifier {
             let replica = replicas.replica(group)?;
             Some((replica.compare(theirs), replica.is_serving(&replicas.context().config)))
         });
+        // The peer campaigns after its own timeout, and the voters' leases last for theirs.
+        let election_ms = evidence.election_timeout_ms.max(replicas.context().config.election_timeout_max);
+        let time_to_win = Duration::from_millis(election_ms) * LONGEST_LOG_ELECTIONS;
         let Evidence { name, raft_id, generation, lineage, synced, replicas, .. } = evidence;
         match verdict {
             Verdict::Wait => {}
@@ -224,7 +226,7 @@ impl Verifier {
             Verdict::Pass { is_old_copy } => {
                 let position = SyncPosition { run: lineage.run(), batch: synced };
                 let logs = replicas.into_iter().flatten().map(|(group, it)| (group, (it.commit.id, it.last))).collect();
-                let run = is_linked.then_some(VerifiedRun { position, generation, logs });
+                let run = is_linked.then_some(VerifiedRun { position, generation, logs, time_to_win });
                 gate.update(|state| state.accept(raft_id, is_old_copy, run, now));
             }
         }
