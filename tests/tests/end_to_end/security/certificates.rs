@@ -205,7 +205,8 @@ async fn a_peer_certificate_from_an_unknown_ca_warns_at_startup_and_is_otherwise
     let trust = |bundle: &str| fs::write(folder.path().join("peer-ca.pem"), bundle).expect("a file");
     let check = || Piped::start(folder.path(), &["config", "--check"], &BOTH).finish().code();
     ours.issue(folder.path(), "http", valid());
-    let period_s = valid();
+    // The metric has the earliest expiry in the chain, so this must end well before the CA does.
+    let period_s = now_s() - DAY_S..now_s() + 60 * DAY_S;
     ours.issue(folder.path(), "peer", period_s.clone());
     for bundle in [format!("{}{}", other.root, ours.root), ours.intermediate.clone()] {
         trust(&bundle);
