@@ -193,6 +193,9 @@ fn items<'a>(body: &'a Value, list: &str) -> impl Iterator<Item = &'a Value> + u
     body["data"][list].as_array().into_iter().flatten()
 }
 
+/// How the key of a partition's history of terms begins, after the partition.
+const TERM_HISTORY: [u8; 3] = [0, 0, 32];
+
 /// Stops the cluster once it is idle, and compares the rows of its nodes.
 async fn assert_equal_replicas(cluster: &mut ProcessCluster) {
     let running = cluster.running();
@@ -207,10 +210,16 @@ async fn assert_equal_replicas(cluster: &mut ProcessCluster) {
     })
     .await;
     running.iter().for_each(|at| assert!(cluster.terminate(*at).success()));
-    let rows = state_rows(&cluster.node(running[0]).data);
+    // Each stop hands over leadership, so the nodes that stop later have more terms in their history.
+    let rows_of = |at: usize| {
+        let mut rows = state_rows(&cluster.node(at).data);
+        rows.retain(|(key, _)| !key[2..].starts_with(&TERM_HISTORY));
+        rows
+    };
+    let rows = rows_of(running[0]);
     assert!(!rows.is_empty());
     for at in &running[1..] {
-        let other = state_rows(&cluster.node(*at).data);
+        let other = rows_of(*at);
         assert_eq!(rows.iter().zip(&other).find(|(own, other)| own != other), None);
         assert_eq!(rows.len(), other.len());
     }
