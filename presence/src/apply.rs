@@ -32,13 +32,13 @@ use crate::{
     id::{GatewayId, SessionId, UserId},
     idempotency::{KeyLookup, KeyTable},
     ledger::{Ledger, version_floor},
-    limits::HISTORY_DROP_MAX,
+    limits::{HISTORY_DROP_MAX, RESTORED_VERSION_GAP},
     origin::Parts,
     outcome::{ChangedRow, CommandReply, Outcome, Rejection},
     profile_claim::MissingClaims,
     protocol::{
         PROTOCOL_WITH_FULL_SWEEP, PROTOCOL_WITH_LATE_REVOCATION, PROTOCOL_WITH_SESSION_TOMBSTONES,
-        PROTOCOL_WITH_VERSION_FLOOR,
+        PROTOCOL_WITH_STORED_REVISIONS, PROTOCOL_WITH_VERSION_FLOOR,
     },
     public::{self, PublicPresence},
     record::{Audience, Profile, SessionKind, UserRecord},
@@ -168,6 +168,7 @@ pub fn apply(
         ledger.revision += 1;
     }
     outcome.revision = ledger.revision;
+    outcome.previous_lists_revision = before.as_ref().map_or(0, |was| was.revisions.lists);
     update_counts(ledger, before.as_ref(), record.as_ref());
     outcome
 }
@@ -269,8 +270,7 @@ fn build_outcome(
     let mut presence = PublicPresence::of(&command.user, &transaction.record);
     let changed = transaction.needs_new_version || !presence.same_fields(&shown_before);
     if changed {
-        transaction.record.shown.version = ledger.revision + 1;
-        presence.version = ledger.revision + 1;
+        presence.version = transaction.raise_version(ledger.revision + 1);
     }
     for row in &mut transaction.rows {
         if let ChangedRow::History(entry) = row
@@ -289,6 +289,7 @@ fn build_outcome(
     let record_changed = transaction.record != *was || !transaction.rows.is_empty();
     // Neither the parts of an unfinished restore nor a group mark make a user exist.
     if before.is_some() || transaction.record != *was {
+        transaction.update_lists_revision(ledger.revision + 1);
         *record = Some(transaction.record);
     }
     Outcome {
@@ -418,6 +419,29 @@ impl<R: Relations> Transaction<'_, R> {
         self.prune_restrictions();
         self.drop_edits(false);
         CommandReply::Done
+    }
+
+    /// Gives the presence its next version, for a change at `revision`.
+    ///
+    /// It rises by one, so that its steps reveal nothing about other users. It jumps to the revision only where clients may hold a higher
+    /// one: for a new user, who may have been deleted before, and after a restore or a repair.
+    fn raise_version(&mut self, revision: u64) -> u64 {
+        let UserRecord { shown, revisions, .. } = &mut self.record;
+        let jumps = shown.version == 0
+            || self.needs_new_version
+            || revision.saturating_sub(revisions.presence) >= RESTORED_VERSION_GAP
+            || self.relations.protocol_version() < PROTOCOL_WITH_STORED_REVISIONS;
+        shown.version = if jumps { revision } else { shown.version + 1 };
+        revisions.presence = revision;
+        shown.version
+    }
+
+    /// Records `revision` as that of the lists, if they have changed or the user is new.
+    fn update_lists_revision(&mut self, revision: u64) {
+        let has_changed = !self.is_known || self.rows.iter().any(ChangedRow::edits_list);
+        if has_changed && self.relations.protocol_version() >= PROTOCOL_WITH_STORED_REVISIONS {
+            self.record.revisions.lists = revision;
+        }
     }
 
     /// Updates the public status from the sessions and the manual status.

@@ -23,7 +23,7 @@ pub fn version_floor(now: UnixMs) -> u64 {
 /// The counters in the header of a partition's state. The revision never decreases. The time decreases only by a correction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Encode, Decode)]
 pub struct Ledger {
-    /// Rises with every command that had an effect. Presence versions are taken from it.
+    /// Rises with every command that had an effect. No version of a presence is above it.
     pub revision: u64,
     /// The latest time at which a command was applied, since the last correction.
     pub now: UnixMs,

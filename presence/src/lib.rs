@@ -73,7 +73,7 @@ pub use placement::{
 pub use protocol::{OLDEST_PEER_PROTOCOL, PROTOCOL_VERSION};
 pub use public::PublicPresence;
 pub use record::{
-    Activity, Audience, ConnectionRef, NodeInstance, Privacy, Profile, Session, SessionKind, SessionStatus,
+    Activity, Audience, ConnectionRef, NodeInstance, Privacy, Profile, Revisions, Session, SessionKind, SessionStatus,
     SessionUpdate, StatusSetting, UserRecord,
 };
 pub use release::Release;

@@ -216,6 +216,14 @@ pub enum ChangedRow {
     Deletion(DeletionMark),
 }
 
+impl ChangedRow {
+    /// Whether it adds an entry to the user's contacts, blocks or groups, or removes one.
+    #[must_use]
+    pub fn edits_list(&self) -> bool {
+        matches!(self, Self::Listed { .. } | Self::Member { .. })
+    }
+}
+
 /// Everything that one command did.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outcome {
@@ -231,6 +239,8 @@ pub struct Outcome {
     pub presence: Option<PublicPresence>,
     /// The changed rows other than the record.
     pub rows: Vec<ChangedRow>,
+    /// The [revision](crate::Revisions::lists) of the user's lists before the command, if that has changed anything.
+    pub previous_lists_revision: u64,
     /// Whether the record changed and has to be stored.
     pub record_changed: bool,
     /// Whether the key table changed and has to be stored.
@@ -257,6 +267,7 @@ impl Outcome {
             reply,
             presence: None,
             rows: Vec::new(),
+            previous_lists_revision: 0,
             record_changed: false,
             keys_changed: false,
             deleted: false,

@@ -98,3 +98,6 @@ pub const PROTOCOL_WITH_DELETION_MARKS: u16 = 11;
 
 /// The first protocol version that records a user's origin and edits, so that a restore can merge.
 pub const PROTOCOL_WITH_MERGING_RESTORES: u16 = 11;
+
+/// The first protocol version in which a presence's version rises by one, and a record stores its revisions.
+pub const PROTOCOL_WITH_STORED_REVISIONS: u16 = 11;

@@ -378,8 +378,25 @@ pub struct Shown {
     pub since: Option<UnixMs>,
     /// The last contact that viewers were allowed to see. Only a time correction moves it back.
     pub last_seen: Option<UnixMs>,
-    /// The revision of the last change of the public presence; 0 before the first.
+    /// The version of the public presence; 0 before its first change.
     pub version: u64,
+}
+
+/// The revisions of the partition at which parts of a user last changed. They are internal: their steps depend on other users.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct Revisions {
+    /// Of the public presence; 0 before its first change.
+    pub presence: u64,
+    /// Of the contacts, blocks and groups, or of the user's creation. It is never 0, which stands for a user without a record.
+    pub lists: u64,
+}
+
+impl Revisions {
+    /// Those of a record that stores none. Before protocol version 11, a version was the revision of its change.
+    #[must_use]
+    pub fn implied_by(shown: &Shown) -> Self {
+        Self { presence: shown.version, lists: 1 }
+    }
 }
 
 /// Everything about a user that is small and changes together. Without newer fields, its encoding is that of older protocol versions.
@@ -417,6 +434,8 @@ pub struct UserRecord {
     pub scheduled: ScheduledStatuses,
     /// `None` for a user who was first stored before protocol version 11.
     pub origin: Option<Origin>,
+    /// When the presence and the lists last changed.
+    pub revisions: Revisions,
 }
 
 /// Added to the flags of an encoded record that has a [`LastSession`].
@@ -425,8 +444,10 @@ const WITH_LAST_SESSION: u8 = 8;
 const WITH_DND: u8 = 16;
 /// The same for `scheduled`.
 const WITH_SCHEDULED: u8 = 32;
-/// The same for `origin`, which comes last.
+/// The same for `origin`.
 const WITH_ORIGIN: u8 = 64;
+/// The same for `revisions`, which come last.
+const WITH_REVISIONS: u8 = 128;
 
 impl Encode for UserRecord {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
@@ -434,11 +455,13 @@ impl Encode for UserRecord {
         (setting, sessions, privacy, shown, contacts, blocks, history_first, history_next).encode(encoder)?;
         let has_last_session = self.last_session != LastSession::Unknown;
         let has_dnd = self.dnd.is_some() || self.before_invisible.is_some();
+        let revisions = Some(self.revisions).filter(|revisions| *revisions != Revisions::implied_by(shown));
         let flags = u8::from(self.has_profile)
             + u8::from(has_last_session) * WITH_LAST_SESSION
             + u8::from(has_dnd) * WITH_DND
             + u8::from(!self.scheduled.is_empty()) * WITH_SCHEDULED
-            + u8::from(self.origin.is_some()) * WITH_ORIGIN;
+            + u8::from(self.origin.is_some()) * WITH_ORIGIN
+            + u8::from(revisions.is_some()) * WITH_REVISIONS;
         match (self.groups, self.profile_mark_s) {
             (0, 0) => flags.encode(encoder),
             (groups, 0) => (flags + 2, groups).encode(encoder),
@@ -453,7 +476,8 @@ impl Encode for UserRecord {
         if !self.scheduled.is_empty() {
             self.scheduled.encode(encoder)?;
         }
-        self.origin.map_or(Ok(()), |origin| origin.encode(encoder))
+        self.origin.map_or(Ok(()), |origin| origin.encode(encoder))?;
+        revisions.map_or(Ok(()), |revisions| revisions.encode(encoder))
     }
 }
 
@@ -464,7 +488,7 @@ impl<C> Decode<C> for UserRecord {
         // The byte of `has_profile` also says which newer fields follow.
         let flags = u8::decode(decoder)?;
         let (groups, profile_mark_s) =
-            match (flags & !(WITH_LAST_SESSION | WITH_DND | WITH_SCHEDULED | WITH_ORIGIN)) / 2 {
+            match (flags & !(WITH_LAST_SESSION | WITH_DND | WITH_SCHEDULED | WITH_ORIGIN | WITH_REVISIONS)) / 2 {
                 0 => (0, 0),
                 1 => (Decode::decode(decoder)?, 0),
                 2 => Decode::decode(decoder)?,
@@ -474,6 +498,8 @@ impl<C> Decode<C> for UserRecord {
         let (dnd, before_invisible) = if flags & WITH_DND == 0 { (None, None) } else { Decode::decode(decoder)? };
         let scheduled = if flags & WITH_SCHEDULED == 0 { Default::default() } else { Decode::decode(decoder)? };
         let origin = (flags & WITH_ORIGIN != 0).then(|| Decode::decode(decoder)).transpose()?;
+        let revisions =
+            if flags & WITH_REVISIONS == 0 { Revisions::implied_by(&shown) } else { Decode::decode(decoder)? };
         Ok(Self {
             setting,
             sessions,
@@ -491,6 +517,7 @@ impl<C> Decode<C> for UserRecord {
             before_invisible,
             scheduled,
             origin,
+            revisions,
         })
     }
 }
@@ -501,11 +528,12 @@ impl UserRecord {
     /// A user without stored data.
     #[must_use]
     pub fn unknown() -> Self {
+        let shown = Shown { status: Status::Offline, since: None, last_seen: None, version: 0 };
         Self {
             setting: StatusSetting::automatic(),
             sessions: Vec::new(),
             privacy: Privacy::default(),
-            shown: Shown { status: Status::Offline, since: None, last_seen: None, version: 0 },
+            shown,
             contacts: 0,
             blocks: 0,
             history_first: 0,
@@ -518,6 +546,7 @@ impl UserRecord {
             before_invisible: None,
             scheduled: ScheduledStatuses::default(),
             origin: None,
+            revisions: Revisions::implied_by(&shown),
         }
     }
 

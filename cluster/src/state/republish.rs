@@ -1,7 +1,8 @@
 //! Gives users new presence versions after replicas were lost.
 //!
 //! The lost replicas may have published higher versions than the remaining data has. Clients ignore versions that are lower than the one
-//! they have. So every presence needs a version above all that were published.
+//! they have. So every presence needs a version above all that were published. Nodes may also know lists that were lost, so the
+//! revision of the lists changes too.
 
 use super::{change_log::ChangeLog, partition_state::State};
 use rollcall_presence::{UserId, UserRecord};
@@ -23,9 +24,12 @@ pub(crate) fn republish(
     let users = state.rows.users(after, limit)?;
     let last = users.last().filter(|_| users.len() == limit).map(|(user, _)| user.clone());
     for (user, stored) in users {
-        if let Some(record) = stored.record.filter(|record| record.shown.version > 0) {
-            let mut record = UserRecord::clone(&record);
-            record.shown.version = state.ledger.revision;
+        if let Some(record) = stored.record {
+            let (mut record, revision) = (UserRecord::clone(&record), state.ledger.revision);
+            if record.shown.version > 0 {
+                (record.shown.version, record.revisions.presence) = (revision, revision);
+            }
+            record.revisions.lists = revision;
             state.rows.store_record(&user, &stored.pieces, &record, stored.tail.as_ref());
         }
     }

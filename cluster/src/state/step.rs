@@ -197,6 +197,9 @@ fn apply_command(state: &mut State, term: u64, entry: &Entry, command: &Command)
     let mut keys = keys.unwrap_or_default();
     let mut ledger = state.ledger;
     let mut record = before.record.as_deref().cloned();
+    if let Some(record) = record.as_mut().filter(|_| injected::is_active(InjectedClusterBug::VersionResetAtTakeover)) {
+        record.shown.version = record.shown.version.min(ledger.revision);
+    }
     let lists = Lists {
         protocol_version: entry.protocol_version,
         state,

@@ -29,8 +29,8 @@ use std::sync::Arc;
 /// The result of a search for users whose presence has changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChangedUsers {
-    /// Their presences, as they are now.
-    pub presences: Vec<PublicPresence>,
+    /// Their presences as they are now, each with the revision of its last change.
+    pub presences: Vec<(u64, PublicPresence)>,
     /// The last user that was scanned.
     pub last: Option<UserId>,
     /// Whether there are no users after that one.
@@ -262,7 +262,7 @@ impl<'a> View<'a> {
         self.state.ahead_until()
     }
 
-    /// The users after `after`, in byte order, whose presence has a version above `since`. Scans up to `scan_limit` users.
+    /// The users after `after`, in byte order, whose presence has changed after the revision `since`. Scans up to `scan_limit` users.
     ///
     /// # Errors
     /// When rows cannot be read.
@@ -274,8 +274,8 @@ impl<'a> View<'a> {
     ) -> Result<ChangedUsers, ReadError> {
         let users = self.state.rows.users(after, scan_limit)?;
         let changed = users.iter().filter_map(|(user, stored)| {
-            let record = stored.record.as_ref().filter(|record| record.shown.version > since)?;
-            Some(PublicPresence::of(user, record))
+            let record = stored.record.as_ref().filter(|record| record.revisions.presence > since)?;
+            Some((record.revisions.presence, PublicPresence::of(user, record)))
         });
         let last = users.last().map(|(user, _)| user).or(after).cloned();
         Ok(ChangedUsers { presences: changed.collect(), last, is_end: users.len() < scan_limit })

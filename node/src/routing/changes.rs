@@ -1,8 +1,12 @@
 //! Follows the changes of one partition's users, wherever its home is.
 
 use super::homes::Homes;
-use crate::{base::limits::SYNC_RETRY_MS, requests::change_feed::ReadChanges, wire::change_feed::ChangesReply};
-use rollcall_presence::{PartitionId, PublicPresence, UserId};
+use crate::{
+    base::limits::SYNC_RETRY_MS,
+    requests::change_feed::ReadChanges,
+    wire::change_feed::{ChangedPresence, ChangesReply},
+};
+use rollcall_presence::{PartitionId, UserId};
 use std::time::Duration;
 
 /// How far a partition's changes have been delivered.
@@ -28,7 +32,7 @@ enum Progress {
 pub(crate) enum PartitionEvent {
     /// Who has changed, each with the latest state.
     Changed {
-        presences: Vec<PublicPresence>,
+        presences: Vec<ChangedPresence>,
         /// The revision up to which everything is delivered after this event; `None` in the middle of a list.
         up_to: Option<u64>,
     },

@@ -18,6 +18,7 @@ const PROBES_MAX: u32 = 3;
 #[derive(Debug, Clone)]
 pub(super) struct Item<K> {
     pub(super) key: K,
+    /// Orders the states of all keys of a partition.
     pub(super) version: u64,
     pub(super) json: Box<str>,
 }

@@ -15,11 +15,12 @@ use super::{
 use crate::{
     home::partition::HomePartition,
     routing::changes::{ChangesFollower, PartitionEvent},
+    wire::change_feed::ChangedPresence,
 };
 use rollcall_api::wire::EncodedPresence;
 use rollcall_config::WebhookEvents;
 use rollcall_presence::{
-    PublicPresence, UserId,
+    UserId,
     webhook::{RejectedUser, WebhookState, WebhookUpdate},
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -32,11 +33,12 @@ use tokio::{
 const SAVE_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The presences that the receiver wants, oldest first.
-fn items(stream: &Stream, presences: &[PublicPresence]) -> Vec<Item<UserId>> {
+fn items(stream: &Stream, presences: &[ChangedPresence]) -> Vec<Item<UserId>> {
     let prefix = stream.receiver.settings.users.as_deref().unwrap_or_default();
-    let wanted = presences.iter().filter(|presence| presence.user.starts_with(prefix));
-    let encoded = wanted.map(|presence| EncodedPresence::new(presence, false));
-    let mut items: Vec<_> = encoded.map(|one| Item { key: one.user, version: one.version, json: one.json }).collect();
+    let wanted = presences.iter().filter(|changed| changed.presence.user.starts_with(prefix));
+    let encoded = wanted.map(|changed| (EncodedPresence::new(&changed.presence, false), changed.revision));
+    let mut items: Vec<_> =
+        encoded.map(|(one, revision)| Item { key: one.user, version: revision, json: one.json }).collect();
     items.sort_by_key(|item| item.version);
     items
 }
@@ -58,7 +60,7 @@ struct Listing {
 
 /// Changes that were read together.
 struct Batch {
-    presences: BTreeMap<UserId, PublicPresence>,
+    presences: BTreeMap<UserId, ChangedPresence>,
     /// The position after them.
     follower: ChangesFollower,
     /// The revision up to which they are complete; `None` in the middle of a list.
@@ -156,7 +158,7 @@ impl PresenceSender {
             return;
         };
         // Newer versions follow the listing as changes.
-        let is_wanted = |presence: &PublicPresence| self.listing.is_none() || presence.version <= self.progress;
+        let is_wanted = |changed: &ChangedPresence| self.listing.is_none() || changed.revision <= self.progress;
         let presences: Vec<_> = presences.into_values().filter(is_wanted).collect();
         if !self.delivery.deliver(items(&self.stream, &presences), plan, revision).await {
             return;
@@ -191,7 +193,7 @@ impl PresenceSender {
                 None => continue,
             };
             let is_end = up_to.is_some_and(|up_to| page.is_empty() || up_to >= revision || self.listing.is_some());
-            presences.extend(page.into_iter().map(|presence| (presence.user.clone(), presence)));
+            presences.extend(page.into_iter().map(|changed| (changed.presence.user.clone(), changed)));
             if !self.delivery.is_stalled() || is_end || presences.len() >= READ_AHEAD_ITEMS {
                 return Some(Batch { presences, follower, up_to });
             }

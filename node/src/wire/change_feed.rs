@@ -2,12 +2,22 @@
 
 use rollcall_presence::{PublicPresence, UserId, message_codec};
 
+/// The latest state of a user who has changed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ChangedPresence {
+    /// A deleted user looks like one who was never seen, but has the revision of the deletion as its version.
+    pub presence: PublicPresence,
+    /// The revision of the change, which orders the changes of different users.
+    pub revision: u64,
+}
+message_codec!(ChangedPresence { presence, revision });
+
 /// The response of a home.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ChangesReply {
-    /// Who has changed, each with the latest state. A deleted user looks like one who was never seen, but with the version of the deletion.
+    /// Who has changed, each with the latest state.
     Changed {
-        presences: Vec<PublicPresence>,
+        presences: Vec<ChangedPresence>,
         /// The revision up to which they are complete, once there is no next page.
         up_to: u64,
         /// The last user of this page. The next page begins after it.
@@ -20,7 +30,7 @@ pub enum ChangesReply {
     /// A full page of deleted users.
     Deleted {
         /// The latest states of the users.
-        presences: Vec<PublicPresence>,
+        presences: Vec<ChangedPresence>,
         /// The revision of the last deletion.
         last: u64,
     },

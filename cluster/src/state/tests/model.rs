@@ -281,7 +281,7 @@ fn assert_state(replica: &Replica, users: &[User], ledger: Ledger) {
             let is_wanted = |(user, _): &(&User, _)| user.record.as_ref().is_some_and(|record| wanted(user, record));
             users.iter().zip(USERS).filter(is_wanted).map(|(_, name)| id(name)).collect()
         };
-        let changed = view.changed_users(0, None, 9).unwrap().presences.into_iter().map(|presence| presence.user);
+        let changed = view.changed_users(0, None, 9).unwrap().presences.into_iter().map(|(_, presence)| presence.user);
         assert_eq!(Vec::from_iter(changed), those(&|_, record| record.shown.version > 0));
         if view.ahead_until() <= ledger.now {
             let old =

@@ -78,7 +78,8 @@ async fn serve(feed: ChangeFeed, mut position: FeedPosition, mut is_reset: bool,
                 *revision = up_to;
             }
             position.at = feed.clock.unix_ms();
-            let presences = presences.iter().map(|presence| Arc::new(EncodedPresence::new(presence, false))).collect();
+            let presences =
+                presences.iter().map(|changed| Arc::new(EncodedPresence::new(&changed.presence, false))).collect();
             let event = FeedUpdate { is_reset: false, presences, position: Arc::new(position.clone()) };
             if client.send(event).await.is_err() {
                 return;

@@ -1,15 +1,18 @@
 //! Lists the users of a partition that have changed: from memory if possible, otherwise by a scan
 //! of the store.
 //!
-//! A presence's version is the revision of the partition that made it, so "who has changed since" needs no list of its own.
+//! Each record stores the revision of its presence's last change, so "who has changed since" needs no list of its own.
 
 use crate::{
     base::limits::{CHANGES_SCAN_MS, CHANGES_SCAN_USERS, CHANGES_STEP_USERS, CHANGES_WAIT_MS, SUBJECTS_PER_REQUEST},
     home::{actors::mailbox::Mailbox, replica::Replica, webhooks::store::WebhookStore},
-    wire::{change_feed::ChangesReply, error::HomeError},
+    wire::{
+        change_feed::{ChangedPresence, ChangesReply},
+        error::HomeError,
+    },
 };
 use rollcall_cluster::{ReadError, View};
-use rollcall_presence::{Intent, PublicPresence, Status, UserId, limits::RESTORED_VERSION_GAP};
+use rollcall_presence::{Intent, PublicPresence, Status, UserId, UserRecord, limits::RESTORED_VERSION_GAP};
 use std::{
     collections::HashSet,
     sync::{
@@ -22,12 +25,20 @@ use std::{
 /// The latest deletions among which a user's is searched: a millisecond or two, during which no entry can be applied.
 const SEARCHED_DELETIONS: usize = 1_024;
 
+fn stored_presence(user: &UserId, record: &UserRecord) -> ChangedPresence {
+    ChangedPresence { presence: PublicPresence::of(user, record), revision: record.revisions.presence }
+}
+
 /// The presence of a user as it is now. One without a record was deleted with the change that led to `revision`.
-fn presence_at(view: &View<'_>, user: &UserId, revision: u64) -> Result<PublicPresence, ReadError> {
-    Ok(match view.record(user)? {
-        Some(record) => PublicPresence::of(user, &record),
-        None => PublicPresence { version: revision, ..PublicPresence::never_seen(user.clone()) },
-    })
+fn presence_at(view: &View<'_>, user: &UserId, revision: u64) -> Result<ChangedPresence, ReadError> {
+    Ok(view.record(user)?.map_or_else(|| deleted_presence(user, revision), |record| stored_presence(user, &record)))
+}
+
+fn deleted_presence(user: &UserId, revision: u64) -> ChangedPresence {
+    ChangedPresence {
+        presence: PublicPresence { version: revision, ..PublicPresence::never_seen(user.clone()) },
+        revision,
+    }
 }
 
 /// Whether a reader that starts over needs this presence.
@@ -49,14 +60,16 @@ impl ChangeFeed {
     }
 
     /// The current presences of `users`. A deleted user has the version of the deletion, or the current revision if that is not recent.
-    pub(crate) fn current_presences(&self, users: &[UserId]) -> Result<Vec<PublicPresence>, HomeError> {
-        let read = |view: &View<'_>| -> Result<Vec<PublicPresence>, ReadError> {
+    pub(crate) fn current_presences(&self, users: &[UserId]) -> Result<Vec<ChangedPresence>, HomeError> {
+        let read = |view: &View<'_>| -> Result<Vec<ChangedPresence>, ReadError> {
             let mut presences = users.iter().map(|user| presence_at(view, user, 0)).collect::<Result<Vec<_>, _>>()?;
-            if presences.iter().any(|presence| presence.version == 0) {
+            if presences.iter().any(|changed| changed.revision == 0) {
                 let deleted = view.last_deleted_users(SEARCHED_DELETIONS)?;
-                for presence in presences.iter_mut().filter(|presence| presence.version == 0) {
-                    let deletion = deleted.iter().find(|(_, user)| *user == presence.user);
-                    presence.version = deletion.map_or(view.ledger().revision, |(revision, _)| *revision);
+                for changed in presences.iter_mut().filter(|changed| changed.revision == 0) {
+                    let user = &changed.presence.user;
+                    let deletion = deleted.iter().find(|(_, deleted)| deleted == user);
+                    *changed =
+                        deleted_presence(user, deletion.map_or(view.ledger().revision, |(revision, _)| *revision));
                 }
             }
             Ok(presences)
@@ -162,7 +175,7 @@ impl ChangeFeed {
         &self,
         mut after: u64,
         limit: usize,
-    ) -> Result<(Vec<PublicPresence>, Option<u64>), HomeError> {
+    ) -> Result<(Vec<ChangedPresence>, Option<u64>), HomeError> {
         let mut presences = Vec::new();
         while presences.len() < limit {
             let wanted = limit.min(presences.len() + CHANGES_STEP_USERS);
@@ -182,11 +195,11 @@ impl ChangeFeed {
     }
 
     /// Appends the presences of `users`. One that was deleted in the meantime is skipped: the deletion is a later change.
-    async fn read_presences(&self, users: &[UserId], presences: &mut Vec<PublicPresence>) -> Result<(), HomeError> {
+    async fn read_presences(&self, users: &[UserId], presences: &mut Vec<ChangedPresence>) -> Result<(), HomeError> {
         for step in users.chunks(CHANGES_STEP_USERS) {
             self.replica.group.read(|view| {
                 for user in step {
-                    presences.extend(view.record(user)?.map(|record| PublicPresence::of(user, &record)));
+                    presences.extend(view.record(user)?.map(|record| stored_presence(user, &record)));
                 }
                 Ok::<_, ReadError>(())
             })??;
@@ -201,14 +214,15 @@ impl ChangeFeed {
         revision: u64,
         mut after: Option<UserId>,
         is_shown: bool,
-        presences: &mut Vec<PublicPresence>,
+        presences: &mut Vec<ChangedPresence>,
     ) -> Result<Option<UserId>, HomeError> {
         self.full_scans.fetch_add(u64::from(after.is_none()), Ordering::Relaxed);
         let until = self.replica.clock.monotonic_ms() + CHANGES_SCAN_MS;
         for _ in 0..CHANGES_SCAN_USERS / CHANGES_STEP_USERS {
             let found =
                 self.replica.group.read(|view| view.changed_users(revision, after.as_ref(), CHANGES_STEP_USERS))??;
-            presences.extend(found.presences.into_iter().filter(|one| !is_shown || shows_anything(one)));
+            let wanted = found.presences.into_iter().filter(|(_, presence)| !is_shown || shows_anything(presence));
+            presences.extend(wanted.map(|(revision, presence)| ChangedPresence { presence, revision }));
             if found.is_end {
                 return Ok(None);
             }

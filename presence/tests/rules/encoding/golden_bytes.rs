@@ -115,6 +115,8 @@ fn protocol_version_1_neither_encodes_nor_applies_the_history_age() {
 #[test]
 fn a_record() {
     golden(&UserRecord::unknown(), "0000027b7d00000000030000000000000000");
+    let revisions = rollcall_presence::Revisions { presence: 2, lists: 3 };
+    golden(&UserRecord { revisions, ..UserRecord::unknown() }, "0000027b7d000000000300000000000000 80 02 03");
     golden(
         &UserRecord {
             setting: a_setting(),
@@ -128,6 +130,7 @@ fn a_record() {
             has_profile: true,
             groups: 0,
             profile_mark_s: 0,
+            revisions: rollcall_presence::Revisions { presence: 12, lists: 1 },
             ..UserRecord::unknown()
         },
         "0201056c756e6368077b2261223a317d01fd002c165b9301000001027331037765620101fbe803fb \

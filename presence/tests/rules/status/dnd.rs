@@ -121,8 +121,9 @@ fn a_user_without_a_snooze_or_a_schedule_costs_no_bytes() {
         world.put(0, intent);
     }
     let record = world.put(0, change(DndChange::DeleteSchedule)).after.known();
-    golden(&record, "0000027b7d000000000300000000000000 40 fc40420f00 30 00");
-    golden(&UserRecord { origin: None, ..record }, "0000027b7d000000000300000000000000 00");
+    golden(&record, "0000027b7d000000000300000000000000 c0 fc40420f00 30 00 00 02");
+    let revisions = UserRecord::unknown().revisions;
+    golden(&UserRecord { origin: None, revisions, ..record }, "0000027b7d000000000300000000000000 00");
 }
 
 #[test]

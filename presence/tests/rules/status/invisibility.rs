@@ -24,12 +24,13 @@ fn turn_invisible(world: &mut World) {
     world.act(&step(Wish::Plain(intent)));
 }
 
-/// Closes every session now. The last one gets the revision that turning invisible would get.
+/// Closes every session now. The last one gets the version that turning invisible would get.
 pub(crate) fn sign_off(world: &mut World) {
     let sessions: Vec<SessionId> = world.users[ALICE].known().sessions.iter().map(|s| s.id.clone()).collect();
-    let revision = world.ledger.revision;
+    let (revision, version) = (world.ledger.revision, world.users[ALICE].known().shown.version);
     for session in sessions {
         world.ledger.revision = revision;
+        world.users[ALICE].record.as_mut().unwrap().shown.version = version;
         let intent = Intent::EndSession { session, attachment: None, cause: EndCause::Closed, last_contact: 0 };
         world.act(&step(Wish::Plain(intent)));
     }

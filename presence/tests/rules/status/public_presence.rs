@@ -121,8 +121,8 @@ proptest! {
                 prop_assert_eq!(&done.outcome.presence, &None);
             } else {
                 prop_assert!(after.version > before.version);
-                prop_assert!(given.insert(after.version), "version {} was given before", after.version);
-                prop_assert_eq!(after.version, done.outcome.revision);
+                prop_assert!(given.insert((done.user, after.version)), "version {} was given before", after.version);
+                prop_assert_eq!(after.version, if before.version == 0 { done.outcome.revision } else { before.version + 1 });
                 prop_assert_eq!(done.outcome.presence.as_ref(), Some(&after));
             }
         }
