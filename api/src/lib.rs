@@ -27,7 +27,6 @@ pub use auth::{
     token::{MintError, mint, mint_for_rooms},
 };
 pub use base::{
-    backlog::BacklogDetector,
     clock::TokenClock,
     latency::{LatencyCounts, LatencyHistogram},
     release, sketch,

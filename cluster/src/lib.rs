@@ -66,7 +66,6 @@ pub use replicas::{
     transfer::BeforeTransfer,
 };
 pub use state::{
-    change_log::{ChangesSince, UserChange},
     expired::Expired,
     read_error::{NotHosted, ReadError},
     resident::budget::ResidentStats,

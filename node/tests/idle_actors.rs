@@ -3,7 +3,7 @@
 use crate::single_home::{DEADLINE, SingleHome, open, status, write};
 use rollcall_node::{
     home::partition::HomeConfig,
-    requests::{connections::Open, request::serve, sessions::ReadSessions, watches::Follow, writes::Heartbeat},
+    requests::{connections::Open, request::serve, sessions::ReadSessions, watches::ReadContacts, writes::Heartbeat},
     wire::requested_session::RequestedSession,
 };
 use rollcall_presence::{
@@ -33,9 +33,9 @@ async fn an_actor_stops_once_a_new_connection_has_its_contacts() {
         conditions: Default::default(),
         activity: rollcall_presence::Activity::Active,
     });
-    let open = Open { user: user.clone(), at: at.clone(), wanted, follow: false, track: false, intent: None };
+    let open = Open { user: user.clone(), at, wanted, follow: false, track: false, intent: None };
     serve(home, None, open).await.unwrap();
-    serve(home, None, Follow { user: user.clone(), at }).await.unwrap();
+    serve(home, None, ReadContacts { user: user.clone() }).await.unwrap();
     let stopped = async {
         while home.user_actors() > 0 {
             tokio::task::yield_now().await;

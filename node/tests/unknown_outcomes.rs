@@ -10,7 +10,7 @@ use rollcall_cluster::{Cluster, Environment, NoPresence, Observer, Options, Role
 use rollcall_config::Settings;
 use rollcall_node::{
     admin::status::ClusterView,
-    home::{effective_settings::EffectiveSettings, raft_group::RaftGroup, watches::fanout::Fanout},
+    home::{effective_settings::EffectiveSettings, raft_group::RaftGroup, subscriptions::fanout::Fanout},
     process::{
         assembly::{AssembledNode, NodeParts},
         service::NodeService,

@@ -1,7 +1,7 @@
 //! Decides which users may see which others.
 //!
-//! Two homes decide, and both must allow it. The subject's home knows the subject's contacts, groups and blocks; the viewer's
-//! home knows the viewer's.
+//! The decision has two halves, and both must allow it. One depends on the subject's contacts, groups and blocks, and the other on the
+//! viewer's.
 
 use crate::id::{GroupId, UserId};
 use bincode::{Decode, Encode};
@@ -44,4 +44,46 @@ pub fn subject_allows(visibility: Visibility, subject: &UserId, viewer: &Viewer,
 #[must_use]
 pub fn viewer_allows(subject: &UserId, viewer: &Viewer, blocks_subject: bool) -> bool {
     viewer.service || viewer.user == *subject || !blocks_subject
+}
+
+/// Where a viewer stands on a subject's lists.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Encode, Decode)]
+pub struct Relation {
+    /// Whether the viewer is in the subject's contacts.
+    pub is_contact: bool,
+    /// Whether the viewer is in the subject's blocks.
+    pub is_blocked: bool,
+}
+
+/// Why a viewer may see a subject.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Access {
+    /// It may not.
+    Denied,
+    /// It may, whatever groups the two are in.
+    Direct,
+    /// It may only while the two share a group.
+    ThroughGroup,
+}
+
+/// The whole decision. `blocks_subject` says whether the subject is in the viewer's blocks.
+#[must_use]
+pub fn access(
+    visibility: Visibility,
+    subject: &UserId,
+    viewer: &Viewer,
+    relation: Relation,
+    blocks_subject: bool,
+    shares_group: impl FnOnce() -> bool,
+) -> Access {
+    let allows = |related| subject_allows(visibility, subject, viewer, related, relation.is_blocked);
+    if !viewer_allows(subject, viewer, blocks_subject) {
+        Access::Denied
+    } else if allows(relation.is_contact) {
+        Access::Direct
+    } else if allows(shares_group()) {
+        Access::ThroughGroup
+    } else {
+        Access::Denied
+    }
 }

@@ -15,13 +15,13 @@ const BEHIND_FOR: Duration = Duration::from_millis(100);
 
 /// The last long delay of one task.
 #[derive(Debug, Default)]
-pub struct BacklogDetector {
+pub(crate) struct BacklogDetector {
     delayed_at: Option<Instant>,
 }
 
 impl BacklogDetector {
     /// Records that the task is handling work that has waited since `since`, and returns whether the task is behind.
-    pub fn is_behind(&mut self, since: Instant) -> bool {
+    pub(crate) fn is_behind(&mut self, since: Instant) -> bool {
         let now = Instant::now();
         if now.duration_since(since) > DELAY_MAX {
             self.delayed_at = Some(now);

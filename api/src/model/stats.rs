@@ -191,9 +191,9 @@ pub struct NodeStats {
     pub is_slow: bool,
     /// The size of the log entries that this node retains for other replicas.
     pub retained_log_bytes: u64,
-    /// How often this node has announced all its connections and watches of a partition to the home.
+    /// To how many partitions this node has announced its connections and watches for the first time.
     pub resyncs: u64,
-    /// How often it has resumed instead, so that the home checked only what had changed.
+    /// How often it has announced them again, and fetched only what had changed.
     pub resumed_announcements: u64,
     /// Scans of all users of a partition that this node has started for the change feed or a webhook.
     pub feed_scans: u64,

@@ -1,7 +1,6 @@
 //! The state of a partition: its rows in memory and on disk, and how entries are applied.
 
 pub(crate) mod apply_placement;
-pub(crate) mod change_log;
 mod conversion;
 pub(crate) mod event_rows;
 pub(crate) mod expired;

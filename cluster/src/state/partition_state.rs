@@ -1,6 +1,6 @@
 //! One partition's state in memory: its rows, and the fields of its header. Entries are applied to it.
 
-use super::{change_log::ChangeLog, read_error::ReadError, rows::Rows, term_history::TermHistory};
+use super::{read_error::ReadError, rows::Rows, term_history::TermHistory};
 use crate::{
     protocol::wire::{StoredLogId, StoredMembers},
     storage::{key, metadata::StateHeader},
@@ -12,7 +12,6 @@ use std::sync::Arc;
 pub(crate) struct State {
     pub(super) rows: Rows,
     pub(super) ledger: Ledger,
-    pub(super) changes: ChangeLog,
     pub(super) ahead_until: UnixMs,
     /// Whether the rows say that all users are packed.
     pub(super) is_converted: bool,

@@ -4,7 +4,7 @@
 //! they have. So every presence needs a version above all that were published. Nodes may also know lists that were lost, so the
 //! revision of the lists changes too.
 
-use super::{change_log::ChangeLog, partition_state::State};
+use super::partition_state::State;
 use rollcall_presence::{UserId, UserRecord};
 use std::io;
 
@@ -20,7 +20,6 @@ pub(crate) fn republish(
     limit: usize,
 ) -> io::Result<Option<UserId>> {
     state.ledger.revision = state.ledger.revision.max(revision);
-    state.changes = ChangeLog::after(state.ledger.revision);
     let users = state.rows.users(after, limit)?;
     let last = users.last().filter(|_| users.len() == limit).map(|(user, _)| user.clone());
     for (user, stored) in users {

@@ -4,7 +4,6 @@
 //! go to the writer in order, each with a header that matches its rows.
 
 use super::{
-    change_log::ChangeLog,
     conversion,
     old_rows::OldRows,
     partition_state::{State, ahead_until},
@@ -69,7 +68,6 @@ impl SharedState {
         let state = State {
             ahead_until: ahead_until(&rows),
             is_converted: conversion::is_done(&rows),
-            changes: ChangeLog::after(ledger.revision),
             terms: TermHistory::load(&rows),
             rows,
             ledger,
@@ -200,7 +198,6 @@ impl SharedState {
         state.is_converted = conversion::is_done(&state.rows);
         state.terms = TermHistory::load(&state.rows);
         state.ledger = header.ledger;
-        state.changes = ChangeLog::after(header.ledger.revision);
         self.time.store(header.ledger.now, Ordering::Relaxed);
         state.applied = header.applied;
         state.members = header.members;

@@ -80,7 +80,6 @@ pub(crate) fn apply_entry(state: &mut State, term: u64, entry: &Entry) -> io::Re
             (Intent::RestoreDeletions(marks), Ok(_)) => state.rows.restore_deletion_marks(marks)?,
             _ => {}
         }
-        state.changes.record(&outcome);
         outcomes.push(Arc::new(outcome));
     }
     Ok(outcomes)

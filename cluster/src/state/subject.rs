@@ -90,10 +90,10 @@ impl Subject<'_> {
 }
 
 /// A shortcut for [`view`]. It succeeds only where that would read nothing but memory, and leaves the same trace.
-pub(super) fn is_unchanged_for_contact(rows: &Rows, viewer: &UserId, user: &UserId, version: u64) -> bool {
+pub(super) fn is_contact_at(rows: &Rows, viewer: &UserId, user: &UserId, lists_revision: u64) -> bool {
     let resident = rows.resident.read();
     let Some(found) = resident.user_with_contact(user, viewer) else { return false };
-    let is_unchanged = found.unblocked_version() == Some(version)
+    let is_unchanged = found.unblocked_lists_revision() == Some(lists_revision)
         && (resident.covers(user.as_bytes()) || found.reasons() & SERVED_FROM_MEMORY != 0);
     if is_unchanged {
         found.add_reason(WATCHED);

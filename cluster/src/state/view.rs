@@ -1,7 +1,6 @@
 //! Reads a partition's state from one consistent view.
 
 use super::{
-    change_log::ChangesSince,
     partition_state::State,
     read_error::ReadError,
     resident::user::USED,
@@ -50,11 +49,6 @@ impl<'a> View<'a> {
     /// The counters of the partition.
     pub fn ledger(&self) -> Ledger {
         self.state.ledger
-    }
-
-    /// The users whose presences or lists have changed after `revision`; `None` if this replica does not know all of them.
-    pub fn changes_since(&self, revision: u64) -> Option<ChangesSince> {
-        self.state.changes.since(revision).filter(|_| revision <= self.state.ledger.revision)
     }
 
     /// The user's record, if there is one. It is not loaded into memory, so this suits searches through many users.
@@ -131,10 +125,10 @@ impl<'a> View<'a> {
         subject::view(&self.state.rows, user, viewer == user, decide)
     }
 
-    /// Whether `viewer` is an unblocked contact of `user`, whose presence still has this `version`. This decodes nothing, and `false` only
-    /// means that [`as_viewer`](Self::as_viewer) must decide.
-    pub fn is_unchanged_for_contact(&self, viewer: &UserId, user: &UserId, version: u64) -> bool {
-        viewer != user && subject::is_unchanged_for_contact(&self.state.rows, viewer, user, version)
+    /// Whether `viewer` is an unblocked contact of `user`, whose lists have exactly this revision. This decodes nothing and reads no disk.
+    /// `false` only means that [`as_viewer`](Self::as_viewer) must decide.
+    pub fn is_contact_at(&self, viewer: &UserId, user: &UserId, lists_revision: u64) -> bool {
+        viewer != user && subject::is_contact_at(&self.state.rows, viewer, user, lists_revision)
     }
 
     /// Prepares the CPU's cache for reading a few dozen `users` for `viewers`. It reads no disk, and leaves no trace.

@@ -24,7 +24,7 @@ section! {
             "A client that vanishes stays online this much longer. Keep it below the idle timeout of your proxies";
         /// Minimum interval between writes to a busy connection, in milliseconds. Up to 20, a WebSocket skips it while the node keeps up.
         flush_ms: u64 = 20, Constraint::Integer { min: 0, max: 10_000, unit: "ms" },
-            "Batches writes to sockets and to other nodes during bursts. Users do not notice a 20 ms delay";
+            "Batches writes to sockets during bursts. Users do not notice a 20 ms delay";
         /// Who can see a user's presence.
         visibility: Visibility = Visibility::Contacts, Constraint::OneOf(&["contacts", "everyone"]),
             "The default keeps a presence private until the user has contacts";

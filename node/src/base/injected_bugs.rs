@@ -11,7 +11,7 @@ pub enum InjectedBug {
     TtlNotRestartedAtTakeover,
     /// A node does not announce its connections and watches to a new home, but behaves as if it had.
     ReAnnounceDropped,
-    /// A decision about visibility takes effect even if a newer one came before it.
+    /// An answer's relation takes effect even if a newer edit of the lists came before it.
     LateFrameAfterRevoke,
     /// A connection that ends also ends its session, even if a newer connection has taken the session over.
     AttachmentNumberIgnored,
@@ -21,8 +21,8 @@ pub enum InjectedBug {
     RoomsNotAnnounced,
     /// The members of a dead node stay in their rooms.
     DeadStayInRooms,
-    /// When a node resumes, the home sends the newer presences, but does not have permissions checked whose lists have changed.
-    ResumeIgnoresLists,
+    /// After a gap, a node takes a user's new view, but keeps the relations that it had.
+    RecoveryIgnoresLists,
     /// A watch goes on using the groups that its subject had before leaving one.
     GroupKeptAfterLeaving,
     /// A node acts on a viewer's groups although the viewer's home has not confirmed them within the last second.
@@ -37,8 +37,8 @@ pub enum InjectedBug {
     GraceDoesNotPause,
     /// A pause of grace periods never ends.
     GraceNeverContinues,
-    /// A home does not send the changes of tracked users.
-    TrackedUserNotUpdated,
+    /// A home does not send the changes of private states.
+    PrivateStateNotSent,
     /// A stream sees what its gateway's token may see.
     StreamSeesAll,
     /// The close of a replaced gateway connection ends the gateway's sessions.
@@ -64,7 +64,7 @@ pub const ALL: [(&str, InjectedBug); 23] = [
     ("leaving-untold", InjectedBug::LeaveNotSent),
     ("rooms-not-announced", InjectedBug::RoomsNotAnnounced),
     ("dead-stay-in-rooms", InjectedBug::DeadStayInRooms),
-    ("resume-ignores-lists", InjectedBug::ResumeIgnoresLists),
+    ("recovery-ignores-lists", InjectedBug::RecoveryIgnoresLists),
     ("group-kept-after-leaving", InjectedBug::GroupKeptAfterLeaving),
     ("group-lease-ignored", InjectedBug::GroupLeaseIgnored),
     ("group-list-only-adds", InjectedBug::GroupListOnlyAdds),
@@ -72,7 +72,7 @@ pub const ALL: [(&str, InjectedBug); 23] = [
     ("stored-occupants-ignored", InjectedBug::StoredOccupantsIgnored),
     ("grace-does-not-pause", InjectedBug::GraceDoesNotPause),
     ("grace-never-continues", InjectedBug::GraceNeverContinues),
-    ("tracked-user-not-updated", InjectedBug::TrackedUserNotUpdated),
+    ("private-state-not-sent", InjectedBug::PrivateStateNotSent),
     ("stream-sees-all", InjectedBug::StreamSeesAll),
     ("replaced-gateway-ends-sessions", InjectedBug::ReplacedGatewayEndsSessions),
     ("gateways-not-awaited", InjectedBug::GatewaysNotAwaited),

@@ -43,11 +43,17 @@ pub const FULL_RETRY_AFTER_MS: u64 = 3_000;
 pub const RESTORE_PHASE_MS: u64 = 30_000;
 /// Presences handed to a socket at once. See docs/reference/websocket.md.
 pub const DELIVERY_MAX: usize = 500;
-/// Subjects in one message between nodes. A response takes up to 3.6 KiB for each, so all of them fit a peer frame of 4 MiB.
+/// Subjects in one message between nodes. A presence takes up to 3.6 KiB, so all of them fit a peer frame of 4 MiB.
 pub const SUBJECTS_PER_REQUEST: usize = 500;
-/// How often a watch renews its permission because another connection brought a newer presence than the permission. Another renewal is
-/// needed only if yet another such presence arrives within the time of one response.
-pub const GRANT_RENEWALS_MAX: usize = 3;
+/// The size after which a response with views ends, bytes. It still fits a peer frame if its last view has the longest possible lists.
+pub const SUBSCRIBE_RESPONSE_BYTES: usize = 768 * 1_024;
+/// How often a node asks about a user before it leaves that to the next announcement. The second question gets the whole lists, so a third
+/// is needed only if an edit has overtaken them.
+pub const SUBSCRIBE_ATTEMPTS: usize = 3;
+/// Lookups of watched users that are prefetched together. Each holds its shard meanwhile, and a core overlaps only about ten cache misses.
+pub(crate) const PREFETCHED_LOOKUPS: usize = 12;
+/// How long a new watch waits for the batches up to a barrier before it asks the home, ms. They were sent before it, but on another connection.
+pub const BARRIER_WAIT_MS: u64 = 100;
 /// Contact changes that may wait for a connection: all contacts of a user and one bulk call. A later change of the same contact replaces
 /// the earlier one, so the map never holds more users than were contacts.
 pub const CONTACT_CHANGES_MAX: usize = 6_000;
@@ -71,6 +77,8 @@ pub const PEER_REQUESTS_MAX: usize = 8_192;
 /// 16 MiB of responses wait. Further subscribes wait in order, for as long as the peer responds. A connection has at most two watches in
 /// flight, and new connections are rejected or held once `limits.connects_in_flight` of them wait.
 pub const PEER_SUBJECTS_MAX: usize = 4_000;
+/// How many of those users a question for whole lists counts as: 10,000 entries take 160 KB.
+pub const LISTS_QUESTION_WEIGHT: usize = 45;
 /// Sessions that are opened at once, for each worker thread: about 40 ms of work, which writes may have to wait for.
 pub const TURNS_PER_WORKER: usize = 192;
 /// A tick that is later than this shows that the node is short of CPU time, ms. A Raft heartbeat has 400 ms for about eight such waits.
@@ -82,7 +90,7 @@ pub const UNWATCHES_PER_TICK: usize = 3_000;
 /// Watches that may wait for that, about 60 bytes each. Beyond this, a closing connection removes its own.
 pub const UNWATCH_BACKLOG_MAX: usize = 1_000_000;
 /// The most contacts that come with the response that opens a session. They take memory until the snapshot has its turn.
-pub const CONTACTS_WITH_OPEN_MAX: usize = 200;
+pub const CONTACTS_WITH_OPEN_MAX: u32 = 200;
 /// Connections that are opened with one request. Its response fits a peer message, even with that many contacts each.
 pub const OPENS_PER_REQUEST: usize = 64;
 /// How often a node without a replica looks for the successor of a leader that does not serve, ms: less than an election takes.
@@ -143,15 +151,11 @@ pub const SESSION_WAIT_MS: u64 = 20_000;
 /// How long the times that a home sends before a leadership transfer can be used for deadlines, ms: a transfer takes a few milliseconds, or
 /// is aborted.
 pub const TRANSFER_AGE_MAX_MS: u64 = 10_000;
-/// Entries in one page of an announcement: about 130 bytes each. The response takes up to 3.6 KiB for each changed presence, which fits a
-/// peer frame.
+/// Connections or room members in one page of an announcement: about 130 bytes each, and a few milliseconds in the partition's actor.
 pub const ENTRIES_PER_PAGE: usize = 500;
-/// Watched users in one page of a resumed announcement: at most 140 bytes each. The home reads only those that have changed, and responds
-/// with at most [`ENTRIES_PER_PAGE`] presences.
-pub const RESUMED_SUBJECTS_PER_PAGE: usize = 2_000;
-/// Connections of one partition whose contacts or blocks are fetched at once after an announcement. Its users may be stale until all are.
-pub const CONNECTION_FIXES_CONCURRENCY: usize = 16;
-/// How often a node and a home compare what they know of the node's connections and watches, ms. A difference that no gap in the batches
+/// Watched users in one page of an announcement: at most 150 bytes each, and a few milliseconds during which no entry can be applied.
+pub const SUBJECTS_PER_PAGE: usize = 2_000;
+/// How often a node and a home compare what they know of the node's connections, ms. A difference that no gap in the batches
 /// showed lives no longer than this.
 pub const COMPARE_INTERVAL_MS: u64 = 30_000;
 /// When a comparison that found a difference is repeated, ms: messages that were in flight have arrived by then.
@@ -245,30 +249,16 @@ pub const MEMBER_SCAN_CONCURRENCY: usize = 8;
 pub const MEMBER_PAGE_SCAN_MAX: usize = 4_096;
 /// Membership changes that one call has in flight: four full log entries, and a sixteenth of the default `limits.writes_in_flight`.
 pub const MEMBER_WRITE_CONCURRENCY: usize = 256;
-/// How long a node acts on a viewer's groups after it sent a poll that the viewer's home confirmed, ms. The contract allows a second.
+/// How long a node acts on a viewer's groups after it sent a barrier that the viewer's home confirmed, ms. The contract allows a second.
 pub const GROUP_LEASE_MS: u64 = 1_000;
 /// The same for the rooms that a group permits, ms. It outlasts a failover of the viewer's home, so that one does not pause them.
 pub const GROUP_ROOM_LEASE_MS: u64 = 5_000;
-/// How often that lease is renewed, by a cursor check or a short poll, ms. It outlasts two such intervals and 500 ms of delay.
-pub const FEED_WAIT_MS: u64 = 250;
-/// How long a poll waits for a change while cursor checks renew the lease, ms: half of what a peer link allows.
-pub const FEED_LONG_WAIT_MS: u64 = 30_000;
-/// How long a cursor check may take, ms. A short poll can then still renew the lease in time.
-pub const FEED_CHECK_DEADLINE_MS: u64 = 500;
-/// How long one partition may hold up the check of the others, ms.
-pub const FEED_CHECK_PARTITION_MS: u64 = 100;
-/// Without groups no lease is needed, and only one in this many checks is sent: enough to fail and be retried within [`HOME_LOST_MS`].
-pub const FEED_CHECK_TICKS_WITHOUT_GROUPS: u32 = 3;
-/// Jobs in one poll, and changes in its response: a few milliseconds of work on each side.
-pub const FEED_ITEMS_PER_POLL: usize = 256;
-/// Members that a home looks at for the jobs of one poll: a few milliseconds, during which no entry can be applied.
-pub const FEED_READS_PER_POLL: usize = 256;
-/// The size after which the changes, or the results, of a response end, bytes. A peer closes its lane when 16 MiB of responses wait.
-pub const FEED_PART_BYTES: usize = 64 * 1_024;
-/// Changes that a home queues for one node, about 80 bytes each. Reading everything again is cheaper than a longer backlog.
-pub const FEED_BACKLOG_MAX: usize = 32_768;
-/// How long a home keeps a subscription that is not polled, ms. After [`HOME_LOST_MS`] its node begins a new one anyway.
-pub const FEED_IDLE_MS: u64 = 5_000;
+/// How often that lease is renewed, ms. It outlasts such an interval and 750 ms by which batches lag.
+pub const GROUP_LEASE_RENEWAL_MS: u64 = 250;
+/// Groups that one request subscribes to, and members that a home looks at for it: a few milliseconds, during which no entry can be applied.
+pub const LISTING_READS: usize = 256;
+/// The size after which a response with members ends, bytes. A node has one such request in flight for each partition.
+pub const LISTING_BYTES: usize = 64 * 1_024;
 /// Earlier states that a roster keeps for slow readers: twice a full roster by default. A reader that is further behind gets the roster.
 pub const ROSTER_LOG_MAX: u64 = 4_096;
 /// How long a node keeps a roster without followers, ms: a client that reconnects, or repeats a `follow` that timed out, finds it.
@@ -340,14 +330,6 @@ pub const CHANGED_USERS_MAX: usize = 250_000;
 pub const CHANGED_USERS_IDLE_MS: u64 = 7_200_000;
 /// Entries of that index that are compared for one page: well under a millisecond, during which no change can be published.
 pub const CHANGED_USERS_STEP: usize = 32_768;
-/// The time over which a node counts its batches to other nodes, ms.
-pub const COALESCE_WINDOW_MS: u64 = 500;
-/// Batches in that time above which they are coalesced: ten in a default period. With fewer, the saved frames are not worth the latency.
-pub const COALESCE_ABOVE_BATCHES: usize = 256;
-/// The longest time that a batch waits, ms, whatever `presence.flush_ms` says. A comparison must not take it for lost.
-pub const COALESCE_MAX_MS: u64 = 50;
-/// Presences that may wait for one node. More would not make a frame any cheaper.
-pub const COALESCE_MAX_UPDATES: usize = 256;
 /// How long a home waits for a change before it responds that there is none, ms: less than one attempt of a request may take.
 pub const CHANGES_WAIT_MS: u64 = 1_000;
 /// Users that a home looks at for one page of changed users: a tenth of a second of reading.

@@ -21,6 +21,7 @@ impl HomePartition {
         self.mailbox.event(match message {
             HomeMessage::Disconnect { user, at, cause } => TermEvent::Disconnected { user, at, cause },
             HomeMessage::Touch { user, session, at } => TermEvent::Touched { user, session, at },
+            HomeMessage::UnsubscribeGroup { instance, group } => TermEvent::GroupUnsubscribed { instance, group },
             HomeMessage::Unsubscribe { instance, subjects } => return self.mailbox.unwatch(instance, subjects),
         });
     }

@@ -16,12 +16,11 @@ pub mod raft_group;
 pub mod reads;
 pub mod replica;
 pub(crate) mod rooms;
-mod rosters;
 pub(crate) mod sessions;
 mod shrink;
 pub mod storage;
+pub mod subscriptions;
 pub(crate) mod term;
-pub mod watches;
 mod webhooks;
 
 pub use rooms::RoomCounts;

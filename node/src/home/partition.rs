@@ -13,8 +13,8 @@ use super::{
     reads::Reads,
     replica::Replica,
     rooms::{Moment, RoomCounts},
-    rosters::feed::MemberFeed,
     sessions::last_seen::ReportedLastSeen,
+    subscriptions::rows::StoredRows,
     term::TermEvent,
     webhooks::store::WebhookStore,
 };
@@ -25,8 +25,8 @@ use crate::{
 use futures::FutureExt as _;
 use parking_lot::Mutex;
 use rollcall_api::stats::UsersByStatus;
-use rollcall_cluster::panic_text;
-use rollcall_presence::{NodeInstance, UnixMs, UserId};
+use rollcall_cluster::{NotHosted, panic_text};
+use rollcall_presence::{NodeInstance, UnixMs, UserId, Visibility};
 use std::{
     collections::HashSet,
     ops::Deref,
@@ -45,7 +45,6 @@ pub struct HomePartition {
     pub(crate) reads: Reads,
     /// The users that have changed.
     pub change_feed: ChangeFeed,
-    pub(crate) member_feed: MemberFeed,
     pub(crate) webhooks: Arc<WebhookStore>,
     /// How many leader terms have begun on this node.
     terms: AtomicU64,
@@ -80,7 +79,6 @@ impl HomePartition {
         Arc::new(Self {
             reads: Reads::new(replica.clone(), effective),
             change_feed: ChangeFeed::new(replica.clone(), mailbox.clone(), webhooks.clone()),
-            member_feed: MemberFeed::new(replica.clone(), mailbox.clone()),
             replica,
             config,
             mailbox,
@@ -99,6 +97,17 @@ impl HomePartition {
     pub fn leader_term(&self) -> Option<LeaderTerm> {
         let term = self.term()?;
         self.mailbox.leader_term().filter(|leader_term| leader_term.term == term)
+    }
+
+    /// Reads users at one revision. No entry is applied during the read, so keep it short.
+    pub(crate) fn read_rows<T>(&self, read: impl FnOnce(&StoredRows<'_>) -> T) -> Result<T, NotHosted> {
+        let is_public = self.visibility() == Some(Visibility::Everyone);
+        self.group.read(|view| read(&StoredRows { view, is_public }))
+    }
+
+    /// The effective visibility, once it is known.
+    pub(crate) fn visibility(&self) -> Option<Visibility> {
+        self.reads.effective.read().visibility
     }
 
     pub fn user_actors(&self) -> usize {
@@ -245,19 +254,9 @@ impl HomePartition {
         self.mailbox.event(TermEvent::OrphanRead { orphan, user });
     }
 
-    /// Applies new settings. A known visibility stays until another one is known. Returns `true` if this is the home and its decisions
-    /// are outdated: other nodes then announce their watches again, and the caller must make this node do the same.
-    pub fn set_effective(&self, new: EffectiveSettings) -> bool {
-        let changed = {
-            let mut effective = self.reads.effective.write();
-            let before = effective.visibility;
-            *effective = EffectiveSettings { visibility: new.visibility.or(before), ..new };
-            before.is_some() && before != effective.visibility
-        };
-        let is_outdated = changed && self.mailbox.leader_term().is_some();
-        if is_outdated {
-            self.mailbox.event(TermEvent::VisibilityChanged);
-        }
-        is_outdated
+    /// Applies new settings. A known visibility stays until another one is known.
+    pub fn set_effective(&self, new: EffectiveSettings) {
+        let mut effective = self.reads.effective.write();
+        *effective = EffectiveSettings { visibility: new.visibility.or(effective.visibility), ..new };
     }
 }

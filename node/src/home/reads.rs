@@ -1,18 +1,14 @@
 //! What the reads of a home have in common: the effective settings, the check of a token, and its half of each visibility decision.
 
-use super::{effective_settings::EffectiveSettings, term::ListChanges};
-use crate::{
-    home::replica::Replica,
-    wire::{error::HomeError, permission::Permission, update::CheckedUser},
-};
+use super::effective_settings::EffectiveSettings;
+use crate::{home::replica::Replica, wire::error::HomeError};
 use parking_lot::RwLock;
-use rollcall_cluster::{NotHosted, ReadError, Subject, View, Viewed};
+use rollcall_cluster::{NotHosted, ReadError, Subject, View};
 use rollcall_presence::{
-    ChangedRow, GroupId, Intent, ListKind, Outcome, PublicPresence, Rejection, UserId, UserRecord, Viewer,
-    limits::CONTACTS_MAX,
+    GroupId, Intent, ListKind, PublicPresence, Rejection, UserId, UserRecord, Viewer,
     profile_claim::MissingClaims,
     restrictions::UserToken,
-    visibility::{Visibility, shares_group, subject_allows, viewer_allows},
+    visibility::{Visibility, shares_group, subject_allows},
 };
 use std::sync::Arc;
 
@@ -86,28 +82,6 @@ impl Reads {
         Ok(subject_allows(Visibility::Contacts, subject.id(), viewer, is_shared, is_blocked))
     }
 
-    /// Whether `user` [allows](Self::allows) the viewer, and the user's record.
-    pub(crate) fn check_watch(
-        &self,
-        view: &View<'_>,
-        viewer: &Viewer,
-        user: &UserId,
-    ) -> Result<(bool, Option<Arc<UserRecord>>), ReadError> {
-        let Viewed { permitted, record } =
-            view.as_viewer(&viewer.user, user, |subject| Ok(self.allows(viewer, subject)?.then_some(())))?;
-        Ok((permitted.is_some(), record))
-    }
-
-    /// The user's contacts with which of them the user blocks, and the revision.
-    pub(super) fn contacts(&self, user: &UserId) -> Result<(Vec<CheckedUser>, u64), HomeError> {
-        self.replica.group.read(|view| {
-            let listed = view.contacts(user, CONTACTS_READ_MAX)?;
-            let blocked = blocked(view, user, &listed)?;
-            let contacts = listed.into_iter().zip(blocked).map(|(user, blocked)| CheckedUser { user, blocked });
-            Ok((contacts.collect(), view.ledger().revision))
-        })?
-    }
-
     pub(crate) fn visibility(&self) -> Visibility {
         self.effective.read().visibility.unwrap_or(Visibility::Contacts)
     }
@@ -125,9 +99,6 @@ impl Reads {
     }
 }
 
-/// The most contacts read at once. No realistic setting allows a user that many.
-const CONTACTS_READ_MAX: usize = 20 * CONTACTS_MAX as usize;
-
 /// What viewers are shown of a user with this record.
 pub(crate) fn public_presence(user: &UserId, record: Option<&UserRecord>) -> PublicPresence {
     record.map_or_else(|| PublicPresence::never_seen(user.clone()), |record| PublicPresence::of(user, record))
@@ -139,26 +110,4 @@ pub(crate) fn blocked(view: &View<'_>, user: &UserId, others: &[UserId]) -> Resu
         return Ok(vec![false; others.len()]);
     }
     others.iter().map(|other| view.is_listed(user, ListKind::Blocks, other)).collect()
-}
-
-/// The current state of the list entries that `outcome` has changed.
-pub(super) fn list_changes(view: &View<'_>, outcome: &Outcome) -> Result<ListChanges, ReadError> {
-    let is_on = |list, other| view.is_listed(&outcome.user, list, other);
-    let viewer = Viewer { user: outcome.user.clone(), service: false };
-    let mut changes = ListChanges { revision: view.ledger().revision, ..ListChanges::default() };
-    for row in &outcome.rows {
-        let ChangedRow::Listed { list, other, .. } = row else { continue };
-        let user = other.clone();
-        match list {
-            ListKind::Contacts if is_on(ListKind::Contacts, other)? => {
-                changes.added.push(CheckedUser { user, blocked: is_on(ListKind::Blocks, other)? });
-            }
-            ListKind::Contacts => changes.removed.push(user),
-            ListKind::Blocks => {
-                let allowed = viewer_allows(other, &viewer, is_on(ListKind::Blocks, other)?);
-                changes.subjects.push(Permission { user, allowed });
-            }
-        }
-    }
-    Ok(changes)
 }

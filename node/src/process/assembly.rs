@@ -4,7 +4,6 @@
 
 use super::{
     alive::AliveUntil,
-    coalescing::Coalescer,
     delivery::AllNodes,
     draining, grace_pauses,
     lane::{LaneParts, LaneServer},
@@ -13,11 +12,7 @@ use super::{
 use crate::{
     admin::{rebalance, recent_stats, replica_lag, reporter::Reporter, slow_nodes},
     base::limits::{QUORUM_CHECK_MS, ROOMS_CHECK_MS, TICK_LAG_MAX_MS, TICK_MS},
-    edge::{
-        node::Node,
-        rosters::{cursor_checks::CursorChecks, polling::Poller},
-        sync::HomeSync,
-    },
+    edge::{node::Node, rosters::listing::list_groups, sync::HomeSync},
     home::{
         actors::{messages::SupervisorMsg, supervisor::Supervisor},
         effective_settings::EffectiveSettings,
@@ -26,7 +21,7 @@ use crate::{
         raft_group::RaftGroup,
         rooms::recording::Recording,
         storage::expiry,
-        watches::fanout::Fanout,
+        subscriptions::fanout::Fanout,
     },
     routing::{
         homes::Homes,
@@ -108,16 +103,10 @@ impl AssembledNode {
             }
         }
         let homes = Homes::new(partitions.clone(), peers.clone());
-        let coalescer = Coalescer::new(peers.clone(), clock.clone(), presence.flush_ms);
         let node = Node::new(homes.clone(), clock, presence, limits);
         let (home_sync, reporter) = (node.sync.clone(), Reporter::new(node.clone()));
-        let nodes = AllNodes::new(
-            peers,
-            coalescer.clone(),
-            home_sync.clone(),
-            node.grace.clone(),
-            reporter.batches_sent.clone(),
-        );
+        config.visibility.into_iter().for_each(|visibility| home_sync.set_visibility(visibility));
+        let nodes = AllNodes::new(peers, home_sync.clone(), node.grace.clone(), reporter.batches_sent.clone());
         lane.begin(LaneParts { homes, home_sync: home_sync.clone(), node: node.clone(), reporter: reporter.clone() });
         let (supervisor, ended) = Supervisor::spawn(None, Supervisor, (partitions, nodes.clone())).await?;
         let supervising = async move {
@@ -125,7 +114,6 @@ impl AssembledNode {
             panic!("the supervisor exited unexpectedly");
         };
         let mut tasks = spawn_tasks(&node, &reporter, &on_fatal);
-        tasks.push(spawn_critical("sending coalesced batches", &on_fatal, coalescer.run()));
         tasks.push(spawn_critical("supervising partitions", &on_fatal, supervising));
         Ok(Self { node, reporter, home_sync, nodes, on_fatal, supervisor, tasks: Mutex::new(tasks) })
     }
@@ -170,16 +158,12 @@ fn spawn_tasks(node: &Arc<Node>, reporter: &Arc<Reporter>, on_fatal: &OnFatal) -
             }
         }),
     ];
-    let checks = Arc::<CursorChecks>::default();
     tasks.extend(node.homes.partitions().iter().map(|home| {
-        let (node, checks, partition) = (node.clone(), checks.clone(), home.id());
-        spawn_critical("polling group members", on_fatal, async move {
-            let directory = &node.rosters.directory;
-            Poller { homes: &node.homes, directory, checks: &checks, clock: &*node.clock, partition }.run().await;
-        })
+        let (sync, partition) = (home_sync.clone(), home.id());
+        let listing = async move { list_groups(&sync.homes, &sync.directory, partition).await };
+        spawn_critical("listing group members", on_fatal, listing)
     }));
-    let (homes, clock) = (node.homes.clone(), node.clock.clone());
-    tasks.push(spawn_critical("renewing group leases", on_fatal, async move { checks.run(&homes, &*clock).await }));
+    tasks.push(spawn_critical("renewing group leases", on_fatal, home_sync.clone().renew_group_leases()));
     let rooms = node.rooms.clone();
     let sync = rooms.sync.clone();
     let recording = Arc::new(Recording {
@@ -187,7 +171,14 @@ fn spawn_tasks(node: &Arc<Node>, reporter: &Arc<Reporter>, on_fatal: &OnFatal) -
         read_users: Arc::new(move |users| {
             let sync = sync.clone();
             Box::pin(async move {
-                Some(sync.track(&users).await.ok()?.into_iter().map(|it| Arc::unwrap_or_clone(it.snapshot)).collect())
+                Some(
+                    sync.subscribe_private(&users)
+                        .await
+                        .ok()?
+                        .into_iter()
+                        .map(|it| Arc::unwrap_or_clone(it.snapshot))
+                        .collect(),
+                )
             })
         }),
         fresh_nodes: Box::new(move || rooms.nodes_for_fresh_read()),
@@ -233,7 +224,6 @@ async fn tick(node: Arc<Node>, home_sync: Arc<HomeSync>) {
         }
         rebalance::tick(&node);
         home_sync.tick();
-        node.rosters.directory.tick();
     }
 }
 

@@ -1,6 +1,5 @@
 //! Delivers the updates of this node's homes to the nodes that hold sockets: directly to this node, over links to the others.
 
-use super::coalescing::Coalescer;
 use crate::{
     admin::reporter::BatchCounts,
     edge::sync::HomeSync,
@@ -19,7 +18,6 @@ use std::{collections::BTreeMap, sync::Arc};
 /// All nodes that hold sockets.
 pub struct AllNodes {
     peers: Arc<PeerNodes>,
-    coalescer: Arc<Coalescer>,
     home_sync: Arc<HomeSync>,
     grace: Arc<GraceClock>,
     /// Batches sent to each node.
@@ -27,16 +25,15 @@ pub struct AllNodes {
 }
 
 impl AllNodes {
-    /// Updates go to other nodes through `coalescer`, and to this node through `home_sync`.
+    /// Updates go to other nodes through `peers`, and to this node through `home_sync`.
     #[must_use]
     pub(super) fn new(
         peers: Arc<PeerNodes>,
-        coalescer: Arc<Coalescer>,
         home_sync: Arc<HomeSync>,
         grace: Arc<GraceClock>,
         sent: BatchCounts,
     ) -> Arc<Self> {
-        Arc::new(Self { peers, coalescer, home_sync, grace, sent })
+        Arc::new(Self { peers, home_sync, grace, sent })
     }
 
     /// How many batches this node's homes have sent to each node.
@@ -55,7 +52,8 @@ impl Nodes for AllNodes {
         if instance == self.peers.this() {
             self.home_sync.receive(batch);
         } else if instance.node != self.peers.this().node {
-            self.coalescer.send(&instance.node, PeerMessage::UpdateBatch(batch));
+            // If this fails, the node notices the missing number, or announces again when the link is back.
+            self.peers.send(&instance.node, &PeerMessage::UpdateBatch(batch));
         }
     }
 
@@ -93,7 +91,7 @@ impl Nodes for AllNodes {
     fn term_started(&self, partition: PartitionId, leader_term: &LeaderTerm) {
         self.home_sync.term_started(partition, leader_term.clone());
         for node in self.peers.live().into_iter().skip(1) {
-            self.coalescer.send(&node.node, PeerMessage::TermStarted { partition, leader_term: leader_term.clone() });
+            self.peers.send(&node.node, &PeerMessage::TermStarted { partition, leader_term: leader_term.clone() });
         }
     }
 
@@ -101,7 +99,7 @@ impl Nodes for AllNodes {
         self.home_sync.lease_lapsed(partition, &self.this().node);
 
         for node in self.peers.live().into_iter().skip(1) {
-            self.coalescer.send(&node.node, PeerMessage::LeaseLapsed(partition));
+            self.peers.send(&node.node, &PeerMessage::LeaseLapsed(partition));
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::{
         homes::Homes,
         last_seen::TransferLastSeen,
         to_home::{Opens, ToHome},
-        watch_requests::{Announce, CheckCursors, SubscribeMany},
+        watch_requests::{Announce, SubscribeMany},
     },
     wire::{
         message::{PeerMessage, decode_message},
@@ -115,7 +115,6 @@ peer_requests! {
     1 => Opens: parts.homes.server(),
     2 => Announce: parts.homes.server(),
     3 => SubscribeMany: parts.homes.server(),
-    4 => CheckCursors: parts.homes.server(),
     5 => TransferLastSeen: parts.homes.server(),
     6 => ReadSection: &parts.homes,
     7 => RemoveFromRoom: &parts.node.rooms,

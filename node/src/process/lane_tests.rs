@@ -9,14 +9,15 @@ use crate::{
         watch_requests::SubscribeMany,
     },
     wire::{
-        batch::{HomeMessage, KnownSubject, PartitionMessage, PartitionSubjects, SubscribeBatch},
+        batch::{HomeMessage, PartitionMessage, PartitionQuestions, SubscribeBatch},
         message::{PeerMessage, decode_message, encode_message},
         peer::{TypeVisitor, decode_request, encode_request},
+        subscription::Question,
     },
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bincode::{Decode, Encode};
-use rollcall_presence::{NodeInstance, NodeName, PartitionId, UserId, Viewer, codec};
+use rollcall_presence::{NodeInstance, NodeName, PartitionId, UserId, codec};
 use std::{fmt::Debug, path::Path};
 
 /// The lines of `lane_golden.txt` that are not checked yet: a label, bytes in hex, and the value that they encode.
@@ -72,11 +73,12 @@ fn a_batch_with_too_many_subjects_partitions_or_viewers_is_rejected() {
         (1, MAX + 1, 0, false),
         (MAX + 1, 1, 1, false),
     ] {
-        let known = vec![KnownSubject { user: user.clone(), version: Some(7) }; subjects];
+        let questions =
+            vec![Question { user: user.clone(), known: None, is_subscribed: false, wants_lists: false }; subjects];
         let batch = SubscribeBatch {
             instance: instance.clone(),
-            viewer: Viewer { user: user.clone(), service: false },
-            partitions: vec![PartitionSubjects { partition, registration: Some(6), subjects: known }; partitions],
+            viewer: Some(user.clone()),
+            partitions: vec![PartitionQuestions { partition, questions }; partitions],
         };
         let request = encode_request(&SubscribeMany { batches: vec![batch; viewers] });
         assert_eq!(decode_request::<SubscribeMany>(&request).is_some(), fits);

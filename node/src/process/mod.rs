@@ -4,7 +4,6 @@ pub mod alive;
 pub mod assembly;
 mod clock_warnings;
 pub mod cluster_links;
-mod coalescing;
 pub mod commands;
 pub mod data_dir;
 pub(crate) mod delivery;
@@ -34,5 +33,7 @@ pub mod serve;
 pub mod service;
 mod signals;
 mod storm_progress;
+#[cfg(test)]
+mod subscription_tests;
 mod upgrade;
 pub mod welcome;

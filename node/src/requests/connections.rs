@@ -2,7 +2,7 @@
 
 use super::{
     request::HomeRequest,
-    watches::{Follow, Track},
+    watches::{SubscribePrivate, read_own_lists},
 };
 use crate::{
     base::limits::CONTACTS_WITH_OPEN_MAX,
@@ -17,7 +17,7 @@ use crate::{
     },
     wire::{
         announcement::HeldSession, error::HomeError, grace::LostConnection, requested_session::RequestedSession,
-        update::CheckedUser, user_state::UserState,
+        user_state::UserState, user_view::ViewWithBlocks,
     },
 };
 use rollcall_presence::{
@@ -32,9 +32,9 @@ pub struct Open {
     pub at: ConnectionRef,
     /// The session; `None` for a connection that only observes.
     pub wanted: Option<RequestedSession>,
-    /// Whether to execute [`Follow`] too.
+    /// Whether to read the user's contacts too.
     pub follow: bool,
-    /// Whether to execute [`Track`] too.
+    /// Whether to execute [`SubscribePrivate`] too.
     pub track: bool,
     /// For a lease or a stream of a gateway: what opens its session, in place of `wanted`.
     pub intent: Option<Intent>,
@@ -48,18 +48,20 @@ pub struct Opened {
     pub session: Option<Session>,
     /// Whether an existing session was resumed.
     pub resumed: bool,
-    /// The contacts and their revision, unless there are many.
-    pub contacts: Option<(Vec<CheckedUser>, u64)>,
+    /// The connection's user.
+    pub viewer: Option<ViewWithBlocks>,
+    /// The contacts at the same revision, unless there are many.
+    pub contacts: Option<Vec<UserId>>,
     pub state: Option<UserState>,
 }
-message_codec!(Opened { session, resumed, contacts, state });
+message_codec!(Opened { session, resumed, viewer, contacts, state });
 
 impl HomeRequest for Open {
     type Reply = Opened;
 
     async fn serve(self, home: &Arc<HomePartition>) -> Result<Opened, HomeError> {
         let Self { user, at, wanted, follow, track, intent } = self;
-        let mut opened = Opened { session: None, resumed: false, contacts: None, state: None };
+        let mut opened = Opened { session: None, resumed: false, viewer: None, contacts: None, state: None };
         if let Some(intent) = intent {
             opened.session = Some(Box::pin(open_for_gateway(home, &user, &at, intent)).await?);
         } else if let Some(wanted) = wanted {
@@ -73,11 +75,11 @@ impl HomeRequest for Open {
         }
         // The connection is open, so nothing may fail from here on.
         if track {
-            let request = Track { instance: at.instance.clone(), users: vec![user.clone()] };
+            let request = SubscribePrivate { instance: at.instance.clone(), users: vec![user.clone()] };
             opened.state = request.serve(home).await.ok().and_then(|mut all| all.pop());
         }
-        if follow && home.record(&user).is_ok_and(|record| record.contacts as usize <= CONTACTS_WITH_OPEN_MAX) {
-            opened.contacts = Follow { user, at }.serve(home).await.ok();
+        if let Ok((viewer, contacts)) = read_own_lists(home, &user, follow.then_some(CONTACTS_WITH_OPEN_MAX)) {
+            (opened.viewer, opened.contacts) = (Some(viewer), contacts);
         }
         Ok(opened)
     }

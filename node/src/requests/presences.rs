@@ -3,7 +3,10 @@
 use super::request::{HomeRequest, StoreRead, in_task};
 use crate::{
     base::limits::{BY_STATUS_SCAN_USERS, BY_STATUS_STEP_USERS, SUBJECTS_PER_REQUEST},
-    home::{partition::HomePartition, reads::public_presence},
+    home::{
+        partition::HomePartition,
+        reads::{blocked, public_presence},
+    },
     wire::error::HomeError,
 };
 use rollcall_cluster::{ReadError, Subject};
@@ -133,5 +136,24 @@ impl ListByStatus {
             tokio::task::yield_now().await;
         }
         Ok(FoundUsers { presences, last: after })
+    }
+}
+
+/// The viewer's half of the visibility decision for a read.
+#[derive(Debug, Clone)]
+pub struct CheckViewer {
+    pub viewer: UserId,
+    pub subjects: Vec<UserId>,
+}
+message_codec!(CheckViewer { viewer, subjects });
+
+impl StoreRead for CheckViewer {
+    /// Whether the viewer blocks each subject, the viewer's groups in byte order, and whether these are stale.
+    type Reply = (Vec<bool>, Vec<GroupId>, bool);
+    const MAY_BE_STALE: bool = true;
+
+    fn read(&self, home: &HomePartition, stale: bool) -> Result<Self::Reply, HomeError> {
+        let Self { viewer, subjects } = self;
+        home.group().read(|view| Ok((blocked(view, viewer, subjects)?, view.groups(viewer)?.to_vec(), stale)))?
     }
 }

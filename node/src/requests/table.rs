@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     home::partition::HomePartition,
-    wire::{error::HomeError, member_feed, peer::encode_reply, room},
+    wire::{error::HomeError, peer::encode_reply, room},
 };
 use rollcall_presence::{message_codec, restrictions::UserToken};
 use std::sync::Arc;
@@ -73,12 +73,12 @@ home_requests! {
     3 => connections::ReportLost,
     4 => connections::RemainingGrace,
     5 => connections::CheckSuperseded,
-    6 => watches::Follow,
-    7 => watches::CheckBlocks,
-    8 => watches::CheckViewer,
+    6 => watches::ReadContacts,
+    7 => watches::ReadViewers,
+    8 => presences::CheckViewer,
     9 => watches::Subscribe,
-    10 => watches::Track,
-    11 => member_feed::FeedRequest,
+    10 => watches::SubscribePrivate,
+    11 => watches::SubscribeGroups,
     12 => presences::ReadPresences,
     13 => presences::ReadProfile,
     14 => presences::ListByStatus,

@@ -1,174 +1,92 @@
-//! The requests with which a node begins to watch users, and polls the member feed of rosters.
+//! The requests with which a node subscribes to users and groups, and reads the lists of its connections' own users.
 
-use super::request::{HomeRequest, StoreRead, in_task};
+use super::request::{HomeRequest, StoreRead};
 use crate::{
     home::{
-        actors::{messages::LeaderMsg, responder::ActorReply},
+        actors::messages::LeaderMsg,
         partition::HomePartition,
-        reads::{blocked, public_presence},
+        subscriptions::{
+            listing::read_pages,
+            rows::UserRows as _,
+            subscribe::{await_edits, new_subjects, read_answers},
+            views::{ResponseBudget, lists_revision, view_with_blocks},
+        },
     },
     wire::{
         error::HomeError,
-        member_feed::{FeedReply, FeedRequest},
-        update::CheckedUser,
+        subscription::{Answers, MemberPage, PageQuestion, Question, Source},
         user_state::UserState,
+        user_view::ViewWithBlocks,
     },
 };
-use bincode::{Decode, Encode};
-use rollcall_cluster::ReadError;
-use rollcall_presence::{
-    ConnectionRef, GroupId, NodeInstance, PublicPresence, UserId, UserRecord, Viewer, message_codec,
-};
+use rollcall_presence::{ListKind, NodeInstance, UserId, UserRecord, message_codec};
 use std::sync::Arc;
 
-/// A value that was read at a revision of its partition.
-#[derive(Debug, Encode, Decode)]
-pub struct AtRevision<T> {
-    pub value: T,
-    pub revision: u64,
-    /// Whether it was read without a confirmed lease.
-    pub stale: bool,
-}
-
-/// Reads the user's contacts. The connection is sent their later changes.
+/// Subscribes a node to users of one partition.
 #[derive(Debug, Clone)]
-pub struct Follow {
-    pub user: UserId,
-    pub at: ConnectionRef,
+pub struct Subscribe {
+    pub instance: NodeInstance,
+    /// Whose relation to each user is wanted.
+    pub viewer: Option<UserId>,
+    pub questions: Vec<Question>,
 }
-message_codec!(Follow { user, at });
+message_codec!(Subscribe { instance, viewer, questions });
 
-impl HomeRequest for Follow {
-    /// The contacts, and the revision of the user's partition.
-    type Reply = (Vec<CheckedUser>, u64);
+impl HomeRequest for Subscribe {
+    type Reply = Answers;
+    const MAY_BE_STALE: bool = true;
+    const BEGINS_WATCH: bool = true;
 
-    async fn serve(self, home: &Arc<HomePartition>) -> Result<Self::Reply, HomeError> {
-        let Self { user, at } = self;
-        match home.call(|reply| LeaderMsg::Follow { user, at, reply: Box::new(reply) }).await? {
-            ActorReply::Contacts(contacts) => Ok(contacts),
-            _ => Err(HomeError::OutcomeUnknown),
+    async fn serve(self, home: &Arc<HomePartition>) -> Result<Answers, HomeError> {
+        let source = if home.confirm_lease().await.is_ok() { Source::Home } else { Source::Replica };
+        home.mailbox.watch(&self.instance, new_subjects(&self.questions)).await?;
+        let answers = read_answers(home, self.viewer.as_ref(), &self.questions, source)?;
+        await_edits(home, &self.questions, &answers).await;
+        Ok(Answers { barrier: home.mailbox.stream_position(&self.instance), ..answers })
+    }
+
+    fn serve_stale(&self, home: &HomePartition) -> Result<Answers, HomeError> {
+        read_answers(home, self.viewer.as_ref(), &self.questions, Source::Replica)
+    }
+
+    fn mark_relayed(reply: &mut Answers) {
+        if reply.source == Source::Home {
+            reply.source = Source::Relay;
         }
     }
 }
 
-/// The viewer's half of the visibility decision.
+/// Subscribes a node to groups, and lists the partition's members.
 #[derive(Debug, Clone)]
-pub struct CheckBlocks {
-    pub viewer: UserId,
-    pub subjects: Vec<UserId>,
-}
-message_codec!(CheckBlocks { viewer, subjects });
-
-impl StoreRead for CheckBlocks {
-    /// Whether the viewer blocks each subject.
-    type Reply = AtRevision<Vec<bool>>;
-    const MAY_BE_STALE: bool = true;
-
-    fn read(&self, home: &HomePartition, stale: bool) -> Result<Self::Reply, HomeError> {
-        home.group().read(|view| {
-            let value = blocked(view, &self.viewer, &self.subjects)?;
-            Ok(AtRevision { value, revision: view.ledger().revision, stale })
-        })?
-    }
-}
-
-/// Like [`CheckBlocks`], with the viewer's groups.
-#[derive(Debug, Clone)]
-pub struct CheckViewer {
-    pub viewer: UserId,
-    pub subjects: Vec<UserId>,
-}
-message_codec!(CheckViewer { viewer, subjects });
-
-impl StoreRead for CheckViewer {
-    /// The groups are sorted.
-    type Reply = (AtRevision<Vec<bool>>, Vec<GroupId>);
-    const MAY_BE_STALE: bool = true;
-
-    fn read(&self, home: &HomePartition, stale: bool) -> Result<Self::Reply, HomeError> {
-        home.group().read(|view| {
-            let (value, groups) = (blocked(view, &self.viewer, &self.subjects)?, view.groups(&self.viewer)?.to_vec());
-            Ok((AtRevision { value, revision: view.ledger().revision, stale }, groups))
-        })?
-    }
-}
-
-/// The subjects' half of the visibility decision, and their presences. The node is sent all later changes of both.
-#[derive(Debug, Clone)]
-pub struct Subscribe {
-    /// The node that holds the socket.
+pub struct SubscribeGroups {
     pub instance: NodeInstance,
-    pub viewer: Viewer,
-    /// The subjects, all of this partition.
-    pub subjects: Vec<UserId>,
+    pub questions: Vec<PageQuestion>,
 }
-message_codec!(Subscribe { instance, viewer, subjects });
+message_codec!(SubscribeGroups { instance, questions });
 
-/// The reply of a subject's home about one subject.
-#[derive(Debug)]
-pub struct Grant {
-    /// Whether the subject allows the viewer.
-    pub allowed: bool,
-    /// The presence. It is sent even if it is not allowed, since other viewers on the node may see it.
-    pub presence: PublicPresence,
-}
-message_codec!(Grant { allowed, presence });
-
-impl Subscribe {
-    fn grants(&self, home: &HomePartition, stale: bool) -> Result<AtRevision<Vec<Grant>>, HomeError> {
-        home.group().read(|view| {
-            let grant = |subject| {
-                let (allowed, record) = home.reads.check_watch(view, &self.viewer, subject)?;
-                Ok(Grant { allowed, presence: public_presence(subject, record.as_deref()) })
-            };
-            let value = self.subjects.iter().map(grant).collect::<Result<_, ReadError>>()?;
-            Ok(AtRevision { value, revision: view.ledger().revision, stale })
-        })?
-    }
-}
-
-// The watch is sent before the read, so that the node gets every change that is applied after the read.
-impl HomeRequest for Subscribe {
-    /// A grant for each subject.
-    type Reply = AtRevision<Vec<Grant>>;
-    const MAY_BE_STALE: bool = true;
-    const BEGINS_WATCH: bool = true;
+impl HomeRequest for SubscribeGroups {
+    /// The pages for the first questions.
+    type Reply = Vec<MemberPage>;
 
     async fn serve(self, home: &Arc<HomePartition>) -> Result<Self::Reply, HomeError> {
-        let stale = home.confirm_lease().await.is_err();
-        home.mailbox.watch(&self.instance, &self.subjects).await?;
-        self.grants(home, stale)
-    }
-
-    fn serve_now(&self, home: &HomePartition) -> Option<Result<Self::Reply, HomeError>> {
-        let is_watched = home.group().is_confirmed() && home.mailbox.try_watch(&self.instance, self.subjects.clone());
-        is_watched.then(|| self.grants(home, false))
-    }
-
-    fn serve_stale(&self, home: &HomePartition) -> Result<Self::Reply, HomeError> {
-        self.grants(home, true)
-    }
-
-    fn needs_visibility(&self) -> bool {
-        !self.viewer.service
-    }
-
-    /// That home cannot send its changes to this node, so the presences are stale from the start.
-    fn mark_relayed(reply: &mut Self::Reply) {
-        reply.stale = true;
+        home.confirm_lease().await?;
+        let Self { instance, questions } = self;
+        let groups = questions.iter().map(|question| question.group.clone()).collect();
+        let has_place = home.mailbox.ask(move |state, _| state.subscriptions.add_groups(&instance, groups)).await?;
+        has_place.then_some(()).ok_or(HomeError::Busy)?;
+        Ok(home.read_rows(|rows| read_pages(rows, &questions))??)
     }
 }
 
-/// Reads the states of users. The node is sent their changes while they have a session or a connection.
+/// Subscribes a node to the private states of users of one partition, for as long as each has a session or a connection.
 #[derive(Debug, Clone)]
-pub struct Track {
+pub struct SubscribePrivate {
     pub instance: NodeInstance,
-    /// The users, all of this partition.
     pub users: Vec<UserId>,
 }
-message_codec!(Track { instance, users });
+message_codec!(SubscribePrivate { instance, users });
 
-impl HomeRequest for Track {
+impl HomeRequest for SubscribePrivate {
     /// In request order.
     type Reply = Vec<UserState>;
 
@@ -176,25 +94,82 @@ impl HomeRequest for Track {
         home.confirm_lease().await?;
         let reader = home.clone();
         // Read in the actor: every entry that is applied after the read is still to be published.
-        let tracking = home.mailbox.ask(move |state, _| {
+        let subscribing = home.mailbox.ask(move |state, _| {
             reader.group().read(|view| {
-                let track = |user| {
+                let subscribe = |user| {
                     let record = view.record(user)?.unwrap_or_else(UserRecord::unknown);
-                    Ok(state.track_user(&self.instance, user, &record, view.ledger().revision))
+                    Ok(state.subscribe_private(&self.instance, user, &record, view.ledger().revision))
                 };
-                self.users.iter().map(track).collect::<Result<_, HomeError>>()
+                self.users.iter().map(subscribe).collect::<Result<_, HomeError>>()
             })
         });
-        tracking.await??
+        subscribing.await??
     }
 }
 
-impl HomeRequest for FeedRequest {
-    /// `None` if the home has no such subscription.
-    type Reply = Option<FeedReply>;
+/// Reads the groups and blocks of viewers. A home sends their changes to every node on which the viewer has a connection.
+#[derive(Debug, Clone)]
+pub struct ReadViewers {
+    /// Users of one partition, each with the revision of the lists that the node has.
+    pub viewers: Vec<(UserId, Option<u64>)>,
+}
+message_codec!(ReadViewers { viewers });
 
-    async fn serve(self, home: &Arc<HomePartition>) -> Result<Option<FeedReply>, HomeError> {
-        let home = home.clone();
-        in_task(async move { home.member_feed.serve_member_feed(self).await }).await
+impl StoreRead for ReadViewers {
+    /// For the first viewers, and at least one: the view, unless the node has its lists. And whether these are stale.
+    type Reply = (Vec<Option<ViewWithBlocks>>, bool);
+    const MAY_BE_STALE: bool = true;
+
+    fn read(&self, home: &HomePartition, stale: bool) -> Result<Self::Reply, HomeError> {
+        home.read_rows(|rows| {
+            let (mut views, mut budget) = (Vec::new(), ResponseBudget::default());
+            for (user, known) in &self.viewers {
+                let record = rows.view.resident_record(user)?;
+                let is_new = *known != Some(lists_revision(record.as_deref()));
+                let view = is_new.then(|| view_with_blocks(rows, user, record.as_deref())).transpose()?;
+                view.iter().for_each(|view| budget.count_with_blocks(view));
+                views.push(view);
+                if budget.is_spent() {
+                    break;
+                }
+            }
+            Ok((views, stale))
+        })?
     }
+}
+
+/// Reads the contacts of a connection's user. Their changes reach every node on which the user has a connection.
+#[derive(Debug, Clone)]
+pub struct ReadContacts {
+    pub user: UserId,
+}
+message_codec!(ReadContacts { user });
+
+impl HomeRequest for ReadContacts {
+    /// The user, and the contacts at the same revision.
+    type Reply = (ViewWithBlocks, Vec<UserId>);
+
+    async fn serve(self, home: &Arc<HomePartition>) -> Result<Self::Reply, HomeError> {
+        let (view, contacts) = read_own_lists(home, &self.user, Some(u32::MAX))?;
+        Ok((view, contacts.unwrap_or_default()))
+    }
+}
+
+/// Reads a connection's own user, and the contacts if they are wanted and at most `contacts_max`.
+pub(super) fn read_own_lists(
+    home: &HomePartition,
+    user: &UserId,
+    contacts_max: Option<u32>,
+) -> Result<(ViewWithBlocks, Option<Vec<UserId>>), HomeError> {
+    let (view, contacts) = home.read_rows(|rows| {
+        let record = rows.view.resident_record(user)?;
+        let fits = contacts_max.is_some_and(|max| record.as_ref().is_none_or(|record| record.contacts <= max));
+        let contacts = fits.then(|| rows.list(user, ListKind::Contacts)).transpose()?;
+        Ok::<_, HomeError>((view_with_blocks(rows, user, record.as_deref())?, contacts))
+    })??;
+    if contacts.is_some() {
+        // A new connection reads its contacts last. In a storm of connections, actors that stayed would take as much memory as the sockets.
+        home.mailbox.tell(LeaderMsg::Passivate(user.clone()));
+    }
+    Ok((view, contacts))
 }

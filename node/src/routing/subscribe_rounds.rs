@@ -9,7 +9,10 @@ use super::{
 };
 use crate::{
     base::limits::SUBJECTS_PER_REQUEST,
-    wire::batch::{BatchItem, PartitionGrants, SubscribeBatch},
+    wire::{
+        batch::{BatchItem, SubscribeBatch},
+        subscription::Answers,
+    },
 };
 use parking_lot::Mutex;
 use rollcall_presence::NodeName;
@@ -32,13 +35,13 @@ const PREDICTS_FOR: Duration = Duration::from_secs(1);
 /// A subscribe to more users fills its own requests.
 const SHARED_SUBJECTS_MAX: usize = SUBJECTS_PER_REQUEST / 2;
 
-/// The grants for each partition of a request; `None` for one that the node cannot serve at once.
-pub(super) type NodeGrants = Result<Vec<Option<PartitionGrants>>, PeerError>;
+/// The answers for each partition of a request; `None` for one that the node cannot serve at once.
+pub(super) type NodeAnswers = Result<Vec<Option<Answers>>, PeerError>;
 
 /// What one viewer needs from one node. It gets its request back, for the partitions that were not served.
 pub(super) struct Share {
     pub(super) request: SubscribeBatch,
-    pub(super) reply: oneshot::Sender<(SubscribeBatch, NodeGrants)>,
+    pub(super) reply: oneshot::Sender<(SubscribeBatch, NodeAnswers)>,
 }
 
 impl BatchItem for Share {

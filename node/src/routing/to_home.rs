@@ -8,6 +8,7 @@ use crate::{
     wire::{
         error::{HomeError, NotLeader},
         peer::PeerRequest,
+        subscription::response_weight,
     },
 };
 use futures::future::join_all;
@@ -105,7 +106,11 @@ impl PeerRequest for ToHome {
     }
 
     fn subscribed_users(&self) -> usize {
-        if let AnyHomeRequest::Subscribe(request) = &self.call.request { request.subjects.len() } else { 0 }
+        if let AnyHomeRequest::Subscribe(request) = &self.call.request {
+            response_weight(&request.questions)
+        } else {
+            0
+        }
     }
 }
 

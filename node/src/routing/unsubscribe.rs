@@ -12,13 +12,19 @@ use crate::{
     },
 };
 use rollcall_cluster::Role;
-use rollcall_presence::{PartitionId, UserId};
+use rollcall_presence::{GroupId, PartitionId, UserId};
 
 impl Homes {
     /// Queues an unsubscribe. Call it while no new watch of `user` can be added, and [`flush_unsubscribes`](Self::flush_unsubscribes)
     /// afterward, without an await in between.
     pub fn queue_unsubscribe(&self, user: &UserId) {
         self.unsubscribes.lock().push((self.partition_of(user), user.clone()));
+    }
+
+    /// Tells the home of `partition` that this node no longer follows `group`. Call it while the group cannot be followed again.
+    pub(crate) fn unsubscribe_group(&self, partition: PartitionId, group: &GroupId) {
+        let message = HomeMessage::UnsubscribeGroup { instance: self.peers().this().clone(), group: group.clone() };
+        self.send_all(std::iter::once(PartitionMessage { partition, message }));
     }
 
     /// Sends the home of `user` a message. It is lost if the home cannot be reached.

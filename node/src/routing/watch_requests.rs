@@ -1,20 +1,19 @@
-//! The requests with which a node keeps its watches and rosters at the homes of another node. It can send them only for itself.
+//! The requests with which a node keeps its subscriptions at the homes of another node. It can send them only for itself.
 
 use super::to_home::HomeServer;
 use crate::{
-    home::watches::{announcements, subscribe::serve_subscribes},
+    home::subscriptions::{announcements, subscribe::serve_subscribes},
     wire::{
         announcement_step::{AnnouncementReply, AnnouncementStep},
-        batch::{self, PartitionGrants, SubscribeBatch},
+        batch::{self, SubscribeBatch},
         error::NotLeader,
-        member_feed::FeedCursor,
         peer::PeerRequest,
+        subscription::{Answers, response_weight},
     },
 };
-use futures::future::join_all;
 use rollcall_presence::{NodeInstance, PartitionId, message_codec};
 
-/// A step of an announcement: a node sends a home all its connections and watches.
+/// A step of an announcement: a node sends a home all its connections and subscriptions.
 #[derive(Debug, Clone)]
 pub struct Announce {
     pub partition: PartitionId,
@@ -46,7 +45,7 @@ message_codec!(SubscribeMany { batches });
 
 impl PeerRequest for SubscribeMany {
     /// The partitions of one batch after the other. `None` for one that the node cannot serve at once.
-    type Reply = Vec<Option<PartitionGrants>>;
+    type Reply = Vec<Option<Answers>>;
     type Server = HomeServer;
 
     async fn serve(self, server: &HomeServer, from: &NodeInstance) -> Option<Self::Reply> {
@@ -61,32 +60,6 @@ impl PeerRequest for SubscribeMany {
     }
 
     fn subscribed_users(&self) -> usize {
-        self.batches.iter().flat_map(|batch| &batch.partitions).map(|of| of.subjects.len()).sum()
-    }
-}
-
-/// For the homes of several partitions: whether their member feeds have nothing after these cursors.
-#[derive(Debug)]
-pub struct CheckCursors {
-    /// The node that has subscribed.
-    pub instance: NodeInstance,
-    pub cursors: Vec<(PartitionId, FeedCursor)>,
-}
-message_codec!(CheckCursors { instance, cursors });
-
-impl PeerRequest for CheckCursors {
-    /// In request order: whether the cursor covers every change that was acknowledged before the request was sent.
-    type Reply = Vec<bool>;
-    type Server = HomeServer;
-
-    async fn serve(self, server: &HomeServer, from: &NodeInstance) -> Option<Vec<bool>> {
-        if self.instance != *from {
-            return None;
-        }
-        let check = |(partition, cursor)| async move {
-            let Some(home) = server.partition(partition) else { return false };
-            home.member_feed.check_cursor(from.clone(), cursor).await
-        };
-        Some(join_all(self.cursors.into_iter().map(check)).await)
+        response_weight(self.batches.iter().flat_map(|batch| &batch.partitions).flat_map(|of| &of.questions))
     }
 }

@@ -1,30 +1,41 @@
-//! The steps in which a node announces its connections and watches to a home, and the replies to them.
+//! The steps in which a node announces its connections and subscriptions to a home, and the replies to them.
 
 use super::{
-    announcement::{AnnouncementPage, Corrections},
+    announcement::{ConnectionCorrection, ConnectionEntry},
+    digest::HomeDigest,
     leader_term::LeaderTerm,
-    resume::{HomeDigest, PageChanges, ResumePage},
+    subscription::{Answers, Question},
 };
 use rollcall_presence::message_codec;
+
+/// One announcement of a node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AnnouncementId {
+    /// The home.
+    pub leader_term: LeaderTerm,
+    /// Counts the node's announcements in that term, so that a step that comes late is rejected.
+    pub sequence: u64,
+}
+message_codec!(AnnouncementId { leader_term, sequence });
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AnnouncementStep {
     /// The announcement begins. The node reads its state only after the response.
     Begin,
-    /// One page of it.
-    Page(LeaderTerm, AnnouncementPage),
+    /// A page of connections.
+    Connections(AnnouncementId, Vec<ConnectionEntry>),
+    /// A page of watched users.
+    Subjects(AnnouncementId, Vec<Question>),
     /// The announcement is complete, except for connections from this number on.
-    End(LeaderTerm, u64),
-    /// One page of a resumed announcement.
-    Resume(LeaderTerm, ResumePage),
+    End(AnnouncementId, u64),
     /// Between announcements: what the home knows of the node.
     Digest,
 }
 message_codec!(enum AnnouncementStep {
     0 => Begin,
-    1 => Page(leader_term, page),
-    2 => End(leader_term, below),
-    3 => Resume(leader_term, page),
+    1 => Connections(id, entries),
+    2 => Subjects(id, questions),
+    3 => End(id, below),
     4 => Digest,
 });
 
@@ -32,25 +43,27 @@ message_codec!(enum AnnouncementStep {
 pub enum AnnouncementReply {
     /// To `Begin`.
     Begun {
-        /// The home.
-        leader_term: LeaderTerm,
+        id: AnnouncementId,
         /// The number of the last batch sent to the node.
         number: u64,
         /// Whether the home could not confirm its lease.
         stale: bool,
     },
-    /// To `Page`.
-    Corrected(Corrections),
+    /// To `Connections`.
+    Corrected {
+        corrections: Vec<ConnectionCorrection>,
+        stale: bool,
+    },
+    /// To `Subjects`.
+    Answered(Answers),
     /// To `End`.
     Ended,
-    /// To `Resume`; `None` if the home cannot resume from that point.
-    Resumed(Option<PageChanges>),
     Digest(Box<HomeDigest>),
 }
 message_codec!(enum AnnouncementReply {
-    0 => Begun { leader_term, number, stale },
-    1 => Corrected(corrections),
-    2 => Ended,
-    3 => Resumed(changes),
+    0 => Begun { id, number, stale },
+    1 => Corrected { corrections, stale },
+    2 => Answered(answers),
+    3 => Ended,
     4 => Digest(digest),
 });

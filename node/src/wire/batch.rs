@@ -1,60 +1,29 @@
 //! The messages that address several homes on one node at once: the subscribes of a connection, and what its end tells the homes.
 
+use super::subscription::Question;
 use crate::base::limits::SUBJECTS_PER_REQUEST;
 use rollcall_presence::{
-    Cause, ConnectionRef, NodeInstance, PartitionId, PublicPresence, SessionId, UnixMs, UserId, Viewer, message_codec,
+    Cause, ConnectionRef, GroupId, NodeInstance, PartitionId, SessionId, UnixMs, UserId, message_codec,
 };
 
-/// Subscribes one viewer to users of several partitions.
+/// The questions of one connection, for several partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SubscribeBatch {
-    /// The node that holds the socket.
+    /// The node that subscribes.
     pub instance: NodeInstance,
-    pub viewer: Viewer,
-    pub partitions: Vec<PartitionSubjects>,
+    /// Whose relation to each user is wanted.
+    pub viewer: Option<UserId>,
+    pub partitions: Vec<PartitionQuestions>,
 }
 message_codec!(SubscribeBatch { instance, viewer, partitions });
 
-/// The subjects of one partition in a subscribe.
+/// The questions for one partition. Without any, only its barrier is wanted.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PartitionSubjects {
+pub struct PartitionQuestions {
     pub partition: PartitionId,
-    /// The [`PartitionGrants::registration`] that the node got for all of these subjects, if it has watched them ever since.
-    pub registration: Option<u64>,
-    pub subjects: Vec<KnownSubject>,
+    pub questions: Vec<Question>,
 }
-message_codec!(PartitionSubjects { partition, registration, subjects });
-
-/// A subject, and what the subscribing node has of it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KnownSubject {
-    pub user: UserId,
-    /// The version of the presence that the node has.
-    pub version: Option<u64>,
-}
-message_codec!(KnownSubject { user, version });
-
-/// The response of one home to a subscribe.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PartitionGrants {
-    /// The revision of the partition.
-    pub revision: u64,
-    /// Identifies the leader term whose watch table has the subjects. Only the home interprets it.
-    pub registration: Option<u64>,
-    /// One for each subject, in request order.
-    pub grants: Vec<SubjectGrant>,
-}
-message_codec!(PartitionGrants { revision, registration, grants });
-
-/// The response of a home about one subject.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SubjectGrant {
-    /// Whether the subject allows the viewer.
-    pub allowed: bool,
-    /// The presence; `None` if it has the version that the request named.
-    pub presence: Option<Box<PublicPresence>>,
-}
-message_codec!(SubjectGrant { allowed, presence });
+message_codec!(PartitionQuestions { partition, questions });
 
 /// A message to a home that needs no reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,11 +44,14 @@ pub enum HomeMessage {
     },
     /// This node no longer watches the subjects.
     Unsubscribe { instance: NodeInstance, subjects: Vec<UserId> },
+    /// This node no longer follows the group.
+    UnsubscribeGroup { instance: NodeInstance, group: GroupId },
 }
 message_codec!(enum HomeMessage {
     0 => Touch { user, session, at },
     1 => Disconnect { user, at, cause },
     2 => Unsubscribe { instance, subjects },
+    3 => UnsubscribeGroup { instance, group },
 });
 
 /// A message to the home of this partition.
@@ -96,9 +68,9 @@ pub(crate) trait BatchItem {
     fn weight(&self) -> usize;
 }
 
-impl BatchItem for PartitionSubjects {
+impl BatchItem for PartitionQuestions {
     fn weight(&self) -> usize {
-        self.subjects.len().max(1)
+        self.questions.len().max(1)
     }
 }
 

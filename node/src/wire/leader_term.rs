@@ -14,6 +14,11 @@ pub struct LeaderTerm {
 }
 
 impl LeaderTerm {
+    /// Tells it from every other leader term of its partition, without the node's name.
+    pub fn id(&self) -> [u64; 3] {
+        [self.term, self.instance.generation, self.number]
+    }
+
     /// Whether this leader term began later than `other`.
     pub fn is_after(&self, other: &Self) -> bool {
         (self.term, self.number) > (other.term, other.number)

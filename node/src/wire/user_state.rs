@@ -1,4 +1,4 @@
-//! What a home sends the nodes that track one of its users.
+//! A user's private state: what only the user's own clients are sent, and what decides how the user appears in rooms.
 
 use rollcall_presence::{
     Audience, Device, ManualStatus, RoomId, SessionId, SessionKind, StatusSetting, UserId, UserRecord, dnd::DndRules,
@@ -61,18 +61,29 @@ impl UserSnapshot {
     }
 }
 
-/// The state of a tracked user.
+/// The private state of a user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UserState {
     pub user: UserId,
     /// The revision of the user's partition.
     pub revision: u64,
     pub setting: StatusSetting,
-    /// The user's connections on the receiving node, which may be sent the manual status.
-    pub connections: Vec<u64>,
     /// What rooms show of the user.
     pub snapshot: UserSnapshot,
     /// The snooze and the schedule.
     pub dnd: Option<Box<DndRules>>,
 }
-message_codec!(UserState { user, revision, setting, connections, snapshot, dnd });
+message_codec!(UserState { user, revision, setting, snapshot, dnd });
+
+impl UserState {
+    /// The state of a user who has this record at `revision`.
+    pub(crate) fn new(user: &UserId, record: &UserRecord, revision: u64) -> Self {
+        Self {
+            user: user.clone(),
+            revision,
+            setting: record.setting.clone(),
+            snapshot: UserSnapshot::new(record),
+            dnd: record.dnd_rules().cloned().map(Box::new),
+        }
+    }
+}

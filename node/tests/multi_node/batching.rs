@@ -14,9 +14,10 @@ use rollcall_node::{
     requests::table::AnyHomeRequest,
     routing::watch_requests::SubscribeMany,
     wire::{
-        batch::{KnownSubject, PartitionGrants, PartitionSubjects, SubscribeBatch},
+        batch::{PartitionQuestions, SubscribeBatch},
         message::PeerMessage,
         peer::{decode_reply, encode_request},
+        subscription::{Answers, Question, ViewStamp},
     },
 };
 use rollcall_presence::{ListKind, NodeName, PartitionId, UserId, Viewer, partition_of};
@@ -188,7 +189,7 @@ async fn a_presence_that_the_node_has_is_shown_only_to_viewers_that_the_home_all
         clients.push(client);
     }
     let sent = take_sent(&stage);
-    let is_known = |of: &PartitionSubjects| (of.registration.is_some(), of.subjects[0].version.is_some());
+    let is_known = |of: &PartitionQuestions| (of.questions[0].is_subscribed, of.questions[0].known.is_some());
     let known: Vec<_> = subscribe_batches(&sent).iter().map(|batch| is_known(&batch.partitions[0])).collect();
     assert_eq!(known, [(false, false), (true, true), (true, true)]);
     stage.list(0, subject, ListKind::Blocks, &[&viewer], &[]).await;
@@ -197,42 +198,66 @@ async fn a_presence_that_the_node_has_is_shown_only_to_viewers_that_the_home_all
     stage.end().await;
 }
 
-/// Sends node 0 a batch from [`HERE`] for one user of partition 0.
-async fn subscribe(stage: &Stage, user: &UserId, version: Option<u64>, registration: Option<u64>) -> PartitionGrants {
-    let subjects = vec![KnownSubject { user: user.clone(), version }];
-    let batches = vec![SubscribeBatch {
-        instance: stage.nodes[HERE].instance.clone(),
-        viewer: Viewer { user: user.clone(), service: false },
-        partitions: vec![PartitionSubjects { partition: PartitionId(0), registration, subjects }],
-    }];
+fn question(user: UserId) -> Question {
+    Question { user, known: None, is_subscribed: false, wants_lists: false }
+}
+
+/// Sends node 0 a question from [`HERE`] about a user of partition 0.
+async fn subscribe(stage: &Stage, question: Question) -> Answers {
+    let partitions = vec![PartitionQuestions { partition: PartitionId(0), questions: vec![question] }];
+    let batches = vec![SubscribeBatch { instance: stage.nodes[HERE].instance.clone(), viewer: None, partitions }];
     let from = Peer { name: node_name(HERE), raft_id: 0, generation: 1 };
     let reply = stage.lane(0).on_request(&from, encode_request(&SubscribeMany { batches })).await.unwrap();
-    let mut replies: Vec<Option<PartitionGrants>> = decode_reply(&reply).unwrap();
+    let mut replies: Vec<Option<Answers>> = decode_reply(&reply).unwrap();
     replies.remove(0).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_home_leaves_out_known_presences_and_watches_that_its_term_has_registered() {
-    let (stage, mut first) = stage(|_| ()).await;
-    let granted = subscribe(&stage, &user_in(0, 0), Some(7), None).await;
-    assert!(granted.grants[0].presence.is_some());
-    let again = subscribe(&stage, &user_in(0, 1), Some(0), granted.registration).await;
-    assert_eq!((&again.grants[0].presence, again.registration), (&None, granted.registration));
+async fn a_home_leaves_out_known_views_and_registered_subscriptions() {
+    let (stage, first) = stage(|_| ()).await;
+    let known = |version| Some(ViewStamp { version, lists_revision: 0 });
+    let outdated = subscribe(&stage, Question { known: known(7), ..question(user_in(0, 0)) }).await;
+    let current = subscribe(&stage, Question { known: known(0), is_subscribed: true, ..question(user_in(0, 1)) }).await;
+    assert_eq!([outdated, current].map(|reply| reply.answers[0].view.is_some()), [true, false]);
     let (is_published, unregistered) = is_published_here(&stage, &user_in(0, 1)).await;
     assert!(!is_published, "the actor was not sent this watch");
-
-    let (home_sync, term) =
-        (&stage.nodes[HERE].assembled.home_sync, || stage.group_home(0, PartitionId(0)).leader_term());
-    let announcements = || home_sync.full_announcements() + home_sync.resumed_announcements();
-    let (announced, before) = (announcements(), term());
-    stage.make_home(PartitionId(0), 0);
-    // An announcement would drop the watch below, which no connection has.
-    let is_announced = || term().is_some() && term() != before && announcements() > announced && home_sync.is_settled();
-    stage.until("the announcement to the next term", is_announced).await;
-    first.watch(&[&user_in(0, 8)]).await;
-    assert_ne!(subscribe(&stage, &user_in(0, 2), None, granted.registration).await.registration, granted.registration);
-    assert!(is_published_here(&stage, &user_in(0, 2)).await.0, "a registration of an earlier term does not count");
     drop((first, unregistered));
+    stage.end().await;
+}
+
+/// A cluster in which [`HERE`] has the views of a viewer's contacts, and a second connection of that viewer that follows none yet.
+async fn second_connection() -> (Stage, [Client; 2], Client, Vec<UserId>) {
+    let (stage, first) = stage(|_| ()).await;
+    let (viewer, contacts) = viewer_with_contacts(&stage).await;
+    for contact in &contacts {
+        drop(Client::connect(&stage, 0, contact).await);
+    }
+    let mut earlier = Client::connect(&stage, HERE, &viewer).await;
+    earlier.follow().await;
+    let client = Client::connect(&stage, HERE, &viewer).await;
+    take_sent(&stage);
+    (stage, [first, earlier], client, contacts)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn contacts_whose_views_the_node_has_need_only_barriers() {
+    let (stage, others, mut client, contacts) = second_connection().await;
+    client.follow().await;
+    assert!(contacts.iter().all(|contact| client.sees(contact, "status", "online")), "{:?}", client.held);
+    let batches = subscribe_batches(&take_sent(&stage));
+    assert!(batches.len() == 2 && batches.iter().flat_map(|batch| &batch.partitions).all(|of| of.questions.is_empty()));
+    drop((others, client));
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_barrier_keeps_a_change_whose_batch_was_lost_in_the_next_snapshot() {
+    let (stage, others, mut client, contacts) = second_connection().await;
+    stage.net.lose_notifications(&node_name(0), &node_name(HERE), 1);
+    stage.put(0, &contacts[0], "acknowledged").await;
+    client.follow().await;
+    assert!(client.sees(&contacts[0], "text", "acknowledged"), "{:?}", client.held);
+    drop((others, client));
     stage.end().await;
 }
 
@@ -344,14 +369,13 @@ async fn a_round_waits_neither_for_a_partition_without_a_quorum_nor_for_the_conn
 #[tokio::test]
 async fn the_viewers_of_a_request_share_one_lease_check_and_one_view_per_partition() {
     let (stage, first) = stage(|_| ()).await;
-    let part = |partition, nth| PartitionSubjects {
+    let part = |partition, nth| PartitionQuestions {
         partition: PartitionId(partition),
-        registration: None,
-        subjects: vec![KnownSubject { user: user_in(partition, nth), version: None }],
+        questions: vec![question(user_in(partition, nth))],
     };
     let mut batches = Vec::from_iter((0..CROWD).map(|nth| SubscribeBatch {
         instance: stage.nodes[HERE].instance.clone(),
-        viewer: Viewer { user: user_in(2, nth), service: false },
+        viewer: Some(user_in(2, nth)),
         partitions: vec![part(0, nth), part(3, nth)],
     }));
     let from = Peer { name: node_name(HERE), raft_id: 0, generation: 1 };
@@ -366,8 +390,8 @@ async fn the_viewers_of_a_request_share_one_lease_check_and_one_view_per_partiti
     let reply = serve(batches.clone()).unwrap();
     tokio::time::resume();
     assert_eq!(take_counts(), [[1, 1]; 2]);
-    let replies: Vec<Option<PartitionGrants>> = decode_reply(&reply).unwrap();
-    let served = replies.into_iter().map(|of| of.unwrap().grants.remove(0).presence.unwrap().user);
+    let replies: Vec<Option<Answers>> = decode_reply(&reply).unwrap();
+    let served = replies.into_iter().map(|of| of.unwrap().answers.remove(0).view.unwrap().presence.user);
     assert!(served.eq((0..CROWD).flat_map(|nth| [user_in(0, nth), user_in(3, nth)])));
 
     batches[1].instance = stage.nodes[1].instance.clone();

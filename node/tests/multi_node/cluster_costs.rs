@@ -1,26 +1,14 @@
-//! What a node sends for rosters and changes grows with the number of nodes, and not with that of partitions.
+//! What a node sends for rosters grows with the number of nodes, and not with that of partitions.
 
 use super::{
     client::{Client, Services},
-    links::Sent,
     stage::{DEADLINE, PARTITIONS, Stage, node_name},
 };
 use rollcall_api::service::{Delivery, prelude::*};
-use rollcall_node::{
-    base::limits::{COALESCE_ABOVE_BATCHES, COALESCE_MAX_UPDATES, COALESCE_WINDOW_MS},
-    home::partition::Nodes,
-    requests::table::AnyHomeRequest,
-    routing::watch_requests::CheckCursors,
-    wire::{
-        member_feed::FeedCursor,
-        message::PeerMessage,
-        peer::PeerRequest as _,
-        update::{Update, UpdateBatch},
-    },
-};
-use rollcall_presence::{GroupId, NodeInstance, PartitionId, PublicPresence, UserId, partition_of};
-use std::{cell::Cell, future::poll_fn, sync::atomic::Ordering, time::Duration};
-use tokio::{task::yield_now, time};
+use rollcall_node::{requests::table::AnyHomeRequest, routing::watch_requests::SubscribeMany};
+use rollcall_presence::{GroupId, UserId, partition_of};
+use std::{future::poll_fn, sync::atomic::Ordering, time::Duration};
+use tokio::task::yield_now;
 
 /// The node of the follower.
 const HERE: usize = 2;
@@ -51,90 +39,52 @@ async fn until_roster_has(client: &mut Client, text: &str) {
     assert!(tokio::time::timeout(DEADLINE, found).await.is_ok(), "the roster never had {text}");
 }
 
-/// The cursors of each check that node 0 has been sent since the last poll.
-fn checks_since_poll(stage: &Stage) -> Vec<Vec<(PartitionId, FeedCursor)>> {
-    let mut checks = Vec::new();
+/// For each batch that node 0 has been sent since the last request for a single partition: how many barriers it has, and nothing else.
+fn barriers_since_single_request(stage: &Stage) -> Vec<usize> {
+    let mut barriers = Vec::new();
     for (_, sent) in stage.nodes[HERE].links.sent.lock().unwrap().iter().filter(|(to, _)| *to == node_name(0)) {
-        checks.extend(sent.request::<CheckCursors>().map(|check| check.cursors));
-        if let Some(AnyHomeRequest::FeedRequest(_)) = sent.home_request() {
-            checks.clear();
+        for batch in sent.request::<SubscribeMany>().into_iter().flat_map(|request| request.batches) {
+            assert!(batch.partitions.iter().all(|of| of.questions.is_empty()));
+            barriers.push(batch.partitions.len());
+        }
+        if let Some(AnyHomeRequest::Subscribe(_) | AnyHomeRequest::SubscribeGroups(_)) = sent.home_request() {
+            barriers.clear();
         }
     }
-    checks
+    barriers
 }
 
 #[tokio::test]
-async fn a_quiet_roster_polls_no_partition_and_only_a_current_cursor_renews_its_lease() {
+async fn a_quiet_roster_renews_all_leases_of_a_node_with_one_request() {
     let stage = Stage::new().await;
+    stage.nodes.iter().flat_map(|node| &node.groups).for_each(|group| group.has_lease.store(true, Ordering::Relaxed));
     let (mut client, alice) = follower(&stage).await;
-    stage.until("checks have replaced the polls", || checks_since_poll(&stage).len() >= 4).await;
-    let (cursors, partition) = (checks_since_poll(&stage).pop().unwrap(), partition_of(&alice, PARTITIONS));
-    assert_eq!(cursors.len(), usize::from(PARTITIONS) / 3);
-    let is_current = async || {
-        let cursors = cursors.iter().filter(|(id, _)| *id == partition).cloned().collect();
-        let (from, server) = (&stage.nodes[HERE].instance, stage.nodes[0].assembled.node.homes.server());
-        CheckCursors { instance: from.clone(), cursors }.serve(server, from).await.unwrap() != [false]
-    };
-    stage.group(0, &alice).confirms.store(false, Ordering::Relaxed);
-    assert!(!is_current().await, "the home has no lease");
-    stage.group(0, &alice).confirms.store(true, Ordering::Relaxed);
+    stage.until("only batches are sent", || barriers_since_single_request(&stage).len() >= 4).await;
+    assert_eq!(barriers_since_single_request(&stage).pop(), Some(usize::from(PARTITIONS) / 3));
     stage.put(0, &alice, "first").await;
-    assert!(!is_current().await, "a change was acknowledged");
     until_roster_has(&mut client, "first").await;
-
-    stage.make_home(partition, 1);
+    stage.make_home(partition_of(&alice, PARTITIONS), 1);
     stage.put(1, &alice, "moved").await;
     until_roster_has(&mut client, "moved").await;
     drop(client);
     stage.end().await;
 }
 
-/// The runtime has one thread, so held batches are sent only while the test awaits.
-#[tokio::test]
-async fn presences_wait_only_under_load_and_nothing_overtakes_them() {
+#[tokio::test(start_paused = true)]
+async fn a_roster_keeps_changing_while_batches_lag_behind_their_barriers() {
     let stage = Stage::new().await;
-    let (node, to, queued) = (&stage.nodes[0], NodeInstance { node: node_name(9), generation: 1 }, Cell::new(0));
-    let leader_term = stage.group_home(0, PartitionId(0)).leader_term().unwrap();
-    let presence = Update::Presence { presence: PublicPresence::never_seen(Stage::user_at(0, 0)), revision: 1 };
-    let held = || {
-        let sent = node.links.sent.lock().unwrap();
-        let mut count = 0;
-        for (_, sent) in sent.iter().filter(|(name, _)| *name == to.node) {
-            let is_next = |message: &PeerMessage| matches!(message, PeerMessage::UpdateBatch(of) if of.number == count);
-            assert!(matches!(sent, Sent::Message(message) if is_next(message)), "expected batch {count}: {sent:?}");
-            count += 1;
+    let (mut client, alice) = follower(&stage).await;
+    *stage.nodes[0].links.lag.lock().unwrap() = Some(Duration::from_millis(400));
+    let writing = async {
+        for number in 0..u32::MAX {
+            stage.put(0, &alice, &format!("change {number}")).await;
+            tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        queued.get() - count
     };
-    let send = |updates| {
-        let number = queued.replace(queued.get() + 1);
-        let partition = PartitionId(number as u16 % PARTITIONS);
-        node.assembled.nodes.send(&to, UpdateBatch { partition, leader_term: leader_term.clone(), number, updates });
-        held()
-    };
-    let hold_three = || assert!((0..1_000).any(|_| send(vec![presence.clone()]) == 3), "nothing is held under load");
-    assert!((0..COALESCE_ABOVE_BATCHES).all(|_| send(vec![presence.clone()]) == 0), "a quiet node has held a batch");
-    let revocation = vec![presence.clone(), Update::Revoked { number: 1 }];
-    for urgent in [revocation, Vec::new(), vec![presence.clone(); COALESCE_MAX_UPDATES]] {
-        hold_three();
-        assert_eq!(send(urgent), 0);
+    tokio::select! {
+        () = writing => {}
+        () = until_roster_has(&mut client, "change 80") => {}
     }
-    hold_three();
-    stage.until("the held batches are sent", || held() == 0).await;
-    // With the clock paused, only a batch that waits for no timer is sent.
-    time::pause();
-    time::advance(Duration::from_millis(200)).await;
-    for (delay_ms, is_held) in [(0, false), (20, true)] {
-        hold_three();
-        time::advance(Duration::from_millis(delay_ms)).await;
-        for _ in 0..100 {
-            yield_now().await;
-        }
-        assert_eq!(held() > 0, is_held, "the runtime was {delay_ms} ms late");
-    }
-    time::resume();
-    stage.until("the period ends", || held() == 0).await;
-    node.clock.missed_ms.fetch_add(2 * COALESCE_WINDOW_MS, Ordering::Relaxed);
-    assert_eq!(send(vec![presence.clone()]), 0, "the load has ended");
+    drop(client);
     stage.end().await;
 }

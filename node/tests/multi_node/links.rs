@@ -53,6 +53,8 @@ pub struct StagedLinks {
     pub sent: Mutex<Vec<(NodeName, Sent)>>,
     /// A live node whose link this one knows to be down.
     pub unreachable: Mutex<Option<NodeName>>,
+    /// How long its messages take, but not its requests. They keep their order only on a runtime with one thread.
+    pub lag: Mutex<Option<std::time::Duration>>,
 }
 
 impl PeerLinks for StagedLinks {
@@ -70,7 +72,13 @@ impl PeerLinks for StagedLinks {
     fn send(&self, to: &NodeName, message: Vec<u8>) -> bool {
         let sent = Sent::Message(Box::new(decode_message(&message).unwrap()));
         self.sent.lock().unwrap().push((to.clone(), sent));
-        self.link.notify_presence(to, message)
+        let Some(lag) = *self.lag.lock().unwrap() else { return self.link.notify_presence(to, message) };
+        let (link, to) = (self.link.clone(), to.clone());
+        tokio::spawn(async move {
+            tokio::time::sleep(lag).await;
+            link.notify_presence(&to, message)
+        });
+        true
     }
 
     fn placement(&self) -> watch::Receiver<Arc<Placement>> {

@@ -56,8 +56,9 @@ async fn a_snapshot_marks_already_confirmed_presences_stale_if_its_node_is_cut_o
     stage.no_home(waited_for);
     let node = &stage.nodes[2];
     let cut_off = async {
-        let reported = || node.assembled.node.registry.subjects().get(&alice).and_then(|subject| subject.latest());
-        stage.until("the first home has responded", || reported().is_some_and(|presence| !presence.stale)).await;
+        let reported =
+            || node.assembled.node.registry.subjects().get(&alice).and_then(|subject| subject.subscribed_stamp());
+        stage.until("the first home has responded", || reported().is_some()).await;
         node.links.confirmed.send_replace(false);
         stage.make_home(waited_for, 2);
     };

@@ -12,7 +12,8 @@ use rollcall_config::Settings;
 use rollcall_node::{
     admin::status::ClusterView,
     home::{
-        effective_settings::EffectiveSettings, partition::HomePartition, raft_group::RaftGroup, watches::fanout::Fanout,
+        effective_settings::EffectiveSettings, partition::HomePartition, raft_group::RaftGroup,
+        subscriptions::fanout::Fanout,
     },
     process::{
         assembly::{AssembledNode, NodeParts},
@@ -364,6 +365,7 @@ async fn node(
     let link = net.attach_lane(Peer { name: node_name(index), raft_id: 0, generation: 1 }, lane.clone());
     let (confirmed, deaths) = (watch::Sender::new(true), Default::default());
     let links = Arc::new(StagedLinks {
+        lag: Default::default(),
         unreachable: Default::default(),
         link,
         placement: placement.clone(),

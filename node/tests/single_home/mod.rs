@@ -10,7 +10,7 @@ use rollcall_node::{
         actors::{messages::PartitionMsg, partition_actor::PartitionActor},
         partition::{HomeConfig, HomePartition, Nodes},
         raft_group::RaftGroup,
-        watches::fanout::Fanout,
+        subscriptions::fanout::Fanout,
     },
     requests::{request::serve, writes::Write},
     time::clock::Clock,

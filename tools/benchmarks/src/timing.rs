@@ -3,16 +3,17 @@
 //!
 //! `just compare timing [SAMPLES [RESIDENT_BYTES]]`
 //!
-//! One connection asks for users of each kind in turn, first on a single node, and then through a node that is not the users' home. The
+//! One connection reads or watches users of each kind in turn, first on a single node, and then through a node that is not the users' home. The
 //! median time of each kind is compared with that of unknown users. The interval of each difference is computed from the order statistics
 //! of both medians (95 % each, so it is rather too wide).
 //!
 //! Exits with 1 if an interval reaches 20 µs. Fails if an answer differs in any byte.
 
+use crate::comparison::Socket;
 use rollcall_tests::{Client, FORMING_MAX, ProcessCluster, Server};
 use serde_json::json;
 use std::{
-    io::{BufRead, BufReader, Read, Write},
+    io::{self, BufRead, BufReader, Read, Write},
     net::TcpStream,
     process::ExitCode,
     time::Instant,
@@ -29,22 +30,42 @@ const CHANGES: usize = 20;
 const LIMIT_US: f64 = 20.0;
 const KINDS: [&str; 4] = ["unknown", "blocks the viewer", "blocked by the viewer", "not a contact"];
 
-/// The viewer's connection, which stays open.
+/// The viewer's connections, which stay open.
 struct Asker {
     stream: BufReader<TcpStream>,
+    socket: Socket,
     token: String,
 }
 
 impl Asker {
-    fn new(viewer: &Client) -> Self {
+    async fn new(viewer: &Client) -> Self {
         let stream = TcpStream::connect(&viewer.address).expect("a connection");
         stream.set_nodelay(true).expect("a socket");
-        Self { stream: BufReader::new(stream), token: viewer.token.clone() }
+        let socket = Socket::open(&viewer.address, "/v1/connect?watch=none", Some(&viewer.token)).await;
+        Self { stream: BufReader::new(stream), socket: socket.expect("a WebSocket"), token: viewer.token.clone() }
+    }
+
+    /// Watches a user until the snapshot arrives.
+    async fn watch(&mut self, user: &str) -> io::Result<(f64, Vec<u8>)> {
+        let frame = |kind| format!(r#"{{"type":"{kind}","id":1,"users":["{user}"]}}"#);
+        let (watch, begun) = (frame("watch"), Instant::now());
+        self.socket.send(watch).await?;
+        let snapshot = loop {
+            let frame = self.socket.receive().await?;
+            if frame.contains(r#""type":"snapshot""#) {
+                break frame;
+            }
+        };
+        let time = begun.elapsed().as_secs_f64() * 1e6;
+        self.socket.send(frame("unwatch")).await?;
+        self.socket.skip_past(r#""type":"ok""#).await?;
+        Ok((time, snapshot.as_bytes().to_vec()))
     }
 
     /// Sends a question. Returns the time until the whole answer was received, in microseconds, and the answer.
-    fn ask(&mut self, question: &str, user: &str) -> (f64, Vec<u8>) {
+    async fn ask(&mut self, question: &str, user: &str) -> (f64, Vec<u8>) {
         let (head, body) = match question {
+            "watch" => return self.watch(user).await.expect("a snapshot"),
             "query" => ("POST /v1/presence/query".to_owned(), format!(r#"{{"users":["{user}"]}}"#)),
             what => (format!("GET /v1/users/{user}/{what}"), String::new()),
         };
@@ -110,10 +131,10 @@ fn median(times: &mut [f64]) -> [f64; 3] {
 }
 
 /// Measures and prints the differences. Returns whether all are within the limit.
-fn measured(title: &str, viewer: &Client, subjects: &[Vec<Client>], samples: usize) -> bool {
+async fn measured(title: &str, viewer: &Client, subjects: &[Vec<Client>], samples: usize) -> bool {
     let mut held = true;
-    for question in ["presence", "query", "profile"] {
-        let mut asker = Asker::new(viewer);
+    for question in ["presence", "query", "profile", "watch"] {
+        let mut asker = Asker::new(viewer).await;
         let mut times = vec![Vec::with_capacity(samples); KINDS.len()];
         let warming = samples / 10;
         for round in 0..samples + warming {
@@ -121,13 +142,14 @@ fn measured(title: &str, viewer: &Client, subjects: &[Vec<Client>], samples: usi
             for turn in 0..KINDS.len() {
                 let kind = (turn + round) % KINDS.len();
                 let subject = &subjects[kind][(round * 7) % USERS_PER_KIND].id;
-                let (time, answer) = asker.ask(question, subject);
+                let (time, answer) = asker.ask(question, subject).await;
                 if round >= warming {
                     times[kind].push(time);
                     continue;
                 }
                 let nobody = &subjects[0][0].id;
-                let unseen = String::from_utf8(asker.ask(question, nobody).1).expect("text").replace(nobody, subject);
+                let unseen =
+                    String::from_utf8(asker.ask(question, nobody).await.1).expect("text").replace(nobody, subject);
                 assert_eq!(String::from_utf8_lossy(&answer), unseen, "{}: the response differs", KINDS[kind]);
             }
         }
@@ -163,7 +185,7 @@ pub(crate) async fn run(samples: usize, budget: String) -> ExitCode {
         }
         subjects.push(of);
     }
-    let mut held = measured("one node", &viewer, &subjects, samples);
+    let mut held = measured("one node", &viewer, &subjects, samples).await;
     drop(server);
 
     let unlimited = ProcessCluster::plan(3)
@@ -183,6 +205,6 @@ pub(crate) async fn run(samples: usize, budget: String) -> ExitCode {
         }
         subjects.push(of);
     }
-    held &= measured("three nodes, home elsewhere", &viewer, &subjects, samples);
+    held &= measured("three nodes, home elsewhere", &viewer, &subjects, samples).await;
     if held { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -31,10 +31,6 @@ pub(crate) const DELETIONS_DROPPED_MAX: usize = 16;
 pub(crate) const SCAN_SKIPPED_ROWS_MAX: usize = 8;
 /// Users that the conversion reads at once. Those beyond its budget are read again by the next step.
 pub(crate) const CONVERSION_SCAN_USERS: usize = 16;
-/// How long a replica remembers which users have changed, ms. Nodes renew their resume points every 30 s, so this also covers an outage.
-pub(crate) const CHANGE_LOG_AGE_MS: u64 = 300_000;
-/// The most changes that it remembers, at 24 bytes each: over 30 s of 16,000 writes/s in 32 partitions.
-pub(crate) const CHANGE_LOG_ENTRIES: usize = 16_384;
 
 // The limits below decide which rows are stored, and replicas must store the same ones. Changing one needs a new protocol version.
 

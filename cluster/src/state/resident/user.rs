@@ -122,7 +122,7 @@ pub(in crate::state) struct ResidentUser {
     strings: ByteStrings,
     reasons: AtomicU8,
     /// 0 stands for `None`.
-    unblocked_version: AtomicU64,
+    unblocked_lists_revision: AtomicU64,
 }
 
 const _: () = assert!(size_of::<ResidentUser>() <= 32);
@@ -132,7 +132,7 @@ impl ResidentUser {
     pub(super) fn new<'a>(id: &[u8], rows: impl Iterator<Item = (&'a [u8], &'a [u8])>, ids: &IdTable) -> Self {
         let rows: Vec<_> = rows.map(|(suffix, value)| ResidentRow::encode(suffix, value, ids)).collect();
         let strings = ByteStrings::new([id].into_iter().chain(rows.iter().map(Vec::as_slice)));
-        let user = Self { strings, reasons: AtomicU8::new(0), unblocked_version: AtomicU64::new(0) };
+        let user = Self { strings, reasons: AtomicU8::new(0), unblocked_lists_revision: AtomicU64::new(0) };
         let pieces: Vec<_> = user.rows_of(UserRowKind::Record as u8).map(|row| row.content().1).collect();
         if let Ok((record, _)) = format::record::open(&pieces.concat()) {
             user.note_record(&record);
@@ -194,7 +194,7 @@ impl ResidentUser {
 
     pub(super) fn set(&mut self, suffix: &[u8], value: Option<&[u8]>, ids: &IdTable) {
         if suffix[0] == UserRowKind::Record as u8 {
-            *self.unblocked_version.get_mut() = 0;
+            *self.unblocked_lists_revision.get_mut() = 0;
         }
         // First, so that the ids that both rows have stay interned.
         let new = value.map(|value| ResidentRow::encode(suffix, value, ids));
@@ -234,14 +234,15 @@ impl ResidentUser {
         self.rows_from(FIRST_ROW).for_each(|row| row.release(ids));
     }
 
-    /// The version of the presence, if the user is known to have been seen and to block no one.
-    pub(in crate::state) fn unblocked_version(&self) -> Option<u64> {
-        Some(self.unblocked_version.load(Relaxed)).filter(|version| *version > 0)
+    /// The revision of the lists, if the user is known to have been seen and to block no one.
+    pub(in crate::state) fn unblocked_lists_revision(&self) -> Option<u64> {
+        Some(self.unblocked_lists_revision.load(Relaxed)).filter(|revision| *revision > 0)
     }
 
     /// Updates what follows from the user's record.
     pub(in crate::state) fn note_record(&self, record: &UserRecord) {
-        self.unblocked_version.store(if record.blocks == 0 { record.shown.version } else { 0 }, Relaxed);
+        let is_unblocked = record.blocks == 0 && record.shown.version > 0;
+        self.unblocked_lists_revision.store(if is_unblocked { record.revisions.lists } else { 0 }, Relaxed);
         self.reasons.fetch_and(!(ONLINE | VISIBLE), Relaxed);
         self.add_reason(
             if record.sessions.is_empty() { 0 } else { ONLINE }

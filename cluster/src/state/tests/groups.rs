@@ -1,7 +1,7 @@
 //! Tests how group membership is stored: the index against a model, the cost of reads, long values, and marks.
 
 use super::{Replica, id, ids, put_status};
-use crate::{base::limits::VALUE_MAX_BYTES, state::change_log::UserChange};
+use crate::base::limits::VALUE_MAX_BYTES;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rollcall_presence::{
@@ -29,7 +29,6 @@ fn the_index_and_the_users_agree_with_a_model() {
     replica.run(4, &users[0], put_status("unpacked"));
     for step in 0..400 {
         let (group, user) = (&groups[rng.random_range(0..3)], &users[rng.random_range(0..4)]);
-        let (before, revision) = (model.clone(), replica.state.header().ledger.revision);
         match rng.random_range(0..10) {
             0 => {
                 // A home may still propose with the older version.
@@ -46,7 +45,6 @@ fn the_index_and_the_users_agree_with_a_model() {
             }
         }
         replica.state.read(|view| {
-            assert!(model == before || view.changes_since(revision).unwrap().of(user) == Some(UserChange::Lists));
             assert!(view.groups(user).unwrap().iter().eq(model.iter().filter(|of| of.1 == *user).map(|of| &of.0)));
             for (group, after) in groups.iter().flat_map(|group| [(group, None), (group, Some(user))]) {
                 let members = model.iter().filter(|of| of.0 == *group && Some(&of.1) > after).map(|of| &of.1);

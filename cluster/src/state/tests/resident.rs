@@ -157,15 +157,15 @@ fn loading_seeks_past_a_long_history_to_the_groups_behind_it() {
 }
 
 #[test]
-fn the_shortcut_for_contacts_follows_versions_lists_and_restarts() {
+fn the_shortcut_for_contacts_follows_lists_and_restarts() {
     let (mut replica, [alice, friend]) = (Replica::new(1 << 20), ["alice", "friend"].map(id));
-    let versions = |replica: &Replica, viewer: &UserId| {
-        replica.state.read(|view| Vec::from_iter((0..20).filter(|n| view.is_unchanged_for_contact(viewer, &alice, *n))))
+    let revisions = |replica: &Replica, viewer: &UserId| {
+        replica.state.read(|view| Vec::from_iter((0..20).filter(|n| view.is_contact_at(viewer, &alice, *n))))
     };
     seen_and_offline(&mut replica, &alice);
     replica.restart();
     load(&replica);
-    assert!(versions(&replica, &friend).len() == 1 && versions(&replica, &id("stranger")).is_empty());
+    assert!(revisions(&replica, &friend).len() == 1 && revisions(&replica, &id("stranger")).is_empty());
     for (intent, is_allowed) in [
         (open("b"), true),
         (change_list(ListKind::Blocks, vec![friend.clone()], Vec::new()), false),
@@ -174,8 +174,8 @@ fn the_shortcut_for_contacts_follows_versions_lists_and_restarts() {
         (change_list(ListKind::Contacts, vec![friend.clone()], Vec::new()), true),
         (Intent::DeleteUser, false),
     ] {
-        replica.run(5, &alice, intent);
+        replica.run(rollcall_presence::PROTOCOL_VERSION, &alice, intent);
         let record = replica.state.read(|view| view.record(&alice)).unwrap().filter(|_| is_allowed);
-        assert_eq!(versions(&replica, &friend), Vec::from_iter(record.map(|record| record.shown.version)));
+        assert_eq!(revisions(&replica, &friend), Vec::from_iter(record.map(|record| record.revisions.lists)));
     }
 }

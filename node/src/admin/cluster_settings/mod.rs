@@ -214,10 +214,9 @@ impl ClusterSettings {
         let Policy { history_age_ms, history_max, .. } = *policy.borrow();
         let effective =
             EffectiveSettings { visibility: table.visibility(&placement, use_stored), history_age_ms, history_max };
-        for home in node.homes.partitions() {
-            if home.set_effective(effective) {
-                home_sync.visibility_changed(home.id());
-            }
+        node.homes.partitions().iter().for_each(|home| home.set_effective(effective));
+        if let Some(visibility) = effective.visibility {
+            home_sync.set_visibility(visibility);
         }
         if table.is_caught_up() || use_stored {
             self.warn(&table);

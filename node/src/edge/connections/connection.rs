@@ -3,29 +3,31 @@
 //! If the client closes the connection, this node ends the session. Otherwise the home does, after the grace period. A connection that is
 //! dropped without `close` counts as lost at that moment.
 
-use super::{dnd_frames::DndFrames, group_guard::GroupGuard};
+use super::{
+    contacts::{Contacts, catch_up, follow_changes, read_contacts},
+    dnd_frames::DndFrames,
+    group_guard::GroupGuard,
+    groups::{FollowedRosters, change_group_scope, groups_of_user},
+};
 use crate::{
     base::{
         injected_bugs::{self, InjectedBug},
-        limits::{END_RETRY_MS, RESTORE_PHASE_MS, SNAPSHOT_PHASE_MS, WATCH_WITHOUT_TURN_MAX},
+        limits::{RESTORE_PHASE_MS, SNAPSHOT_PHASE_MS, WATCH_WITHOUT_TURN_MAX},
     },
     edge::{
         gateway_link::link::StreamLink,
         local_rooms::events::{Client, JoinKind, MemberKey, Place},
         node::Node,
         outboxes::{
-            contact_changes::ContactChange,
             outbox::{Outbox, OutboxItem, PendingList},
             slot::WatchReason,
         },
-        rosters::following::{ConnectionGroups, change_group_scope, load_group_watches},
     },
     requests::writes::Write,
     wire::{
         announcement::HeldSession,
         batch::{HomeMessage, PartitionMessage},
         grace::LostConnection,
-        update::CheckedUser,
     },
 };
 use futures::{FutureExt as _, future::BoxFuture};
@@ -34,7 +36,7 @@ use rollcall_api::{
     rooms::{RoomEntry, RoomList},
     roster::RosterList,
     service::{
-        Caller, Connection, Delivery, Disconnect, DropKind, GroupScope, ServiceError, ServiceFuture, StreamRequest,
+        Connection, Delivery, Disconnect, DropKind, GroupScope, ServiceError, ServiceFuture, StreamRequest,
         WatchedContacts,
     },
     wire::EncodedPresence,
@@ -44,10 +46,9 @@ use rollcall_presence::{
     gateway::StreamCommand,
 };
 use std::{
-    collections::BTreeMap,
+    collections::HashMap,
     sync::Arc,
     task::{Context, Poll, ready},
-    time::Duration,
 };
 use tokio::task::JoinHandle;
 
@@ -55,9 +56,6 @@ use tokio::task::JoinHandle;
 const TOUCH_INTERVAL_MS: u64 = 10_000;
 /// The same for the lease of a gateway. There are few, and each stands for many sessions.
 const LEASE_TOUCH_INTERVAL_MS: u64 = 1_000;
-
-/// The contacts that came with a session with their revision, and the epoch of announcements.
-type FirstContacts = ((Vec<CheckedUser>, u64), u64);
 
 /// A connection that this node serves.
 pub struct LiveConnection {
@@ -71,7 +69,7 @@ pub struct LiveConnection {
     /// When the client was last seen, by the cluster's clock. The API goes by this machine's, which may be wrong.
     last_contact: UnixMs,
     pub(crate) following: Option<BoxFuture<'static, ()>>,
-    pub(crate) groups: ConnectionGroups,
+    pub(crate) rosters: FollowedRosters,
     /// Set once the user has a snooze or a schedule, if the client is sent those.
     pub(crate) dnd: Option<Box<DndFrames>>,
     /// Set once a room has depended on a group.
@@ -79,7 +77,7 @@ pub struct LiveConnection {
     /// Held until the contacts are watched, if the connection was opened to watch them.
     pub(crate) opening: Option<Box<Opening>>,
     /// Held until they are watched.
-    pub(crate) contacts: Option<Box<FirstContacts>>,
+    pub(crate) contacts: Option<Box<Contacts>>,
     /// Of the last snapshot, until that is sent.
     unconfirmed: Box<[UserId]>,
     /// By the monotonic clock.
@@ -104,7 +102,7 @@ impl LiveConnection {
             reported_at,
             last_contact: reported_at,
             following: None,
-            groups: ConnectionGroups::default(),
+            rosters: FollowedRosters::default(),
             dnd: None,
             group_guard: None,
             opening: None,
@@ -128,10 +126,10 @@ impl LiveConnection {
     }
 
     /// Reads the user's manual status into the outbox.
-    pub(crate) async fn track_user(&mut self) {
+    pub(crate) async fn subscribe_private(&mut self) {
         let (sync, user) = (&self.node.sync, &self.outbox.viewer().user);
-        if sync.track(std::slice::from_ref(user)).await.is_err() {
-            sync.announce_soon(self.node.homes.partition_of(user)); // the next announcement tracks the user
+        if sync.subscribe_private(std::slice::from_ref(user)).await.is_err() {
+            sync.announce_soon(self.node.homes.partition_of(user)); // the next announcement subscribes
         }
     }
 
@@ -172,7 +170,7 @@ impl LiveConnection {
             return None;
         }
         self.following = None;
-        self.groups.close(&self.node.rosters, &self.outbox);
+        self.rosters.unfollow_all(&self.node, self.at.number);
         // The session of a stream lives as long as the lease, unless the gateway closes the stream.
         self.session.take_if(|_| self.stream.is_some());
         if !self.stream.take().is_some_and(|stream| stream.hold_members_if_disconnected(self.user(), self.at.number)) {
@@ -239,6 +237,55 @@ impl LiveConnection {
     fn room_client(&self) -> Client {
         Client { user: self.user().clone(), session: self.session.clone(), outbox: self.outbox.clone() }
     }
+
+    /// Watches the user's contacts, now and as they change, and returns them. The client is sent nothing before the snapshot.
+    /// `is_admitted` says that the connection was accepted with these watches, so they do not count as growth.
+    ///
+    /// # Errors
+    /// `LimitExceeded`, `Unavailable`.
+    async fn follow_contacts(&mut self, is_admitted: bool) -> Result<Vec<UserId>, ServiceError> {
+        let node = self.node.clone();
+        let priority = self.priority();
+        let count = self.contacts.as_deref().map_or(usize::MAX, |(contacts, _)| contacts.len());
+        node.gate.sized_turn(priority, count).await?.run(self.subscribe_to_contacts(is_admitted)).await
+    }
+
+    async fn subscribe_to_contacts(&mut self, is_admitted: bool) -> Result<Vec<UserId>, ServiceError> {
+        let known_revision = self.outbox.viewer_lists(|lists| lists.lists_revision());
+        let (contacts, lists_revision) = match self.contacts.take() {
+            Some(first) if Some(first.1) == known_revision => *first,
+            _ => read_contacts(&self.node, &self.outbox).await?,
+        };
+        self.node.admit_growth(is_admitted || self.is_restoring())?;
+        self.node.registry.check_watch_limit(&self.outbox, contacts.iter())?;
+        self.outbox.begin_following(&contacts, lists_revision);
+        self.node.watches.watch(&self.outbox, &contacts, WatchReason::Contact).await?;
+        Ok(contacts)
+    }
+
+    /// Follows the contacts for a client that knows the given versions of them. (`&mut` alone lets the future move between threads.)
+    async fn follow_known(&mut self, known: Vec<(UserId, u64)>) -> Result<WatchedContacts, ServiceError> {
+        let followed_before = self.outbox.follows_contacts();
+        let contacts = match self.follow_contacts(followed_before).await {
+            Ok(contacts) => contacts,
+            Err(error) => {
+                if !followed_before {
+                    self.outbox.stop_following();
+                }
+                return Err(error);
+            }
+        };
+        self.outbox.watches_all_contacts();
+        let mut known: HashMap<UserId, u64> = known.into_iter().collect();
+        let count = contacts.len();
+        let versions: Vec<Option<u64>> = contacts.iter().map(|user| known.remove(user)).collect();
+        let requested: Vec<_> = contacts.into_iter().zip(versions).collect();
+        let presences = self.snapshot(&requested);
+        // Users that are still watched for another reason are not named.
+        let mut unwatched: Vec<UserId> = known.into_keys().filter(|user| !self.outbox.is_watched(user)).collect();
+        unwatched.sort_unstable();
+        Ok(WatchedContacts { presences, unwatched, count })
+    }
 }
 
 /// Watches the users that a client has named.
@@ -248,66 +295,20 @@ async fn watch_explicitly(
     users: &[(UserId, Option<u64>)],
     restores: bool,
 ) -> Result<(), ServiceError> {
-    let subjects = users.iter().map(|(user, _)| user.clone()).collect();
-    let checked = node.watches.check_blocks(&Caller::EXEMPT, outbox.viewer(), subjects).await?;
-    if !users.iter().all(|(user, _)| outbox.is_watched(user)) {
+    let is_confirmed = outbox.viewer().service || node.sync.refresh_viewers(std::slice::from_ref(outbox)).await?;
+    let users = Vec::from_iter(users.iter().map(|(user, _)| user.clone()));
+    if !users.iter().all(|user| outbox.is_watched(user)) {
         node.admit_growth(restores)?;
     }
     // There must be no await between this check and the new watches, which are added before `watch` first waits.
-    node.registry.check_watch_limit(outbox, users.iter().map(|(user, _)| user))?;
-    node.watches.watch(outbox, &checked.subjects, checked.revision, true).await?;
-    if !checked.groups.is_empty() {
-        outbox.await_own_member();
-    }
-    if checked.stale {
-        node.watches.doubt_blocks(outbox, &checked.subjects);
-    } else if !checked.groups.is_empty() || outbox.own_member().is_some_and(|own| !own.member.groups.is_empty()) {
-        load_group_watches(&node.rosters, outbox, &checked.subjects).await;
+    node.registry.check_watch_limit(outbox, users.iter())?;
+    node.watches.watch(outbox, &users, WatchReason::Explicit).await?;
+    if !is_confirmed {
+        outbox.set_viewer_confirmed(false);
+        // Only after the mark: the announcement removes it.
+        node.registry.flag_unconfirmed(node.homes.partition_of(&outbox.viewer().user));
     }
     Ok(())
-}
-
-/// Watches added contacts, and stops watching removed ones. If the homes do not respond, the added contacts go back to the outbox for a
-/// later attempt, where an `unwatch` can still remove them.
-async fn follow(node: Arc<Node>, outbox: Arc<Outbox>, changes: BTreeMap<UserId, ContactChange>) {
-    let mut removed = Vec::new();
-    let mut added = Vec::new();
-    // Watch all of them at once, before anything is awaited, and treat all as checked at the oldest revision among them. If the viewer's
-    // home has decided anything since then, `watch` checks again.
-    let mut checked_at = u64::MAX;
-    for (user, change) in changes {
-        match change {
-            ContactChange::Added { blocked, revision } => {
-                checked_at = checked_at.min(revision);
-                added.push(CheckedUser { user, blocked });
-            }
-            ContactChange::Removed => removed.push(user),
-        }
-    }
-    let unwatched = node.watches.unwatch(&outbox, &removed, WatchReason::Contact);
-    if !unwatched.is_empty() {
-        outbox.notify_unwatched(unwatched);
-    }
-    if added.is_empty() {
-        return;
-    }
-    if !node.registry.free_watch_capacity(&outbox, added.iter().map(|contact| &contact.user)) {
-        return;
-    }
-    let watching = async {
-        node.admit_growth(true)?;
-        node.watches.watch(&outbox, &added, checked_at, false).await
-    };
-    match watching.await {
-        Ok(()) => {
-            load_group_watches(&node.rosters, &outbox, &added).await;
-            outbox.begin(added.iter().map(|contact| &contact.user));
-        }
-        Err(_) => {
-            outbox.requeue_contacts(added, checked_at);
-            tokio::time::sleep(Duration::from_millis(END_RETRY_MS)).await;
-        }
-    }
 }
 
 impl Connection for LiveConnection {
@@ -328,7 +329,11 @@ impl Connection for LiveConnection {
                     Some(delivery)
                 }
                 OutboxItem::Follows(changes) => {
-                    self.following = Some(Box::pin(follow(self.node.clone(), self.outbox.clone(), changes)));
+                    self.following = Some(Box::pin(follow_changes(self.node.clone(), self.outbox.clone(), changes)));
+                    None
+                }
+                OutboxItem::ContactsMissed => {
+                    self.following = Some(Box::pin(catch_up(self.node.clone(), self.outbox.clone())));
                     None
                 }
                 OutboxItem::List(PendingList::Room(room)) => {
@@ -336,13 +341,13 @@ impl Connection for LiveConnection {
                     if must_wait { None } else { room.delivery(self.at.number) }
                 }
                 OutboxItem::List(PendingList::Roster(group)) => {
-                    self.groups.delivery(&self.node.rosters, &self.outbox, &group)
+                    self.rosters.delivery(&self.node, self.at.number, &group)
                 }
                 OutboxItem::Dnd(rules) => {
                     self.dnd.get_or_insert_default().delivery(Some(*rules), self.node.clock.unix_ms())
                 }
                 OutboxItem::Review => {
-                    self.groups.review(&self.node.rosters, &self.outbox);
+                    self.rosters.review(self.at.number);
                     self.group_guard.iter_mut().for_each(|guard| guard.review(&self.outbox));
                     None
                 }
@@ -409,7 +414,7 @@ impl Connection for LiveConnection {
     fn unwatch(&mut self, users: Vec<UserId>) -> ServiceFuture<'_, ()> {
         Box::pin(async move {
             self.outbox.unfollow(&users);
-            self.node.watches.unwatch(&self.outbox, &users, WatchReason::Any);
+            self.node.watches.unwatch(&self.outbox, &users, WatchReason::Both);
             Ok(())
         })
     }
@@ -485,22 +490,22 @@ impl Connection for LiveConnection {
     fn follow_group(&mut self, group: GroupId) -> ServiceFuture<'_, RosterList> {
         Box::pin(async move {
             self.node.admit_growth(self.is_restoring())?;
-            self.groups.follow(&self.node.rosters, &self.outbox, group).await
+            self.rosters.follow(&self.node, (self.at.number, &self.outbox), group).await
         })
     }
 
     fn unfollow_group(&mut self, group: &GroupId) {
-        self.groups.unfollow(&self.node.rosters, &self.outbox, group);
+        self.rosters.unfollow(&self.node, self.at.number, group);
     }
 
     fn set_group_scope(&mut self, scope: GroupScope) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            change_group_scope(&self.node.rosters, &self.outbox, scope).await;
+            change_group_scope(&self.node, &self.outbox, scope).await;
         })
     }
 
     fn groups(&mut self) -> ServiceFuture<'_, Arc<[GroupId]>> {
-        Box::pin(async move { ConnectionGroups::of_user(&self.node.rosters, &self.outbox).await })
+        Box::pin(async move { groups_of_user(&self.node, &self.outbox).await })
     }
 
     fn record_contact(&mut self, _: UnixMs) {

@@ -1,68 +1,60 @@
-//! Begins to follow the contacts of a connection's user: with the connection, or later for a client that knows some of them already.
+//! Reads the contacts of a connection's user, and keeps the connection's watches in step with their changes.
 
-use super::connection::LiveConnection;
-use crate::{edge::rosters::following::load_group_watches, requests::watches::Follow};
-use rollcall_api::service::{ServiceError, WatchedContacts};
+use crate::{
+    base::limits::END_RETRY_MS,
+    edge::{
+        node::Node,
+        outboxes::{contact_changes::ContactChange, outbox::Outbox, slot::WatchReason},
+    },
+    requests::watches::ReadContacts,
+    wire::error::HomeError,
+};
 use rollcall_presence::UserId;
-use std::collections::HashMap;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::time::sleep;
 
-impl LiveConnection {
-    /// Watches the user's contacts, now and as they change, and returns them. The client is sent nothing before the snapshot.
-    /// `is_admitted` says that the connection was accepted with these watches, so they do not count as growth.
-    ///
-    /// # Errors
-    /// `LimitExceeded`, `Unavailable`. The home may keep sending contact changes to this connection.
-    pub(super) async fn follow_contacts(&mut self, is_admitted: bool) -> Result<Vec<UserId>, ServiceError> {
-        let node = self.node.clone();
-        let priority = self.priority();
-        let count = self.contacts.as_deref().map_or(usize::MAX, |((contacts, _), _)| contacts.len());
-        node.gate.sized_turn(priority, count).await?.run(self.subscribe_to_contacts(is_admitted)).await
+/// A user's contacts, and the revision of the lists that they are from.
+pub(crate) type Contacts = (Vec<UserId>, u64);
+
+pub(super) async fn read_contacts(node: &Node, outbox: &Outbox) -> Result<Contacts, HomeError> {
+    let user = &outbox.viewer().user;
+    let (viewer, contacts) = node.homes.request(user, ReadContacts { user: user.clone() }).await?;
+    node.sync.set_viewer(outbox, &viewer);
+    Ok((contacts, viewer.view.lists_revision))
+}
+
+/// Catches up on edits of the contacts that the connection has missed. If the home does not respond, the outbox reports them again.
+pub(super) async fn catch_up(node: Arc<Node>, outbox: Arc<Outbox>) {
+    if let Ok((contacts, lists_revision)) = read_contacts(&node, &outbox).await {
+        outbox.set_contacts(&contacts, lists_revision);
     }
-
-    async fn subscribe_to_contacts(&mut self, is_admitted: bool) -> Result<Vec<UserId>, ServiceError> {
-        let user = self.user().clone();
-        // Before the request, so that a home that takes over in the meantime learns it from the announcement.
-        self.node.registry.record_followed(self.at.number, true);
-        let (contacts, revision) = match self.contacts.take().map(|first| *first) {
-            // An announcement repairs only the contacts and blocks that the outbox has.
-            Some((contacts, epoch)) if self.node.sync.settled_epoch(&user) == Some(epoch) => contacts,
-            _ => self.node.homes.request(&user, Follow { user: user.clone(), at: self.at.clone() }).await?,
-        };
-        self.node.admit_growth(is_admitted || self.is_restoring())?;
-        self.node.registry.check_watch_limit(&self.outbox, contacts.iter().map(|contact| &contact.user))?;
-        self.node.watches.watch(&self.outbox, &contacts, revision, false).await?;
-        load_group_watches(&self.node.rosters, &self.outbox, &contacts).await;
-        Ok(contacts.into_iter().map(|contact| contact.user).collect())
+    if outbox.lacks_contacts() {
+        sleep(Duration::from_millis(END_RETRY_MS)).await;
     }
+}
 
-    /// Follows the contacts for a client that knows the given versions of them. (`&mut` alone lets the future move between threads.)
-    pub(super) async fn follow_known(&mut self, known: Vec<(UserId, u64)>) -> Result<WatchedContacts, ServiceError> {
-        let followed_before = self.node.registry.follows(self.at.number) && !self.outbox.ignores_contacts();
-        self.outbox.accept_contact_changes();
-        let contacts = match self.follow_contacts(followed_before).await {
-            Ok(contacts) => contacts,
-            Err(error) => {
-                if !followed_before {
-                    self.stop_following();
-                }
-                return Err(error);
-            }
-        };
-        self.outbox.watches_all_contacts();
-        let mut known: HashMap<UserId, u64> = known.into_iter().collect();
-        let count = contacts.len();
-        let versions: Vec<Option<u64>> = contacts.iter().map(|user| known.remove(user)).collect();
-        let requested: Vec<_> = contacts.into_iter().zip(versions).collect();
-        let presences = self.snapshot(&requested);
-        // Users that are still watched for another reason are not named.
-        let mut unwatched: Vec<UserId> = known.into_keys().filter(|user| !self.outbox.is_watched(user)).collect();
-        unwatched.sort_unstable();
-        Ok(WatchedContacts { presences, unwatched, count })
+/// Watches added contacts, and stops watching removed ones. If the homes do not respond, the added contacts go back to the outbox for a
+/// later attempt, where an `unwatch` can still remove them.
+pub(super) async fn follow_changes(node: Arc<Node>, outbox: Arc<Outbox>, changes: BTreeMap<UserId, ContactChange>) {
+    let (mut added, mut removed) = (Vec::new(), Vec::new());
+    for (user, change) in changes {
+        (if change == ContactChange::Added { &mut added } else { &mut removed }).push(user);
     }
-
-    /// Ignores from now on the contact changes that the home sends. There is no message that would make the home stop, so the node goes on
-    /// to announce that this connection follows them.
-    fn stop_following(&self) {
-        self.outbox.drop_contacts();
+    let unwatched = node.watches.unwatch(&outbox, &removed, WatchReason::Contact);
+    if !unwatched.is_empty() {
+        outbox.notify_unwatched(unwatched);
+    }
+    if added.is_empty() || !node.registry.free_watch_capacity(&outbox, added.iter()) {
+        return;
+    }
+    let watching = async {
+        node.admit_growth(true)?;
+        node.watches.watch(&outbox, &added, WatchReason::Contact).await
+    };
+    if watching.await.is_ok() {
+        outbox.begin(&added);
+    } else {
+        outbox.requeue_contacts(added);
+        sleep(Duration::from_millis(END_RETRY_MS)).await;
     }
 }

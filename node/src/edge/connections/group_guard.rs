@@ -30,8 +30,8 @@ impl GroupGuard {
     /// Guards the connection with this number.
     pub(crate) fn start(node: &Arc<Node>, number: u64, user: &UserId, rooms: Vec<(RoomId, GroupId)>) -> Box<Self> {
         let (sender, required) = watch::channel(Required::from_iter(rooms));
-        let feed = Outbox::new(Viewer { user: user.clone(), service: false });
-        spawn_boxed(GuardTask { node: node.clone(), number, feed, required }.run());
+        let listener = Outbox::new(Viewer { user: user.clone(), service: false });
+        spawn_boxed(GuardTask { node: node.clone(), number, listener, required }.run());
         Box::new(Self { required: sender, withheld: BTreeMap::new() })
     }
 
@@ -43,7 +43,11 @@ impl GroupGuard {
 
     /// Whether the updates of `room` must wait for a [review](Self::review).
     pub(crate) fn withholds(&mut self, room: &Arc<dyn RoomDeliveries>, outbox: &Outbox) -> bool {
-        let must_wait = self.required.borrow().get(room.id()).is_some_and(|group| !outbox.may_receive_rooms_of(group));
+        let must_wait = self
+            .required
+            .borrow()
+            .get(room.id())
+            .is_some_and(|group| !outbox.viewer_lists(|lists| lists.may_receive_rooms_of(group)));
         if must_wait {
             self.withheld.insert(room.id().clone(), room.clone());
         }
@@ -59,24 +63,29 @@ impl GroupGuard {
 struct GuardTask {
     node: Arc<Node>,
     number: u64,
-    /// Receives the user's groups from the member feed, and nothing else.
-    feed: Arc<Outbox>,
+    /// Receives the user's lists, and nothing else.
+    listener: Arc<Outbox>,
     required: watch::Receiver<Required>,
 }
 
 impl GuardTask {
     async fn run(mut self) {
+        let Node { registry, sync, homes, .. } = &*self.node;
+        registry.add_listener(&self.listener);
+        if sync.refresh_viewers(std::slice::from_ref(&self.listener)).await != Ok(true) {
+            sync.announce_soon(homes.partition_of(&self.listener.viewer().user)); // the next announcement reads them
+        }
         let mut is_connected = true;
         while is_connected || self.has_members() {
-            self.node.rosters.directory.review(&self.feed, std::iter::empty());
+            let lacks_lists = self.listener.viewer_lists(|lists| lists.lists_revision().is_none());
             join_all(self.forbidden().into_iter().map(|room| self.remove_from(room))).await;
             tokio::select! {
-                () = poll_fn(|cx| self.feed.poll_pending(cx, false)) => {}
+                _ = poll_fn(|cx| self.listener.poll(cx, false)) => {}
                 changed = self.required.changed(), if is_connected => is_connected = changed.is_ok(),
-                () = sleep(Duration::from_millis(ROOMS_CHECK_MS)), if !is_connected => {}
+                () = sleep(Duration::from_millis(ROOMS_CHECK_MS)), if !is_connected || lacks_lists => {}
             }
         }
-        self.node.rosters.directory.release(&self.feed);
+        registry.remove_listener(&self.listener);
     }
 
     fn has_members(&self) -> bool {
@@ -85,9 +94,9 @@ impl GuardTask {
     }
 
     fn forbidden(&self) -> Vec<RoomId> {
-        let Some(own) = self.feed.own_member() else { return Vec::new() };
-        let required = self.required.borrow();
-        required.iter().filter(|(_, group)| !own.member.groups.contains(group)).map(|(id, _)| id.clone()).collect()
+        let groups = self.listener.viewer_lists(|lists| lists.lists_revision().map(|_| lists.groups().to_vec()));
+        let (Some(groups), required) = (groups, self.required.borrow()) else { return Vec::new() };
+        required.iter().filter(|(_, group)| !groups.contains(group)).map(|(id, _)| id.clone()).collect()
     }
 
     async fn remove_from(&self, id: RoomId) {

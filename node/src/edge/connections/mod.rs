@@ -4,5 +4,6 @@ pub mod connection;
 mod contacts;
 mod dnd_frames;
 pub(crate) mod group_guard;
+mod groups;
 pub(crate) mod opening;
 pub(crate) mod reopening;

@@ -1,6 +1,6 @@
 //! Opens a connection: admits it, and opens or resumes its session at the user's home.
 
-use super::connection::LiveConnection;
+use super::{connection::LiveConnection, contacts::read_contacts};
 use crate::{
     base::{limits::RETRY_AFTER_MS, token},
     edge::{
@@ -8,10 +8,7 @@ use crate::{
         node::Node,
         outboxes::outbox::Outbox,
     },
-    requests::{
-        connections::{Open, Opened},
-        watches::Follow,
-    },
+    requests::connections::{Open, Opened},
     wire::{
         batch::HomeMessage,
         error::HomeError,
@@ -74,21 +71,21 @@ impl ConnectionGuard {
         if track {
             self.outbox.follow_manual_status();
         }
-        // Before the request, so that a home that takes over in the meantime learns it from the announcement.
-        node.registry.record_followed(self.at.number, request.follow);
-        let epoch = node.sync.settled_epoch(&request.user);
-        let Opened { session, resumed, contacts, state } =
+        let Opened { session, resumed, viewer, contacts, state } =
             request_session(&node, &self.outbox, request, self.token.take(), priority).await?;
         self.is_open = true;
         let mut connection = LiveConnection::new(node.clone(), self.at.clone(), self.outbox.clone(), stream);
-        connection.contacts = contacts.zip(epoch).map(Box::new);
+        if let Some(viewer) = viewer {
+            node.sync.set_viewer(&self.outbox, &viewer);
+            connection.contacts = contacts.map(|contacts| Box::new((contacts, viewer.view.lists_revision)));
+        }
         if let Some(session) = session {
             connection.hold(session);
         }
         if let Some(state) = state {
-            node.registry.set_user_state(state);
+            node.registry.set_private_state(state);
         } else if track {
-            Box::pin(connection.track_user()).await;
+            Box::pin(connection.subscribe_private()).await;
         }
         Ok((connection, resumed))
     }
@@ -190,8 +187,8 @@ async fn request_session(
     );
     if request.follow && !node.registry.has_watch_capacity(outbox, node.limits.contacts) {
         // Near the limit, the contacts are counted first, so that a client that is rejected is not shown online.
-        let (contacts, _) = node.homes.request(&user, Follow { user: user.clone(), at: at.clone() }).await?;
-        node.registry.check_watch_limit(outbox, contacts.iter().map(|contact| &contact.user))?;
+        let (contacts, _) = read_contacts(node, outbox).await?;
+        node.registry.check_watch_limit(outbox, contacts.iter())?;
     }
     let last_contact = node.clock.unix_ms();
     let response = node.homes.request_as(&Caller::new(token), &user, request).await;

@@ -32,21 +32,19 @@ impl LiveConnection {
         let opening = self.node.homes.request(&request.user, open);
         let opened = stream.gateway.fence.guard(Box::pin(opening)).await?.map_err(ServiceError::from);
         let opened = opened.inspect_err(|error| stream.gateway.note_failure(&request.user, error))?;
+        opened.viewer.iter().for_each(|viewer| self.node.sync.set_viewer(&self.outbox, viewer));
         let session = opened.session.ok_or(ServiceError::Internal)?;
         let is_new = session.id == new;
         self.hold(session);
         self.session.iter().for_each(|held| self.node.rooms.renew_session(self.at.number, held));
         (self.is_resumed, self.opened_at) = (!is_new, self.node.clock.monotonic_ms());
         (self.following, self.dnd) = (None, None);
-        self.groups.unfollow_all(&self.node.rosters, &self.outbox);
+        self.rosters.unfollow_all(&self.node, self.at.number);
         self.node.watches.remove_watches(&self.outbox);
         self.node.homes.flush_unsubscribes();
         self.outbox.restart_own_user(request.setting);
-        if request.watch_contacts {
-            self.outbox.accept_contact_changes();
-        }
         if request.setting {
-            self.track_user().await;
+            self.subscribe_private().await;
         }
         Ok(is_new)
     }

@@ -12,7 +12,7 @@ use super::{
     polling::Polls,
     registry::connections::{ConnectionLimits, ConnectionRegistry},
     rooms::Rooms,
-    rosters::{directory::GroupDirectory, following::Rosters},
+    rosters::directory::GroupDirectory,
     sync::HomeSync,
     watches::subscribe::Watches,
 };
@@ -51,7 +51,6 @@ pub struct Node {
     pub(crate) surplus: parking_lot::Mutex<Surplus>,
     pub(crate) watches: Watches,
     pub(crate) rooms: Arc<Rooms>,
-    pub(crate) rosters: Rosters,
     pub(crate) gateways: Gateways,
     pub(crate) polls: Arc<Polls>,
 }
@@ -66,8 +65,15 @@ impl Node {
         let (this, count) = (homes.peers().this(), u16::try_from(homes.partitions().len()).unwrap_or(u16::MAX));
         let registry = ConnectionRegistry::new(this.clone(), connection_limits(&limits), count, clock.clone());
         let grace = Arc::new(GraceClock::new(this, presence.grace_ms, clock.monotonic_ms()));
+        let directory = GroupDirectory::new(clock.clone(), count, limits.roster);
         let rooms = Arc::new_cyclic(|rooms| Rooms {
-            sync: HomeSync::new(homes.clone(), registry.clone(), clock.clone(), Rooms::announcer(rooms.clone())),
+            sync: HomeSync::new(
+                homes.clone(),
+                registry.clone(),
+                directory,
+                clock.clone(),
+                Rooms::announcer(rooms.clone()),
+            ),
             clock: clock.clone(),
             homes: homes.clone(),
             registry: registry.clone(),
@@ -81,14 +87,9 @@ impl Node {
         let turns = TURNS_PER_WORKER * Handle::current().metrics().num_workers();
         Arc::new(Self {
             lost: LostConnections::new(clock.clone(), homes.clone(), presence.grace_ms),
-            watches: Watches::new(homes.clone(), registry.clone()),
+            watches: Watches::new(rooms.sync.clone()),
             sync: rooms.sync.clone(),
             rooms,
-            rosters: Rosters {
-                directory: GroupDirectory::new(this.clone(), clock.clone(), count, limits.roster),
-                clock: clock.clone(),
-                followed_max: limits.followed_groups,
-            },
             runtime: Handle::current(),
             client_stalls: ClientStalls::default(),
             surplus: Default::default(),

@@ -9,29 +9,11 @@ use std::{
 
 /// A change of a contact, reported by the user's home.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ContactChange {
+pub(crate) enum ContactChange {
     /// The contact was added: watch it.
-    Added {
-        /// Whether the user blocks the contact.
-        blocked: bool,
-        /// The revision of the user's partition.
-        revision: u64,
-    },
+    Added,
     /// The contact was removed: stop watching it.
     Removed,
-}
-
-/// What a connection knows about its user's contacts, beside those that it watches.
-#[derive(Debug, Default)]
-pub(crate) struct ContactsState {
-    /// Contacts that the client has stopped watching.
-    pub(crate) unwatched: BTreeSet<UserId>,
-    /// The revision of the newest change reported.
-    pub(crate) newest: u64,
-    /// The revision of the last complete list of contacts, which includes all older changes.
-    pub(crate) full_list_revision: u64,
-    /// Whether changes are ignored: the home still sends them after the connection has stopped following.
-    pub(crate) ignored: bool,
 }
 
 /// The changes of the contact list that the client has not been sent yet.
@@ -54,7 +36,8 @@ impl UnsentContacts {
 pub(crate) struct Contacts {
     /// The changes that have yet to be applied to the watches.
     pub(crate) follows: BTreeMap<UserId, ContactChange>,
-    pub(crate) followed: ContactsState,
+    /// Contacts that the client has stopped watching.
+    pub(crate) ignored: BTreeSet<UserId>,
     pub(crate) unsent: UnsentContacts,
     /// Former contacts that the client still takes for watched.
     pub(crate) unwatched: Vec<UserId>,

@@ -5,23 +5,20 @@
 
 use super::{
     contact_changes::{ContactChange, LazyContacts},
-    group_watches::GroupWatches,
-    latest::WatcherProgress,
+    group_lease::GroupLease,
     own_status::OwnManualStatus,
-    slot::{
-        ALWAYS, CONTACT, DIRTY, Decision, EXPLICIT, LIVE, SENT_STALE, SUBJECT_ALLOWS, UNCONFIRMED, WatchReason,
-        WatchSlot,
-    },
-    slot_table::{SlotRevisions, SlotTable},
-    subject::{Subject, Subjects},
+    slot::{Phase, Sight, WatchReason, WatchSlot},
+    slot_table::SlotTable,
+    subject::Subject,
+    viewer_lists::ViewerLists,
 };
-use crate::{base::limits::DELIVERY_MAX, wire::update::CheckedUser};
+use crate::base::limits::DELIVERY_MAX;
 use parking_lot::Mutex;
 use rollcall_api::{
     service::{Delivery, GoodbyeReason},
     wire::EncodedPresence,
 };
-use rollcall_presence::{GroupId, RoomId, UserId, Viewer, dnd::DndRules};
+use rollcall_presence::{GroupId, RoomId, UserId, Viewer, dnd::DndRules, visibility::Relation};
 use std::{
     collections::{BTreeMap, HashSet, VecDeque},
     sync::Arc,
@@ -31,24 +28,22 @@ use std::{
 #[derive(Debug, Default)]
 pub(crate) struct OutboxState {
     pub(crate) slots: SlotTable<WatchSlot>,
-    /// For each slot, one more than the revision of the last decision of the viewer's home.
-    viewer_revisions: SlotRevisions,
-    dirty: Vec<u32>,
-    explicit: u32,
+    pub(super) dirty: Vec<u32>,
+    /// How many users are watched explicitly.
+    pub(super) explicit: u32,
     pub(super) contacts: LazyContacts,
-    /// One more than the revision of the latest decision of the viewer's home, about any user; 0 before the first.
-    viewer_decided: u64,
+    /// The revision of the user's lists that the known contacts are from; `None` unless the connection follows its contacts.
+    pub(super) contacts_revision: Option<u64>,
+    pub(super) viewer_lists: ViewerLists,
     /// The user's own manual status, if the client is sent it.
     pub(super) setting: Option<Box<OwnManualStatus>>,
     /// What there is to be sent about rooms and rosters; `None` for a client that had none.
     lists: Option<Box<ListQueue>>,
-    /// `None` until something depends on groups.
-    pub(crate) groups: Option<Box<GroupWatches>>,
-    pub(crate) is_review_due: bool,
+    is_review_due: bool,
     pub(super) goodbye: Option<(GoodbyeReason, u64)>,
     waker: Option<Waker>,
     /// How many pending states were replaced by newer ones.
-    conflated: u64,
+    conflated: u32,
 }
 
 /// A room, as the outboxes of its connections see it.
@@ -94,8 +89,8 @@ pub struct Outbox {
     pub(crate) inner: Mutex<OutboxState>,
 }
 
-// With the counters of its `Arc`, it fills a block of 224 bytes.
-const _: () = assert!(size_of::<Outbox>() <= 208);
+// With the counters of its `Arc`, it fills a block of 256 bytes.
+const _: () = assert!(size_of::<Outbox>() <= 240);
 
 /// The result of a poll.
 #[derive(Debug)]
@@ -104,10 +99,12 @@ pub(crate) enum OutboxItem {
     Delivery(Delivery),
     /// Contact changes, which must be handled first.
     Follows(BTreeMap<UserId, ContactChange>),
+    /// The contacts must be read again.
+    ContactsMissed,
     List(PendingList),
     /// The user's snooze or schedule has changed.
     Dnd(Box<DndRules>),
-    /// The viewer's groups, or the watches that depend on them, have changed.
+    /// The viewer's groups or blocks, or the lease on them, have changed.
     Review,
 }
 
@@ -128,70 +125,78 @@ impl Outbox {
         self.inner.lock().mark_changed(slot);
     }
 
-    /// Applies a decision of the subject's home about the viewer.
-    pub(crate) fn subject_decides(&self, slot: u32, decision: Decision, confirmed: bool) {
-        self.apply_subject_decision(slot, decision, confirmed, false);
-    }
-
-    /// The same. With `replaces`, the decision also replaces a different one of the same revision.
-    pub(crate) fn apply_subject_decision(&self, slot: u32, decision: Decision, confirmed: bool, replaces: bool) {
+    /// Changes a slot, unless it no longer belongs to `subject`. The slot is marked if `change` returns `true`.
+    fn change_slot(&self, subject: &Subject, number: u32, change: impl FnOnce(&mut WatchSlot) -> bool) {
         let mut inner = self.inner.lock();
-        let Some(Some(held)) = inner.slots.get_mut(slot as usize) else { return };
-        if replaces && held.subject_decided() == decision.revision + 1 && held.is(SUBJECT_ALLOWS) != decision.allowed {
-            held.set_subject_decided(decision.revision);
-        }
-        // While decisions may be missing, a decision that changes nothing still matters: it may allow a newer presence.
-        let changes = held.is(SUBJECT_ALLOWS) != decision.allowed || held.subject.is_ahead();
-        let newer = held.subject_decides(decision);
-        if (confirmed && held.confirm(decision.revision)) || (newer && changes) {
-            inner.mark_changed(slot);
-        }
-        if newer && !decision.allowed {
-            inner.request_review();
+        let slot = inner.slots.get_mut(number as usize).and_then(Option::as_mut);
+        if slot.filter(|slot| std::ptr::eq(&*slot.subject, subject)).is_some_and(change) {
+            inner.mark_changed(number);
         }
     }
 
-    /// Whether the subject's home allows the viewer to see the subject of a slot.
-    pub(crate) fn subject_allows(&self, slot: u32) -> bool {
-        self.inner.lock().slots.get(slot as usize).is_some_and(|s| s.as_ref().is_some_and(|s| s.is(SUBJECT_ALLOWS)))
+    pub(super) fn set_relation(&self, subject: &Subject, number: u32, relation: Relation) {
+        self.change_slot(subject, number, |slot| slot.relation.replace(relation) != Some(relation));
     }
 
-    /// Whether the permission to see the subject of a slot comes only from a replica.
-    pub(crate) fn is_unconfirmed(&self, slot: u32) -> bool {
-        let inner = self.inner.lock();
-        matches!(inner.slots.get(slot as usize), Some(Some(held)) if held.is(UNCONFIRMED) && !held.is(ALWAYS))
+    /// Forgets the relation of a slot, unless it is `next` already.
+    pub(super) fn withdraw_relation(&self, subject: &Subject, number: u32, next: Relation) {
+        self.change_slot(subject, number, |slot| {
+            slot.relation.take_if(|relation| *relation != next);
+            false
+        });
     }
 
-    /// What the client was last sent about the subject of a slot, and what it may see.
-    pub(crate) fn progress(&self, slot: u32) -> Option<WatcherProgress> {
-        self.inner.lock().slots.get(slot as usize)?.as_ref().map(WatchSlot::progress)
+    /// Gives a slot `relation` if it is still waiting for its first answer. Returns `false` if it is left without any.
+    pub(super) fn set_first_relation(&self, subject: &Subject, number: u32, relation: Option<Relation>) -> bool {
+        let mut is_settled = true;
+        self.change_slot(subject, number, |slot| {
+            let is_first = slot.relation.is_none() && !slot.is_unconfirmed;
+            if is_first {
+                slot.relation = relation;
+            }
+            is_settled = slot.relation.is_some();
+            is_first
+        });
+        is_settled
     }
 
-    /// Records what the viewer may see now, because decisions about the subject of a slot may be missing from now on.
-    pub(crate) fn keep_access(&self, slot: u32) {
-        if let Some(Some(held)) = self.inner.lock().slots.get_mut(slot as usize) {
-            held.keep_access();
-        }
+    pub(super) fn set_confirmed(&self, subject: &Subject, number: u32, is_confirmed: bool) {
+        self.change_slot(subject, number, |slot| {
+            std::mem::replace(&mut slot.is_unconfirmed, !is_confirmed) == is_confirmed
+        });
     }
 
-    /// Applies a decision of the viewer's home about whether the viewer blocks the subject.
-    pub fn viewer_decides(&self, subject: &UserId, decision: Decision) {
+    pub(super) fn slot_of(&self, subject: &Subject) -> Option<u32> {
+        self.inner.lock().find(subject.user())
+    }
+
+    pub(super) fn sent_version(&self, slot: u32) -> Option<u64> {
+        self.inner.lock().slots.get(slot as usize)?.as_ref()?.sent_version()
+    }
+
+    pub(super) fn depends_on_groups(&self, slot: u32) -> bool {
+        let OutboxState { slots, viewer_lists, .. } = &*self.inner.lock();
+        matches!(slots.get(slot as usize), Some(Some(slot)) if slot.depends_on_groups(viewer_lists))
+    }
+
+    /// The lease on the viewer's groups, if it has run out and a watch depends on it.
+    pub(crate) fn missing_lease(&self) -> Option<Arc<GroupLease>> {
+        let OutboxState { slots, viewer_lists: lists, .. } = &*self.inner.lock();
+        let lease = lists.lease().filter(|lease| !self.viewer.service && !lease.is_valid())?;
+        slots.iter().flatten().any(|slot| slot.depends_on_groups(lists)).then(|| lease.clone())
+    }
+
+    /// Has everything evaluated again that depends on the viewer's groups, if there are any.
+    pub(crate) fn review_groups(&self) {
         let mut inner = self.inner.lock();
-        inner.viewer_decided = inner.viewer_decided.max(decision.revision + 1);
-        let Some(slot) = inner.find(subject) else { return };
-        if inner.viewer_decides(slot, decision) {
-            inner.mark_changed(slot);
+        if inner.viewer_lists.lease().is_some() {
+            inner.review(&self.viewer);
         }
-    }
-
-    /// Whether the viewer's home decided anything after `revision`. A decision about a user that was not watched yet was lost.
-    pub fn decided_since(&self, revision: u64) -> bool {
-        self.inner.lock().viewer_decided > revision + 1
     }
 
     /// How many pending states were replaced by newer ones since the last call.
     pub fn take_conflated(&self) -> u64 {
-        std::mem::take(&mut self.inner.lock().conflated)
+        std::mem::take(&mut self.inner.lock().conflated).into()
     }
 
     /// Whether `user` is watched for any reason.
@@ -239,23 +244,18 @@ impl Outbox {
         self.inner.lock().goodbye.is_some()
     }
 
-    /// Marks the watches whose partition's stale flag has changed. Returns how many slots it has scanned, and how many it has marked.
-    pub(crate) fn mark_changed_staleness(&self) -> (usize, usize) {
+    /// Marks the watches that have news although no update has marked them. Returns how many slots it has scanned, and how many it has
+    /// marked.
+    pub(crate) fn mark_outdated(&self) -> (usize, usize) {
         let mut inner = self.inner.lock();
-        let (count, pending) = (inner.slots.len(), inner.dirty.len());
-        for slot in 0..count {
-            if inner.slots[slot].as_ref().is_some_and(WatchSlot::differs_from_stale_flag) {
-                inner.mark_changed(slot as u32);
-            }
-        }
-        (count, inner.dirty.len() - pending)
+        (inner.slots.len(), inner.mark_outdated(&self.viewer))
     }
 
     /// How many users would be watched explicitly if `users` were added.
     pub fn explicit_with<'a>(&self, users: impl Iterator<Item = &'a UserId>) -> u32 {
         let inner = self.inner.lock();
-        let new =
-            users.enumerate().filter(|(at, u)| !inner.listed_slot(*at, u).is_some_and(|s| s.is(EXPLICIT))).count();
+        let is_explicit = |slot: &WatchSlot| slot.reason.includes(WatchReason::Explicit);
+        let new = users.enumerate().filter(|(at, user)| !inner.listed_slot(*at, user).is_some_and(is_explicit)).count();
         inner.explicit + u32::try_from(new).unwrap_or(u32::MAX)
     }
 
@@ -263,91 +263,9 @@ impl Outbox {
     pub(crate) fn reserve(&self, count: usize) {
         let mut inner = self.inner.lock();
         if inner.slots.used() == 0 {
-            (inner.slots, inner.viewer_revisions) = Default::default();
+            inner.slots = SlotTable::default();
             inner.slots.reserve(count);
         }
-    }
-
-    /// Watches `user` for one more reason. The client is sent nothing about the user before the snapshot. Returns `true` if the user was
-    /// not watched for this reason before.
-    pub fn add(self: &Arc<Self>, subjects: &Subjects, user: &UserId, explicit: bool) -> bool {
-        self.add_interned(subjects, user, || None, explicit)
-    }
-
-    /// The same. If no connection watches the user yet, `interned` can return a copy of the id that is in memory anyway.
-    pub(crate) fn add_interned(
-        self: &Arc<Self>,
-        subjects: &Subjects,
-        user: &UserId,
-        interned: impl FnOnce() -> Option<UserId>,
-        explicit: bool,
-    ) -> bool {
-        let flag = if explicit { EXPLICIT } else { CONTACT };
-        {
-            let mut inner = self.inner.lock();
-            let slot = inner.find(user);
-            if let Some(held) = slot.and_then(|s| inner.slots[s as usize].as_mut()) {
-                let first = !held.is(flag);
-                held.put(flag, true);
-                inner.explicit += u32::from(first && explicit);
-                return first;
-            }
-        }
-        let always = if self.viewer.service || self.viewer.user == *user { ALWAYS } else { 0 };
-        subjects.add(user, interned, self, |subject| self.inner.lock().insert(subject, flag | always));
-        true
-    }
-
-    /// The subject of `user`, if this connection watches it.
-    pub fn subject(&self, user: &UserId) -> Option<Arc<Subject>> {
-        self.listed_subject(0, user)
-    }
-
-    /// The same for the user at `position` in the list that is being watched.
-    pub(crate) fn listed_subject(&self, position: usize, user: &UserId) -> Option<Arc<Subject>> {
-        self.inner.lock().listed_slot(position, user).map(|slot| slot.subject.clone())
-    }
-
-    /// Applies the first decisions of both homes, unless newer ones have come in the meantime. `stale` means that no home has confirmed the
-    /// subject's decision.
-    pub fn granted(&self, subject: &UserId, by_viewer: Decision, by_subject: Decision, stale: bool) {
-        self.listed_granted(0, subject, by_viewer, by_subject, stale);
-    }
-
-    /// The same for the subject at `position` in the list that is being watched.
-    pub(crate) fn listed_granted(
-        &self,
-        position: usize,
-        subject: &UserId,
-        by_viewer: Decision,
-        by_subject: Decision,
-        stale: bool,
-    ) {
-        let mut inner = self.inner.lock();
-        let Some(slot) = inner.slots.find_listed(position, subject) else { return };
-        let viewer_is_new = inner.viewer_decides(slot, by_viewer);
-        let Some(Some(held)) = inner.slots.get_mut(slot as usize) else { return };
-        let subject_is_new = held.subject_decides(by_subject);
-        let confirms = !stale && held.confirm(by_subject.revision);
-        held.put(UNCONFIRMED, stale || held.is(UNCONFIRMED));
-        if stale {
-            held.subject.set_unverified();
-        }
-        if held.needs_group() {
-            inner.request_review();
-        }
-        if viewer_is_new || subject_is_new || confirms {
-            inner.mark_changed(slot);
-        }
-    }
-
-    /// The `users` whose latest presence is newer than the viewer's permission to see them. With `confirmed`, users whose permission
-    /// comes from a replica are left out.
-    pub fn outdated(&self, users: &[CheckedUser], confirmed: bool) -> Vec<CheckedUser> {
-        let inner = self.inner.lock();
-        let is_outdated = |slot: &WatchSlot| slot.is_outdated() && !(confirmed && slot.is(UNCONFIRMED));
-        let slots = users.iter().enumerate().map(|(position, of)| (of, inner.listed_slot(position, &of.user)));
-        slots.filter(|(_, slot)| slot.is_some_and(is_outdated)).map(|(of, _)| of.clone()).collect()
     }
 
     /// The presences of `users`, whose changes are sent from now on. If the client knows a version of a user, that user is included only
@@ -361,76 +279,34 @@ impl Outbox {
         }
         let mut snapshot = Vec::with_capacity(users.len());
         for (position, (user, known)) in users.iter().enumerate() {
-            let Some(slot) = inner.slots.find_listed(position, user) else { continue };
-            let Some(Some(held)) = inner.slots.get_mut(slot as usize) else { continue };
-            held.put(LIVE, true);
-            let access = held.group_access(inner.groups.as_deref_mut(), &self.viewer);
-            let Some(presence) = held.snapshot(*known, access).map(|presence| held.as_sent(presence)) else {
-                held.put(SENT_STALE, held.is(SENT_STALE | UNCONFIRMED));
-                continue;
-            };
-            held.sent(&presence);
-            if let Some(known) = known.filter(|known| (1..*known).contains(&presence.version)) {
-                // The client knows a newer version than this node can confirm. Send it nothing older until this node has caught up.
-                held.claim(known);
-                held.put(SENT_STALE, presence.stale && held.is(UNCONFIRMED));
-            }
-            let is_newer = |known| presence.version > known || (presence.version == 0 && known > 0);
-            if known.is_none_or(|known| is_newer(known) || (presence.stale && presence.version == known)) {
-                snapshot.push(presence);
-            }
+            let Some(number) = inner.slots.find_listed(position, user) else { continue };
+            snapshot.extend(inner.take_presence(number, &self.viewer, |slot, sight| first_sight(slot, sight, *known)));
         }
         inner.dirty.shrink_to_fit();
         snapshot
     }
 
-    /// The users of the last snapshot whose home has not responded. They count as sent `stale`, so they are sent once it does.
+    /// The users of the last snapshot that a home has yet to confirm. They count as sent `stale`, so they are sent once it does.
     pub(crate) fn unconfirmed(&self, users: &[(UserId, Option<u64>)]) -> Box<[UserId]> {
         let inner = self.inner.lock();
-        let is_unconfirmed = |slot: &WatchSlot| slot.is(UNCONFIRMED) && slot.is(SENT_STALE);
+        let lacks_lease = inner.viewer_lists.lacks_lease();
+        let is_unconfirmed = |slot: &WatchSlot| slot.is_sent_stale() && (slot.is_unconfirmed || lacks_lease);
         let listed = users.iter().map(|(user, _)| user).enumerate();
         let unconfirmed = listed.filter(|(at, user)| inner.listed_slot(*at, user).is_some_and(is_unconfirmed));
         unconfirmed.map(|(_, user)| user.clone()).collect()
     }
 
     /// Starts to send changes of `users`, and first their current state.
-    pub fn begin<'a>(&self, users: impl Iterator<Item = &'a UserId>) {
+    pub fn begin(&self, users: &[UserId]) {
         let mut inner = self.inner.lock();
         for user in users {
-            let Some(slot) = inner.find(user) else { continue };
-            if let Some(Some(held)) = inner.slots.get_mut(slot as usize)
-                && !held.is(LIVE)
+            let Some(number) = inner.find(user) else { continue };
+            if let Some(slot) = inner.slots[number as usize].as_mut().filter(|slot| slot.phase == Phase::AwaitsSnapshot)
             {
-                held.put(LIVE, true);
-                inner.mark_changed(slot);
+                slot.phase = Phase::Idle;
+                inner.mark_changed(number);
             }
         }
-    }
-
-    /// Removes the reasons `reason` for watching `user`. Returns `true` if this connection no longer watches the user. Calls `forgotten` if
-    /// no other connection does either.
-    pub fn remove(
-        &self,
-        subjects: &Subjects,
-        user: &UserId,
-        reason: WatchReason,
-        forgotten: impl FnOnce(&UserId),
-    ) -> bool {
-        let (subject, slot) = {
-            let mut inner = self.inner.lock();
-            let Some(slot) = inner.find(user) else { return false };
-            let Some(held) = inner.slots[slot as usize].as_mut() else { return false };
-            let (was_explicit, left) = (held.is(EXPLICIT), held.flags & (EXPLICIT | CONTACT) & !reason.flags());
-            if left != 0 {
-                held.put(reason.flags(), false);
-                inner.explicit -= u32::from(was_explicit && left & EXPLICIT == 0);
-                return false;
-            }
-            (held.subject.clone(), slot)
-        };
-        subjects.remove(&subject, self, slot, forgotten);
-        self.inner.lock().remove_slot(slot);
-        true
     }
 
     pub fn watched(&self) -> Vec<UserId> {
@@ -440,7 +316,8 @@ impl Outbox {
     /// Ready if there is anything to do for the socket; otherwise wakes the task once there is. Takes nothing out.
     pub fn poll_pending(&self, cx: &Context<'_>, follow: bool) -> Poll<()> {
         let mut inner = self.inner.lock();
-        let follows = (follow && !inner.contacts.follows.is_empty()) || !inner.contacts.unsent.changes.is_empty();
+        let has_changes = !inner.contacts.follows.is_empty() || inner.lacks_contacts();
+        let follows = (follow && has_changes) || !inner.contacts.unsent.changes.is_empty();
         let setting = inner.setting.as_ref().is_some_and(|own| own.is_new());
         let lists = inner.lists.as_ref().is_some_and(|lists| lists.has_pending());
         let presences = !inner.contacts.unwatched.is_empty() || !inner.dirty.is_empty();
@@ -458,11 +335,14 @@ impl Outbox {
         if let Some((reason, after_ms)) = inner.goodbye {
             return Poll::Ready(OutboxItem::Delivery(Delivery::Goodbye { reason, after_ms }));
         }
-        if inner.is_review_due {
+        if std::mem::take(&mut inner.is_review_due) {
             return Poll::Ready(OutboxItem::Review);
         }
         if follow && !inner.contacts.follows.is_empty() {
             return Poll::Ready(OutboxItem::Follows(std::mem::take(&mut inner.contacts.edit().follows)));
+        }
+        if follow && inner.lacks_contacts() {
+            return Poll::Ready(OutboxItem::ContactsMissed);
         }
         if let Some(setting) = inner.setting.as_mut().and_then(|own| own.take()) {
             return Poll::Ready(OutboxItem::Delivery(Delivery::ManualStatus(setting)));
@@ -507,16 +387,6 @@ impl OutboxState {
         self.slots[self.slots.find_listed(position, user)? as usize].as_ref()
     }
 
-    /// Applies a decision of the viewer's home. Returns `false` if it is not newer than the last one about this slot.
-    fn viewer_decides(&mut self, slot: u32, decision: Decision) -> bool {
-        let Some(Some(held)) = self.slots.get_mut(slot as usize) else { return false };
-        let newer = held.viewer_decides(decision, self.viewer_revisions.get(slot));
-        if newer {
-            self.viewer_revisions.set(slot, self.slots.len(), decision.revision + 1);
-        }
-        newer
-    }
-
     fn register_waker(&mut self, cx: &Context<'_>) {
         if !self.waker.as_ref().is_some_and(|w| w.will_wake(cx.waker())) {
             self.waker = Some(cx.waker().clone());
@@ -529,35 +399,40 @@ impl OutboxState {
         }
     }
 
-    pub(crate) fn request_review(&mut self) {
+    /// Has the watches, rosters and rooms evaluated again, because the viewer's lists or the lease on them have changed.
+    pub(super) fn review(&mut self, viewer: &Viewer) {
+        self.mark_outdated(viewer);
         self.is_review_due = true;
         self.wake();
     }
 
-    pub(crate) fn mark_changed(&mut self, slot: u32) {
-        let Some(Some(held)) = self.slots.get_mut(slot as usize) else { return };
-        if held.is(DIRTY) || !held.is(LIVE) {
-            self.conflated += u64::from(held.is(DIRTY));
-            return;
+    /// Marks the slots that have news. Returns how many.
+    pub(super) fn mark_outdated(&mut self, viewer: &Viewer) -> usize {
+        let pending = self.dirty.len();
+        for number in 0..self.slots.len() as u32 {
+            let Some(slot) = self.slots[number as usize].as_ref().filter(|slot| slot.phase == Phase::Idle) else {
+                continue;
+            };
+            let sight = slot.sight(number, viewer, &self.viewer_lists, &slot.subject.view());
+            if sight.is_some_and(|sight| slot.is_news(sight)) {
+                self.mark_changed(number);
+            }
         }
-        tracing::trace!(target: "rollcall::path", hop = "Outbox::mark_changed");
-        held.put(DIRTY, true);
-        self.dirty.push(slot);
-        self.wake();
+        self.dirty.len() - pending
     }
 
-    fn insert(&mut self, subject: Arc<Subject>, flags: u16) -> u32 {
-        self.explicit += u32::from(flags & EXPLICIT != 0);
-        self.slots.insert(WatchSlot::new(subject, flags))
-    }
-
-    fn remove_slot(&mut self, slot: u32) {
-        let Some(held) = self.slots.remove(slot) else { return };
-        self.explicit -= u32::from(held.is(EXPLICIT));
-        if self.groups.as_ref().is_some_and(|groups| groups.tracks(held.subject.user())) {
-            self.request_review();
+    fn mark_changed(&mut self, number: u32) {
+        let Some(Some(slot)) = self.slots.get_mut(number as usize) else { return };
+        match slot.phase {
+            Phase::AwaitsSnapshot => {}
+            Phase::Pending => self.conflated = self.conflated.saturating_add(1),
+            Phase::Idle => {
+                tracing::trace!(target: "rollcall::path", hop = "Outbox::mark_changed");
+                slot.phase = Phase::Pending;
+                self.dirty.push(number);
+                self.wake();
+            }
         }
-        self.dirty.retain(|d| *d != slot);
     }
 
     /// Takes out the pending states of at most [`DELIVERY_MAX`] users, as they are now.
@@ -565,30 +440,50 @@ impl OutboxState {
         let mut presences = Vec::new();
         let mut scanned = 0;
         // Users without a change are skipped, so that they do not delay the others.
-        while let Some(slot) = self.dirty.get(scanned).copied().filter(|_| presences.len() < DELIVERY_MAX) {
+        while let Some(number) = self.dirty.get(scanned).copied().filter(|_| presences.len() < DELIVERY_MAX) {
             scanned += 1;
-            let Some(Some(held)) = self.slots.get_mut(slot as usize) else { continue };
-            if !held.is(DIRTY) {
-                continue; // its state was sent with a snapshot
-            }
-            held.put(DIRTY, false);
-            let access = held.group_access(self.groups.as_deref_mut(), viewer);
-            let Some(presence) = held.pending_presence(access).map(|presence| held.as_sent(presence)) else { continue };
-            let progress = held.progress();
-            let is_outdated = self.groups.as_mut().is_some_and(|groups| groups.is_outdated(&presence, progress));
-            if is_outdated || (presence.stale && held.was_sent_more_than(&presence)) {
-                continue;
-            }
-            // A client before 0.5.0 ignores `unconfirmed`, so it may lack the flag of the version that it has claimed.
-            let is_new = presence.version != progress.sent
-                || presence.stale != held.is(SENT_STALE)
-                || (presence.stale && progress.is_claimed);
-            held.sent(&presence);
-            if is_new {
-                presences.push(presence);
+            // Otherwise its state was sent with a snapshot.
+            if matches!(self.slots.get(number as usize), Some(Some(slot)) if slot.phase == Phase::Pending) {
+                presences
+                    .extend(self.take_presence(number, viewer, |slot, sight| sight.filter(|it| slot.is_news(*it))));
             }
         }
         self.dirty.drain(..scanned);
         presences
     }
+
+    /// Encodes what `choose` wants sent of what the viewer may see in a slot. Every presence of a watch leaves the node through here.
+    fn take_presence(
+        &mut self,
+        number: u32,
+        viewer: &Viewer,
+        choose: impl FnOnce(&mut WatchSlot, Option<Sight>) -> Option<Sight>,
+    ) -> Option<Arc<EncodedPresence>> {
+        let slot = self.slots.get_mut(number as usize)?.as_mut()?;
+        slot.phase = Phase::Idle;
+        let subject = slot.subject.clone();
+        let mut view = subject.view();
+        let sight = slot.sight(number, viewer, &self.viewer_lists, &view);
+        let presence =
+            choose(slot, sight).and_then(|sight| slot.send(number, sight, &mut self.viewer_lists, &mut view));
+        sight.into_iter().for_each(|sight| slot.keep_shown(number, sight, &mut self.viewer_lists, &mut view));
+        view.count_reader();
+        presence
+    }
+}
+
+/// What a snapshot has of `sight` for a client that knows the version `known`. If that is nothing, it records what the client has.
+fn first_sight(slot: &mut WatchSlot, sight: Option<Sight>, known: Option<u64>) -> Option<Sight> {
+    let Some(sight) = sight else {
+        let Some(held) = known.or(slot.sent_version()) else { return Some(Sight::UNKNOWN) };
+        slot.set_sent(held, true);
+        return None;
+    };
+    let is_wanted = |known| match sight.version {
+        version if version == known => sight.stale,
+        version => version == 0 || version > known,
+    };
+    let Some(known) = known.filter(|known| !is_wanted(*known)) else { return Some(sight) };
+    slot.set_sent(known, sight.stale && slot.is_unconfirmed);
+    None
 }

@@ -2,34 +2,87 @@
 
 use super::{
     contact_changes::ContactChange,
-    latest::KnownDecisions,
     outbox::{Outbox, OutboxItem},
-    slot::{Decision, WatchReason},
-    subject::Subjects,
+    slot::WatchReason,
+    subject::{Answered, Subject},
+    subjects::{AddedWatch, Subjects},
 };
-use crate::{base::limits::DELIVERY_MAX, wire::update::CheckedUser};
+use crate::{
+    base::limits::DELIVERY_MAX,
+    time::clock::{Clock, SystemClock},
+    wire::{
+        subscription::{Answer, Source},
+        user_view::{ListEdit, UserUpdate, UserView},
+    },
+};
 use rollcall_api::service::{Delivery, GoodbyeReason};
-use rollcall_presence::{PublicPresence, RoomId, Status, UserId, Viewer};
+use rollcall_presence::{
+    ListKind, PartitionId, PublicPresence, RoomId, Status, UserId, Viewer, ring::fingerprint, visibility::Relation,
+};
 use std::{
     sync::Arc,
     task::{Context, Poll, Waker},
 };
 
+pub(crate) const CONTACT: Relation = Relation { is_contact: true, is_blocked: false };
+pub(crate) const STRANGER: Relation = Relation { is_contact: false, is_blocked: false };
+pub(crate) const BLOCKED: Relation = Relation { is_contact: true, is_blocked: true };
+
 pub(crate) fn user(name: &str) -> UserId {
     UserId::new(name).unwrap()
 }
 
-/// A user that the viewer does not block.
-pub(crate) fn unblocked(name: &str) -> CheckedUser {
-    CheckedUser { user: user(name), blocked: false }
+/// An online user whose lists have the revision 1.
+pub(crate) fn view(name: &str, version: u64, revision: u64) -> UserView {
+    let presence =
+        PublicPresence { status: Status::Online, since: Some(1), version, ..PublicPresence::never_seen(user(name)) };
+    UserView { presence, revision, lists_revision: 1, groups: Vec::new() }
 }
 
-pub(crate) fn allowed_at(revision: u64) -> Decision {
-    Decision { allowed: true, revision }
+/// An update that changes no list.
+pub(crate) fn update(view: UserView) -> UserUpdate {
+    let (previous_lists_revision, edits, left_groups) = (view.lists_revision, Vec::new(), Vec::new());
+    UserUpdate { view, previous_lists_revision, edits, left_groups, blocks: None, private: None }
 }
 
-pub(crate) fn presence(name: &str, version: u64) -> PublicPresence {
-    PublicPresence { status: Status::Online, since: Some(1), version, ..PublicPresence::never_seen(user(name)) }
+/// An update at `revision` that gives `other` a new place on the lists of the revision `previous`.
+pub(crate) fn edit(view: UserView, previous: u64, other: &str, relation: Relation) -> UserUpdate {
+    let edits = vec![ListEdit { list: ListKind::Contacts, other: user(other), relation }];
+    let view = UserView { lists_revision: view.revision, ..view };
+    UserUpdate { previous_lists_revision: previous, edits, ..update(view) }
+}
+
+pub(crate) fn no_subjects() -> Subjects {
+    Subjects::new(1, &(Arc::new(SystemClock::default()) as Arc<dyn Clock>))
+}
+
+/// The outbox of a viewer who has neither groups nor blocks.
+pub(crate) fn outbox_of(name: &str, subjects: &Subjects) -> Arc<Outbox> {
+    let outbox = Outbox::new(Viewer { user: user(name), service: false });
+    outbox.set_viewer_lists(&view(name, 1, 1), &[], subjects.lease(PartitionId(0)));
+    outbox
+}
+
+pub(crate) fn add(outbox: &Arc<Outbox>, subjects: &Subjects, user: &UserId, reason: WatchReason) -> AddedWatch {
+    outbox.add(subjects, (user, subjects.locate(user)), || None, reason)
+}
+
+/// Watches a user, applies an answer with `view`, and takes the snapshot.
+pub(crate) fn subscribe(outbox: &Arc<Outbox>, subjects: &Subjects, view: UserView, relation: Relation) {
+    let (user, revision) = (view.user().clone(), view.revision);
+    let AddedWatch { subject, slot, .. } = add(outbox, subjects, &user, WatchReason::Explicit);
+    let answer = Answer { view: Some(Box::new(view)), relation: Some(relation), lists: None };
+    let answered = Answered { asked: subject.question(false).1, answer: &answer, revision, source: Source::Home };
+    subject.apply_answer(&answered, (outbox, slot)).unwrap();
+    assert_eq!(outbox.snapshot(&[(user, None)]).len(), 1);
+}
+
+/// Applies an answer with `view` that no watcher has asked for.
+pub(crate) fn refresh(subject: &Subject, view: UserView, source: Source) {
+    let (revision, answer) = (view.revision, Answer { view: Some(Box::new(view)), relation: None, lists: None });
+    subject
+        .apply_answer_for_all(&Answered { asked: subject.question(false).1, answer: &answer, revision, source })
+        .unwrap();
 }
 
 pub(crate) struct Watch {
@@ -38,41 +91,49 @@ pub(crate) struct Watch {
 }
 
 impl Watch {
-    /// A connection of bob that watches `names`. Each is allowed at revision 1 and has version 1, and the snapshot is taken.
+    /// A connection of bob that watches `names`. Each has him as a contact and has version 1, and the snapshot is taken.
     pub(crate) fn of(names: &[&str]) -> Self {
-        let subjects = Subjects::default();
-        let outbox = Outbox::new(Viewer { user: user("bob"), service: false });
-        for name in names {
-            assert!(outbox.add(&subjects, &user(name), true));
-            subjects.get(&user(name)).unwrap().set_presence(&presence(name, 1), 1, false, KnownDecisions::Complete);
-            outbox.granted(&user(name), allowed_at(1), allowed_at(1), false);
-        }
-        let requested: Vec<_> = names.iter().map(|n| (user(n), None)).collect();
-        assert_eq!(outbox.snapshot(&requested).len(), names.len());
+        let subjects = no_subjects();
+        let outbox = outbox_of("bob", &subjects);
+        names.iter().for_each(|name| subscribe(&outbox, &subjects, view(name, 1, 1), CONTACT));
         Self { subjects, outbox }
     }
 
-    pub(crate) fn set_presence(&self, name: &str, version: u64, revision: u64) {
-        self.subjects.get(&user(name)).unwrap().set_presence(
-            &presence(name, version),
-            revision,
-            false,
-            KnownDecisions::Complete,
-        );
+    /// The same for an outbox whose subjects are elsewhere.
+    pub(crate) fn with(outbox: Arc<Outbox>) -> Self {
+        Self { outbox, subjects: no_subjects() }
     }
 
-    pub(crate) fn decide(&self, name: &str, allowed: bool, revision: u64) {
-        self.subjects.get(&user(name)).unwrap().decide(revision, true, |_| Some(allowed));
+    pub(crate) fn subject(&self, name: &str) -> Arc<Subject> {
+        self.subjects.get(&user(name)).unwrap()
+    }
+
+    pub(crate) fn apply(&self, update: &UserUpdate) {
+        let connections_of = |viewer: &UserId| Vec::from_iter((*viewer == user("bob")).then(|| self.outbox.clone()));
+        self.subject(update.view.user()).apply_update(update, connections_of).unwrap();
+    }
+
+    pub(crate) fn set_presence(&self, name: &str, version: u64, revision: u64) {
+        self.apply(&update(view(name, version, revision)));
+    }
+
+    fn set_blocks(&self, names: &[&str], revision: u64) {
+        let blocks = Vec::from_iter(names.iter().map(|name| fingerprint(&user(name))));
+        self.outbox.set_viewer_lists(&view("bob", 1, revision), &blocks, self.subjects.lease(PartitionId(0)));
+    }
+
+    /// Applies edits of bob's contacts that lead from the lists of the revision before `revision` to those of that one.
+    fn edit_contacts(&self, name: &str, relation: Relation, revision: u64) {
+        let update = edit(view("bob", 1, revision), revision - 1, name, relation);
+        self.outbox
+            .apply_own_update(&UserUpdate { blocks: Some(Vec::new()), ..update }, self.subjects.lease(PartitionId(0)));
     }
 
     pub(crate) fn poll(&self) -> Option<Delivery> {
         match self.outbox.poll(&Context::from_waker(Waker::noop()), true) {
             Poll::Ready(OutboxItem::Delivery(delivery)) => Some(delivery),
-            Poll::Ready(OutboxItem::Review) => {
-                self.outbox.inner.lock().is_review_due = false;
-                self.poll()
-            }
-            Poll::Ready(OutboxItem::Follows(_) | OutboxItem::List(_) | OutboxItem::Dnd(_)) | Poll::Pending => None,
+            Poll::Ready(OutboxItem::Review) => self.poll(),
+            Poll::Ready(_) | Poll::Pending => None,
         }
     }
 
@@ -116,7 +177,7 @@ fn a_presence_sent_in_a_snapshot_is_not_sent_again() {
 fn a_snapshot_after_known_versions_holds_newer_presences_and_revoked_views() {
     let watch = Watch::of(&["alice", "carol", "dave"]);
     watch.set_presence("alice", 5, 5);
-    watch.decide("dave", false, 5);
+    watch.apply(&edit(view("dave", 1, 5), 1, "bob", STRANGER));
     let requested = [(user("alice"), Some(4)), (user("carol"), Some(1)), (user("dave"), Some(1))];
     let snapshot = watch.outbox.snapshot(&requested);
     let versions: Vec<_> = snapshot.iter().map(|p| sent(&p.user, p.version)).collect();
@@ -124,24 +185,25 @@ fn a_snapshot_after_known_versions_holds_newer_presences_and_revoked_views() {
 }
 
 #[test]
-fn a_revocation_is_sent_immediately_and_not_undone_by_a_late_grant() {
+fn a_revocation_is_sent_immediately_and_hides_later_changes() {
     let watch = Watch::of(&["alice"]);
-    watch.decide("alice", false, 7);
+    watch.apply(&edit(view("alice", 1, 7), 1, "bob", BLOCKED));
     assert_eq!(watch.versions(), [sent("alice", 0)]);
-    watch.outbox.granted(&user("alice"), allowed_at(1), allowed_at(6), false);
-    watch.set_presence("alice", 8, 8);
+    watch.apply(&update(UserView { lists_revision: 7, ..view("alice", 2, 8) }));
     assert_eq!(watch.versions(), [], "a change of a hidden user is not sent");
-    watch.decide("alice", true, 9);
-    assert_eq!(watch.versions(), [sent("alice", 8)]);
+    watch.apply(&edit(view("alice", 2, 9), 7, "bob", CONTACT));
+    assert_eq!(watch.versions(), [sent("alice", 2)]);
 }
 
 #[test]
 fn a_denial_on_the_viewers_side_also_hides_the_presence() {
     let watch = Watch::of(&["alice"]);
-    watch.outbox.viewer_decides(&user("alice"), Decision { allowed: false, revision: 3 });
+    watch.set_blocks(&["alice"], 3);
     assert_eq!(watch.versions(), [sent("alice", 0)]);
-    watch.outbox.viewer_decides(&user("alice"), allowed_at(2));
-    assert_eq!(watch.versions(), [], "an older decision changes nothing");
+    watch.set_blocks(&[], 2);
+    assert_eq!(watch.versions(), [], "older lists change nothing");
+    watch.set_blocks(&[], 4);
+    assert_eq!(watch.versions(), [sent("alice", 1)]);
 }
 
 #[test]
@@ -153,20 +215,12 @@ fn a_presence_that_is_not_newer_is_dropped() {
 }
 
 #[test]
-fn a_first_decision_at_revision_zero_counts() {
-    let subjects = Subjects::default();
-    let outbox = Outbox::new(Viewer { user: user("bob"), service: false });
-    outbox.add(&subjects, &user("bob"), true);
-    subjects.get(&user("bob")).unwrap().set_presence(
-        &PublicPresence::never_seen(user("bob")),
-        0,
-        false,
-        KnownDecisions::Complete,
-    );
-    outbox.granted(&user("bob"), allowed_at(0), allowed_at(0), false);
-    outbox.snapshot(&[(user("bob"), None)]);
-    subjects.get(&user("bob")).unwrap().set_presence(&presence("bob", 1), 1, false, KnownDecisions::Complete);
-    let watch = Watch { subjects, outbox };
+fn a_first_view_at_revision_zero_counts() {
+    let watch = Watch::of(&[]);
+    let never_seen =
+        UserView { presence: PublicPresence::never_seen(user("bob")), lists_revision: 0, ..view("bob", 0, 0) };
+    subscribe(&watch.outbox, &watch.subjects, never_seen, STRANGER);
+    watch.apply(&UserUpdate { previous_lists_revision: 0, ..update(view("bob", 1, 1)) });
     assert_eq!(watch.versions(), [sent("bob", 1)]);
 }
 
@@ -178,7 +232,7 @@ fn unwatching_a_user_drops_pending_updates_and_unsubscribes_from_the_home() {
     assert!(
         watch
             .outbox
-            .remove(&watch.subjects, &user("alice"), WatchReason::Any, |gone| unsubscribed = Some(gone.clone()))
+            .remove(&watch.subjects, &user("alice"), WatchReason::Both, |gone| unsubscribed = Some(gone.clone()))
     );
     assert_eq!(unsubscribed, Some(user("alice")));
     assert!(watch.subjects.get(&user("alice")).is_none());
@@ -188,23 +242,17 @@ fn unwatching_a_user_drops_pending_updates_and_unsubscribes_from_the_home() {
 
 #[test]
 fn watchers_of_one_subject_leave_in_any_order() {
-    let subjects = Subjects::default();
-    let viewers: Vec<_> =
-        (0..5).map(|i| Outbox::new(Viewer { user: user(&format!("viewer{i}")), service: false })).collect();
-    for outbox in &viewers {
-        outbox.add(&subjects, &user("alice"), true);
-        outbox.granted(&user("alice"), allowed_at(1), allowed_at(1), false);
-        outbox.snapshot(&[(user("alice"), None)]);
-    }
+    let subjects = no_subjects();
+    let viewers: Vec<_> = (0..5).map(|i| outbox_of(&format!("viewer{i}"), &subjects)).collect();
+    viewers.iter().for_each(|outbox| subscribe(outbox, &subjects, view("alice", 1, 1), CONTACT));
     for (left, gone) in [1, 4, 0].into_iter().enumerate() {
-        viewers[gone].remove(&subjects, &user("alice"), WatchReason::Any, |_| panic!("others still watch"));
-        let version = left as u64 + 1;
-        subjects.get(&user("alice")).unwrap().set_presence(
-            &presence("alice", version),
-            version,
-            false,
-            KnownDecisions::Complete,
-        );
+        viewers[gone].remove(&subjects, &user("alice"), WatchReason::Both, |_| panic!("others still watch"));
+        let version = left as u64 + 2;
+        subjects
+            .get(&user("alice"))
+            .unwrap()
+            .apply_update(&update(view("alice", version, version)), |_| Vec::new())
+            .unwrap();
         for stays in [2, 3] {
             let polled = viewers[stays].poll(&Context::from_waker(Waker::noop()), true);
             assert!(matches!(polled, Poll::Ready(OutboxItem::Delivery(Delivery::Presences(_)))), "{stays}");
@@ -216,8 +264,11 @@ fn watchers_of_one_subject_leave_in_any_order() {
 #[test]
 fn a_contact_that_is_watched_explicitly_too_stays_watched() {
     let watch = Watch::of(&["alice"]);
-    assert!(watch.outbox.add(&watch.subjects, &user("alice"), false));
-    assert!(!watch.outbox.add(&watch.subjects, &user("alice"), false), "it is known as a contact");
+    assert!(add(&watch.outbox, &watch.subjects, &user("alice"), WatchReason::Contact).is_new);
+    assert!(
+        !add(&watch.outbox, &watch.subjects, &user("alice"), WatchReason::Contact).is_new,
+        "it is known as a contact"
+    );
     assert!(!watch.outbox.remove(&watch.subjects, &user("alice"), WatchReason::Contact, |_| {}));
     watch.set_presence("alice", 2, 2);
     assert_eq!(watch.versions(), [sent("alice", 2)]);
@@ -226,9 +277,9 @@ fn a_contact_that_is_watched_explicitly_too_stays_watched() {
 
 #[test]
 fn a_contact_stays_watched_after_its_explicit_watch_is_rolled_back() {
-    let (outbox, subjects) = (Outbox::new(Viewer { user: user("bob"), service: false }), Subjects::default());
-    assert!(outbox.add(&subjects, &user("alice"), false));
-    assert!(outbox.add(&subjects, &user("alice"), true));
+    let Watch { outbox, subjects } = Watch::of(&[]);
+    assert!(add(&outbox, &subjects, &user("alice"), WatchReason::Contact).is_new);
+    assert!(add(&outbox, &subjects, &user("alice"), WatchReason::Explicit).is_new);
     assert!(!outbox.remove(&subjects, &user("alice"), WatchReason::Explicit, |_| panic!("the contact is watched")));
     assert_eq!(outbox.explicit_with(std::iter::empty()), 0, "it does not count as requested");
     assert!(outbox.remove(&subjects, &user("alice"), WatchReason::Contact, |_| {}), "it goes with the contact");
@@ -236,10 +287,11 @@ fn a_contact_stays_watched_after_its_explicit_watch_is_rolled_back() {
 
 #[test]
 fn the_latest_change_to_a_contact_wins() {
-    let outbox = Outbox::new(Viewer { user: user("bob"), service: false });
-    outbox.follow([(user("alice"), ContactChange::Added { blocked: false, revision: 1 })].into_iter(), 1);
-    outbox.follow([(user("alice"), ContactChange::Removed)].into_iter(), 2);
-    match outbox.poll(&Context::from_waker(Waker::noop()), true) {
+    let watch = Watch::of(&[]);
+    watch.outbox.begin_following(&[], 1);
+    watch.edit_contacts("alice", CONTACT, 2);
+    watch.edit_contacts("alice", STRANGER, 3);
+    match watch.outbox.poll(&Context::from_waker(Waker::noop()), true) {
         Poll::Ready(OutboxItem::Follows(changes)) => assert_eq!(changes[&user("alice")], ContactChange::Removed),
         other => panic!("{other:?}"),
     }
@@ -260,20 +312,20 @@ fn the_first_goodbye_preempts_all_other_deliveries_and_persists() {
 #[test]
 fn a_client_with_a_newer_version_is_not_sent_an_older_stale_presence() {
     let watch = Watch::of(&["alice"]);
-    let alice = watch.subjects.get(&user("alice")).unwrap();
-    alice.set_stale(true);
+    let alice = watch.subject("alice");
+    watch.subjects.set_stale(PartitionId(0), true);
     let snapshot = |known| watch.outbox.snapshot(&[(user("alice"), known)]);
     assert_eq!(snapshot(None).len(), 1);
     assert_eq!(snapshot(Some(1)).len(), 1, "the known version is reported as stale");
     assert!(snapshot(Some(5)).is_empty());
     // A replica that catches up brings versions that the client knows already.
-    alice.set_presence(&presence("alice", 3), 3, true, KnownDecisions::Complete);
+    refresh(&alice, view("alice", 3, 3), Source::Replica);
     assert!(watch.versions().is_empty());
-    alice.set_presence(&presence("alice", 5), 5, true, KnownDecisions::Complete);
+    refresh(&alice, view("alice", 5, 5), Source::Replica);
     assert_eq!(watch.versions(), [sent("alice", 5)], "that what is known is stale was not said before");
-    alice.set_presence(&presence("alice", 5), 5, false, KnownDecisions::Complete);
+    refresh(&alice, view("alice", 5, 5), Source::Home);
     assert_eq!(watch.versions(), [sent("alice", 5)]);
-    alice.set_presence(&presence("alice", 6), 6, false, KnownDecisions::Complete);
+    refresh(&alice, view("alice", 6, 6), Source::Home);
     assert_eq!(watch.versions(), [("alice".to_owned(), 6)]);
 }
 
@@ -281,10 +333,10 @@ fn a_client_with_a_newer_version_is_not_sent_an_older_stale_presence() {
 fn updates_that_need_no_sending_do_not_delay_others() {
     let names: Vec<String> = (0..=2 * DELIVERY_MAX).map(|n| format!("user{n}")).collect();
     let watch = Watch::of(&names.iter().map(String::as_str).collect::<Vec<_>>());
-    let (last, others) = names.split_last().unwrap();
-    for stale in [true, false] {
-        others.iter().for_each(|name| watch.subjects.get(&user(name)).unwrap().set_stale(stale));
-    }
+    let last = names.last().unwrap();
+    watch.subjects.set_stale(PartitionId(0), true);
+    assert_eq!(watch.outbox.mark_outdated().1, names.len());
+    watch.subjects.set_stale(PartitionId(0), false);
     watch.set_presence(last, 2, 2);
     assert_eq!(watch.versions(), [sent(last, 2)]);
 }
@@ -292,28 +344,55 @@ fn updates_that_need_no_sending_do_not_delay_others() {
 #[test]
 fn a_contact_that_is_unwatched_while_it_is_being_followed_stays_unwatched() {
     let watch = Watch::of(&[]);
-    let added = ContactChange::Added { blocked: false, revision: 2 };
-    watch.outbox.follow([(user("al"), added)].into_iter(), 2);
+    watch.outbox.begin_following(&[], 1);
+    watch.edit_contacts("al", CONTACT, 2);
     let taken = watch.outbox.poll(&Context::from_waker(Waker::noop()), true);
     assert!(matches!(taken, Poll::Ready(OutboxItem::Follows(_))));
-    assert!(watch.outbox.add(&watch.subjects, &user("al"), false));
+    assert!(add(&watch.outbox, &watch.subjects, &user("al"), WatchReason::Contact).is_new);
     watch.outbox.unfollow(&[user("al")]);
-    watch.outbox.requeue_contacts(vec![unblocked("al"), unblocked("bea")], 2);
+    watch.outbox.requeue_contacts(vec![user("al"), user("bea")]);
     let again = watch.outbox.poll(&Context::from_waker(Waker::noop()), true);
     let Poll::Ready(OutboxItem::Follows(again)) = again else { panic!("one is followed again") };
     assert_eq!(again.into_keys().collect::<Vec<_>>(), [user("bea")]);
 }
 
 #[test]
-fn a_connection_that_has_stopped_following_ignores_its_contacts_until_it_follows_them_again() {
-    let outbox = Outbox::new(Viewer { user: user("bob"), service: false });
-    outbox.drop_contacts();
-    assert!(outbox.ignores_contacts() && outbox.follow_all(vec![CheckedUser { user: user("al"), blocked: false }], 1));
-    outbox.follow([(user("bea"), ContactChange::Added { blocked: false, revision: 2 })].into_iter(), 2);
-    assert!(outbox.contacts().is_empty());
-    outbox.accept_contact_changes();
-    assert!(!outbox.ignores_contacts() && outbox.follow_all(vec![unblocked("al")], 3));
-    assert_eq!(outbox.contacts(), [user("al")].into());
+fn a_connection_that_has_stopped_following_ignores_its_contacts() {
+    let watch = Watch::of(&[]);
+    watch.outbox.begin_following(&[], 1);
+    watch.outbox.stop_following();
+    watch.edit_contacts("bea", CONTACT, 2);
+    watch.outbox.set_contacts(&[user("al")], 3);
+    assert!(watch.outbox.poll(&Context::from_waker(Waker::noop()), true).is_pending());
+}
+
+#[test]
+fn a_connection_that_has_missed_an_edit_reads_its_contacts_again() {
+    let watch = Watch::of(&[]);
+    let poll = || watch.outbox.poll(&Context::from_waker(Waker::noop()), true);
+    watch.outbox.begin_following(&[], 1);
+    watch.edit_contacts("bea", CONTACT, 3);
+    assert!(matches!(poll(), Poll::Ready(OutboxItem::ContactsMissed)));
+    watch.outbox.set_contacts(&[user("al"), user("bea")], 3);
+    let Poll::Ready(OutboxItem::Follows(changes)) = poll() else { panic!("both are followed") };
+    assert_eq!(Vec::from_iter(changes.into_keys()), [user("al"), user("bea")]);
+    assert!(poll().is_pending());
+}
+
+#[test]
+fn a_connection_that_has_missed_the_deletion_of_its_user_drops_the_contacts() {
+    let watch = Watch::of(&[]);
+    add(&watch.outbox, &watch.subjects, &user("al"), WatchReason::Contact);
+    watch.outbox.begin_following(&[user("al")], 1);
+    let deleted = UserView { lists_revision: 0, ..view("bob", 0, 2) };
+    watch.outbox.set_viewer_lists(&deleted, &[], watch.subjects.lease(PartitionId(0)));
+    assert!(watch.outbox.lacks_contacts());
+    watch.outbox.set_contacts(&[], 0);
+    let polled = watch.outbox.poll(&Context::from_waker(Waker::noop()), true);
+    assert!(
+        matches!(polled, Poll::Ready(OutboxItem::Follows(changes)) if changes[&user("al")] == ContactChange::Removed)
+    );
+    assert!(!watch.outbox.lacks_contacts());
 }
 
 #[test]
@@ -341,13 +420,11 @@ fn a_user_who_is_watched_again_is_not_reported_as_unwatched_afterwards() {
 
 #[test]
 fn a_change_is_encoded_once_and_freed_after_its_last_watcher() {
-    let (bob, alice) = (Watch::of(&["alice"]), user("alice"));
-    let [carol, denied] = [true, false].map(|allowed| {
-        let outbox = Outbox::new(Viewer { user: user("carol"), service: false });
-        outbox.add(&bob.subjects, &alice, true);
-        outbox.granted(&alice, allowed_at(1), Decision { allowed, revision: 1 }, false);
-        outbox.snapshot(&[(alice.clone(), None)]);
-        Watch { outbox, subjects: Subjects::default() }
+    let bob = Watch::of(&["alice"]);
+    let [carol, denied] = [("carol", CONTACT), ("dave", STRANGER)].map(|(name, relation)| {
+        let outbox = outbox_of(name, &bob.subjects);
+        subscribe(&outbox, &bob.subjects, view("alice", 1, 1), relation);
+        Watch::with(outbox)
     });
     bob.set_presence("alice", 2, 2);
     let (Some(Delivery::Presences(one)), Some(Delivery::Presences(other))) = (bob.poll(), carol.poll()) else {
@@ -359,32 +436,13 @@ fn a_change_is_encoded_once_and_freed_after_its_last_watcher() {
 }
 
 #[test]
-fn the_viewers_decisions_are_ordered_for_each_watch_separately() {
-    let watch = Watch::of(&["alice", "carol"]);
-    let decide = |name, allowed, revision| {
-        watch.outbox.viewer_decides(&user(name), Decision { allowed, revision });
-        watch.versions()
-    };
-    assert_eq!(decide("alice", false, 9), [sent("alice", 0)]);
-    assert_eq!(decide("carol", false, 1), []);
-    assert_eq!(decide("carol", false, 5), [sent("carol", 0)]);
-    assert_eq!(decide("alice", true, 8), []);
-}
-
-#[test]
-fn revisions_after_a_restore_keep_their_order() {
-    let (watch, high) = (Watch::of(&["alice"]), 2 * rollcall_presence::limits::RESTORED_VERSION_MAX);
-    watch.decide("alice", false, high);
-    watch.decide("alice", true, high - 1);
-    watch.set_presence("alice", high + 1, high + 1);
-    assert_eq!(watch.versions(), [sent("alice", 0)]);
-    watch.decide("alice", true, high + 2);
-    assert_eq!(watch.versions(), [sent("alice", high + 1)]);
-}
-
-#[test]
 fn a_new_subject_shares_the_interned_id() {
     let (Watch { subjects, outbox }, interned) = (Watch::of(&[]), user("alice"));
-    outbox.add_interned(&subjects, &user("alice"), || Some(interned.clone()), true);
+    outbox.add(
+        &subjects,
+        (&user("alice"), subjects.locate(&interned)),
+        || Some(interned.clone()),
+        WatchReason::Contact,
+    );
     assert!(std::ptr::eq(subjects.get(&interned).unwrap().user().as_str(), interned.as_str()));
 }

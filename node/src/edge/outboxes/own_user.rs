@@ -1,26 +1,122 @@
-//! What a connection is sent about its own user: changes of the contacts, which it watches, and of the manual status.
+//! What a connection knows about its own user: the lists, the changes of the contacts that it watches, and the manual status.
 
 use super::{
-    contact_changes::{ContactChange, ContactsState},
+    contact_changes::ContactChange,
+    group_lease::GroupLease,
     outbox::{Outbox, OutboxState},
-    slot::{BLOCK_UNCONFIRMED, CONTACT, VIEWER_ALLOWS},
+    slot::WatchReason,
+    viewer_lists::ViewerLists,
 };
-use crate::{base::limits::CONTACT_CHANGES_MAX, wire::update::CheckedUser};
-use rollcall_api::service::GoodbyeReason;
-use rollcall_presence::{StatusSetting, UserId, dnd::DndRules};
-use std::collections::{BTreeSet, HashSet};
+use crate::{
+    base::limits::CONTACT_CHANGES_MAX,
+    wire::user_view::{UserUpdate, UserView},
+};
+use rollcall_api::service::{GoodbyeReason, GroupScope};
+use rollcall_presence::{ListKind, StatusSetting, UserId, dnd::DndRules};
+use std::{
+    collections::{BTreeSet, HashSet},
+    sync::Arc,
+};
 
 impl OutboxState {
-    fn record_contact_change(&mut self, user: UserId, change: ContactChange) {
-        self.contacts.edit().followed.unwatched.remove(&user);
-        if self.contacts.unsent.is_tracked {
-            self.contacts.edit().unsent.changes.insert(user.clone(), change != ContactChange::Removed);
+    /// Records changes that lead to the contacts of `lists_revision`.
+    fn change_contacts(&mut self, changes: impl Iterator<Item = (UserId, ContactChange)>, lists_revision: u64) {
+        self.contacts_revision = Some(lists_revision);
+        for (user, change) in changes {
+            let contacts = self.contacts.edit();
+            contacts.ignored.remove(&user);
+            if contacts.unsent.is_tracked {
+                contacts.unsent.changes.insert(user.clone(), change == ContactChange::Added);
+            }
+            contacts.follows.insert(user, change);
         }
-        self.contacts.edit().follows.insert(user, change);
+        if self.contacts.follows.len().max(self.contacts.unsent.changes.len()) > CONTACT_CHANGES_MAX {
+            // No user may have that many contacts. Close the connection: its client comes back and starts over, which repairs any error.
+            self.contacts.edit().follows.clear();
+            self.contacts.edit().unsent.changes.clear();
+            self.goodbye = Some((GoodbyeReason::Slow, 0));
+        }
+        self.wake();
+    }
+
+    /// All contacts that this connection knows of, whether it watches them or not.
+    fn known_contacts(&self) -> BTreeSet<&UserId> {
+        let watched = self.slots.iter().flatten().filter(|slot| slot.reason.includes(WatchReason::Contact));
+        let mut contacts = BTreeSet::from_iter(watched.map(|slot| slot.subject.user()).chain(&self.contacts.ignored));
+        for (user, change) in &self.contacts.follows {
+            match change {
+                ContactChange::Added => contacts.insert(user),
+                ContactChange::Removed => contacts.remove(user),
+            };
+        }
+        contacts
+    }
+
+    /// Whether the connection follows its contacts, and has missed an edit that may concern them.
+    pub(super) fn lacks_contacts(&self) -> bool {
+        self.viewer_lists.lists_revision().is_some_and(|revision| self.has_contacts_before(revision))
+    }
+
+    /// Whether the connection follows contacts that are older than the lists of `revision`. That is 0 again after a deletion.
+    fn has_contacts_before(&self, revision: u64) -> bool {
+        let is_deleted = revision == 0 && self.viewer_lists.lists_revision() == Some(0);
+        self.contacts_revision.is_some_and(|known| known < revision || (is_deleted && known > 0))
     }
 }
 
 impl Outbox {
+    /// Reads the viewer's own lists.
+    pub(crate) fn viewer_lists<T>(&self, read: impl FnOnce(&ViewerLists) -> T) -> T {
+        read(&self.inner.lock().viewer_lists)
+    }
+
+    /// Applies the viewer's own lists, unless newer ones are known. `lease` is that of the viewer's partition.
+    pub(crate) fn set_viewer_lists(&self, view: &UserView, blocks: &[u64], lease: &Arc<GroupLease>) {
+        let mut inner = self.inner.lock();
+        if inner.viewer_lists.set(view, blocks, lease) {
+            inner.review(self.viewer());
+        }
+        if inner.lacks_contacts() {
+            inner.wake();
+        }
+    }
+
+    /// Notes whether it was the viewer's home, and not a replica, that has last confirmed those lists.
+    pub(crate) fn set_viewer_confirmed(&self, is_confirmed: bool) {
+        let mut inner = self.inner.lock();
+        if std::mem::replace(&mut inner.viewer_lists.is_unconfirmed, !is_confirmed) == is_confirmed {
+            inner.mark_outdated(self.viewer());
+        }
+    }
+
+    /// Applies an update in which a list of the viewer has changed.
+    pub(crate) fn apply_own_update(&self, update: &UserUpdate, lease: &Arc<GroupLease>) {
+        let mut inner = self.inner.lock();
+        if inner.contacts_revision == Some(update.previous_lists_revision) {
+            let edits = update.edits.iter().filter(|edit| edit.list == ListKind::Contacts);
+            let change = |is_contact| if is_contact { ContactChange::Added } else { ContactChange::Removed };
+            let changes = edits.map(|edit| (edit.other.clone(), change(edit.relation.is_contact)));
+            inner.change_contacts(changes, update.view.lists_revision);
+        }
+        drop(inner);
+        if let Some(blocks) = &update.blocks {
+            self.set_viewer_lists(&update.view, blocks, lease);
+        }
+    }
+
+    pub(crate) fn has_group_scope(&self, scope: &GroupScope) -> bool {
+        self.inner.lock().viewer_lists.has_scope(scope)
+    }
+
+    /// Limits the connection to the groups that its token may use.
+    pub(crate) fn set_group_scope(&self, scope: GroupScope) {
+        let mut inner = self.inner.lock();
+        if !inner.viewer_lists.has_scope(&scope) {
+            inner.viewer_lists.set_scope(scope);
+            inner.review(self.viewer());
+        }
+    }
+
     /// The client is sent the changes of the contact list from now on.
     pub(crate) fn track_contacts(&self) {
         self.inner.lock().contacts.edit().unsent.is_tracked = true;
@@ -31,88 +127,55 @@ impl Outbox {
         self.inner.lock().contacts.existing().map(|contacts| contacts.unsent.take()).unwrap_or_default()
     }
 
-    /// Applies changes of the contacts, made at `revision`.
-    pub fn follow(&self, changes: impl Iterator<Item = (UserId, ContactChange)>, revision: u64) {
+    /// Follows the changes of `contacts`, which were read with the lists of this revision. The caller must watch them.
+    pub(crate) fn begin_following(&self, contacts: &[UserId], lists_revision: u64) {
+        self.set_contacts(contacts, lists_revision);
+        self.inner.lock().contacts_revision.get_or_insert(lists_revision);
+    }
+
+    /// Follows the differences between the known contacts and these, if the connection follows its contacts and these are newer.
+    pub(crate) fn set_contacts(&self, contacts: &[UserId], lists_revision: u64) {
         let mut inner = self.inner.lock();
-        if inner.contacts.followed.ignored
-            || (revision <= inner.contacts.followed.full_list_revision
-                && inner.contacts.followed.full_list_revision > 0)
-        {
-            return;
-        }
-        inner.contacts.edit().followed.newest = inner.contacts.followed.newest.max(revision);
-        for (user, change) in changes {
-            inner.record_contact_change(user, change);
-        }
-        if inner.contacts.follows.len().max(inner.contacts.unsent.changes.len()) > CONTACT_CHANGES_MAX {
-            // No user may have that many contacts. Close the connection: its client comes back and starts over, which repairs any error.
-            inner.contacts.edit().follows.clear();
-            inner.contacts.edit().unsent.changes.clear();
-            inner.goodbye = Some((GoodbyeReason::Slow, 0));
-        }
-        inner.wake();
-    }
-
-    /// Applies the complete list of contacts at `revision`, each with whether the user blocks it, and follows the differences from the
-    /// known ones. Returns `false`, and does nothing, if a newer change is known already. Does nothing either while changes are ignored.
-    pub fn follow_all(&self, contacts: Vec<CheckedUser>, revision: u64) -> bool {
-        let known = self.contacts();
-        let current: HashSet<&UserId> = contacts.iter().map(|contact| &contact.user).collect();
-        let gone: Vec<UserId> = known.iter().filter(|user| !current.contains(user)).cloned().collect();
-        let added: Vec<(UserId, ContactChange)> = contacts
-            .iter()
-            .filter(|contact| !known.contains(&contact.user))
-            .map(|contact| (contact.user.clone(), ContactChange::Added { blocked: contact.blocked, revision }))
-            .collect();
-        let mut inner = self.inner.lock();
-        if inner.contacts.followed.ignored {
-            return true;
-        }
-        if revision < inner.contacts.followed.newest {
-            return false;
-        }
-        inner.contacts.edit().followed.full_list_revision = inner.contacts.followed.full_list_revision.max(revision);
-        for (user, change) in gone.into_iter().map(|user| (user, ContactChange::Removed)).chain(added) {
-            inner.record_contact_change(user, change);
-        }
-        inner.wake();
-        true
-    }
-
-    /// Accepts changes of the contacts from now on.
-    pub(crate) fn accept_contact_changes(&self) {
-        if let Some(contacts) = self.inner.lock().contacts.existing() {
-            contacts.followed.ignored = false;
+        if inner.has_contacts_before(lists_revision) {
+            let (known, current) = (inner.known_contacts(), BTreeSet::from_iter(contacts));
+            let removed = known.difference(&current).map(|&user| (user.clone(), ContactChange::Removed));
+            let added = current.difference(&known).map(|&user| (user.clone(), ContactChange::Added));
+            let changes = Vec::from_iter(removed.chain(added));
+            inner.change_contacts(changes.into_iter(), lists_revision);
         }
     }
 
-    /// Whether the connection has stopped following its contacts, although its home assumes that it still does.
-    pub(crate) fn ignores_contacts(&self) -> bool {
-        self.inner.lock().contacts.followed.ignored
+    pub(crate) fn lacks_contacts(&self) -> bool {
+        self.inner.lock().lacks_contacts()
+    }
+
+    pub(crate) fn follows_contacts(&self) -> bool {
+        self.inner.lock().contacts_revision.is_some()
     }
 
     /// Notes that the client watches all contacts again, also those that it had stopped watching.
     pub(crate) fn watches_all_contacts(&self) {
         if let Some(contacts) = self.inner.lock().contacts.existing() {
-            contacts.followed.unwatched.clear();
+            contacts.ignored.clear();
         }
     }
 
     /// Forgets all changes of the contacts, and takes no others.
-    pub(crate) fn drop_contacts(&self) {
+    pub(crate) fn stop_following(&self) {
         let mut inner = self.inner.lock();
-        inner.contacts.edit().follows.clear();
-        inner.contacts.edit().followed = ContactsState { ignored: true, ..ContactsState::default() };
+        inner.contacts_revision = None;
+        if let Some(contacts) = inner.contacts.existing() {
+            (contacts.follows, contacts.ignored) = Default::default();
+        }
     }
 
     /// Puts back contacts that could not be watched, for a later attempt. A newer change of a contact takes precedence.
-    pub fn requeue_contacts(&self, contacts: Vec<CheckedUser>, revision: u64) {
+    pub(crate) fn requeue_contacts(&self, users: Vec<UserId>) {
         let mut inner = self.inner.lock();
-        for CheckedUser { user, blocked } in contacts {
-            if inner.contacts.followed.unwatched.contains(&user) {
-                continue; // the client has stopped watching it in the meantime
-            }
-            inner.contacts.edit().follows.entry(user).or_insert(ContactChange::Added { blocked, revision });
+        let contacts = inner.contacts.edit();
+        // The client may have stopped watching some in the meantime.
+        for user in users.into_iter().filter(|user| !contacts.ignored.contains(user)) {
+            contacts.follows.entry(user).or_insert(ContactChange::Added);
         }
     }
 
@@ -122,50 +185,18 @@ impl Outbox {
         let mut inner = self.inner.lock();
         for user in users {
             let watched = inner.find(user).and_then(|slot| inner.slots[slot as usize].as_ref());
-            let mut contact = watched.is_some_and(|slot| slot.is(CONTACT));
-            if matches!(inner.contacts.follows.get(user), Some(ContactChange::Added { .. })) {
+            let mut contact = watched.is_some_and(|slot| slot.reason.includes(WatchReason::Contact));
+            if inner.contacts.follows.get(user) == Some(&ContactChange::Added) {
                 inner.contacts.edit().follows.remove(user);
                 contact = true;
             }
             if contact {
-                inner.contacts.edit().followed.unwatched.insert(user.clone());
+                inner.contacts.edit().ignored.insert(user.clone());
             }
         }
         if !inner.contacts.unwatched.is_empty() {
             let users: HashSet<&UserId> = users.iter().collect();
             inner.contacts.edit().unwatched.retain(|user| !users.contains(user));
-        }
-    }
-
-    /// All contacts that this connection knows of, whether it watches them or not.
-    pub fn contacts(&self) -> BTreeSet<UserId> {
-        let inner = self.inner.lock();
-        let watched = inner.slots.iter().flatten().filter(|slot| slot.is(CONTACT)).map(|slot| slot.subject.user());
-        let mut contacts: BTreeSet<UserId> = watched.chain(&inner.contacts.followed.unwatched).cloned().collect();
-        for (user, change) in &inner.contacts.follows {
-            match change {
-                ContactChange::Added { .. } => contacts.insert(user.clone()),
-                ContactChange::Removed => contacts.remove(user),
-            };
-        }
-        contacts
-    }
-
-    /// Whether the viewer blocks a watched user, or may do so because its home has not responded yet.
-    pub fn has_blocks(&self) -> bool {
-        self.inner.lock().slots.iter().flatten().any(|slot| !slot.is(VIEWER_ALLOWS) || slot.is(BLOCK_UNCONFIRMED))
-    }
-
-    /// Notes whether it was the viewer's home, and not a replica, that has said which of `users` the viewer blocks.
-    pub(crate) fn set_blocks_confirmed<'a>(&self, users: impl Iterator<Item = &'a UserId>, is_confirmed: bool) {
-        let mut inner = self.inner.lock();
-        for user in users {
-            let Some(slot) = inner.find(user) else { continue };
-            let Some(held) = &mut inner.slots[slot as usize] else { continue };
-            if held.is(BLOCK_UNCONFIRMED) == is_confirmed {
-                held.put(BLOCK_UNCONFIRMED, !is_confirmed);
-                inner.mark_changed(slot);
-            }
         }
     }
 
@@ -183,7 +214,7 @@ impl Outbox {
 
     /// Forgets what the client was sent about its user, and what is pending.
     pub(crate) fn restart_own_user(&self, follows_manual_status: bool) {
-        self.drop_contacts();
+        self.stop_following();
         let mut inner = self.inner.lock();
         let contacts = inner.contacts.edit();
         (contacts.unwatched, contacts.unsent) = Default::default();

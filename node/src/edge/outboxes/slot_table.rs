@@ -7,12 +7,12 @@ use std::{
     ops::{Deref, DerefMut},
 };
 
-/// Up to this many slots, one is found by a scan, which compares four ids on average at most. That saves an index.
+/// Up to this many slots, one is found by a scan, which rarely compares a second id. That saves an index.
 const SCANNED_MAX: usize = 64;
 
-/// Four bits of a user id, which let a scan skip most slots without reading their subjects.
+/// A byte of a user id, which let a scan skip most slots without reading their subjects.
 pub(super) fn tag_of(user: &UserId) -> u8 {
-    user.bytes().fold(0, u8::wrapping_add) % 16
+    user.bytes().fold(0, |tag: u8, byte| tag.wrapping_mul(31).wrapping_add(byte))
 }
 
 /// What the table needs of a slot.
@@ -127,45 +127,6 @@ impl<S: Slot> SlotTable<S> {
             free.push(number);
         }
         Some(slot)
-    }
-}
-
-/// A revision for each slot. It is stored once as long as all are equal, as they are for contacts that were checked together.
-#[derive(Debug)]
-pub(crate) enum SlotRevisions {
-    /// 0 until one is set.
-    Same(u64),
-    Each(Vec<u64>),
-}
-
-impl Default for SlotRevisions {
-    fn default() -> Self {
-        Self::Same(0)
-    }
-}
-
-impl SlotRevisions {
-    /// Meaningful only for a slot whose revision was set.
-    pub(crate) fn get(&self, number: u32) -> u64 {
-        match self {
-            Self::Same(revision) => *revision,
-            Self::Each(revisions) => revisions.get(number as usize).copied().unwrap_or(0),
-        }
-    }
-
-    /// Sets a revision above 0 for one of `count` slots.
-    pub(crate) fn set(&mut self, number: u32, count: usize, revision: u64) {
-        match self {
-            Self::Same(same) if *same == 0 || *same == revision => *same = revision,
-            Self::Same(same) => {
-                *self = Self::Each(vec![*same; count]);
-                self.set(number, count, revision);
-            }
-            Self::Each(revisions) => {
-                revisions.resize(count, 0);
-                revisions[number as usize] = revision;
-            }
-        }
     }
 }
 

@@ -1,6 +1,5 @@
 //! Whether the watched users of a partition are stale. Each presence takes the flag over when it is next read.
 
-use rollcall_presence::PartitionId;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::SeqCst};
 
 /// One setting of the flag: its number, and its value in the lowest bit. A presence that arrives later keeps its own staleness.
@@ -13,21 +12,14 @@ impl StaleMark {
     }
 }
 
-/// On a cache line of its own, because every delivery reads it.
-#[derive(Debug)]
-#[repr(align(64))]
+#[derive(Debug, Default)]
 pub(super) struct StaleFlag {
-    pub(super) partition: PartitionId,
     mark: AtomicU32,
     /// Whether a presence has differed from the flag since it was last set.
     has_exception: AtomicBool,
 }
 
 impl StaleFlag {
-    pub(super) fn new(partition: PartitionId) -> Self {
-        Self { partition, mark: AtomicU32::new(0), has_exception: AtomicBool::new(false) }
-    }
-
     pub(super) fn mark(&self) -> StaleMark {
         StaleMark(self.mark.load(SeqCst))
     }

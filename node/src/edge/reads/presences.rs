@@ -7,17 +7,16 @@ use crate::{
     base::limits::{HOME_POLL_MS, HOME_WAIT_MS, PROFILE_READ_CONCURRENCY, SUBJECTS_PER_REQUEST},
     edge::{
         node::{Node, admission::Admission},
-        outboxes::group_member::Times,
-        watches::subscribe::Watches,
+        outboxes::group_lease::Times,
     },
     requests::{
         groups::ReadGroups,
-        presences::{ReadPresences, ReadProfile},
+        presences::{CheckViewer, ReadPresences, ReadProfile},
         table::RoutedRequest,
     },
     routing::homes::Homes,
     time::clock::Clock,
-    wire::{error::HomeError, update::CheckedUser},
+    wire::error::HomeError,
 };
 use futures::future::{try_join, try_join_all};
 use rollcall_api::service::{Caller, GroupScope, ServiceError, VisiblePresence};
@@ -34,6 +33,21 @@ struct GroupViewer {
     groups: Vec<GroupId>,
 }
 
+struct CheckedUser {
+    user: UserId,
+    /// Whether the viewer blocks it.
+    blocked: bool,
+}
+
+/// The viewer's half of the visibility decision.
+struct CheckedSubjects {
+    subjects: Vec<CheckedUser>,
+    /// The viewer's groups; none for a service.
+    groups: Vec<GroupId>,
+    /// Whether the viewer's home could not confirm its lease.
+    stale: bool,
+}
+
 /// Hides a presence if the viewer blocks its user. It stays as stale as it was.
 fn mask(viewer: &Viewer, blocked: bool, seen: &mut VisiblePresence) {
     if !viewer_allows(&seen.presence.user, viewer, blocked) {
@@ -47,12 +61,11 @@ pub(crate) struct Reads<'a> {
     clock: &'a dyn Clock,
     homes: &'a Homes,
     admission: &'a Admission,
-    watches: &'a Watches,
 }
 
 impl<'a> Reads<'a> {
     pub(crate) fn of(node: &'a Node, caller: &'a Caller) -> Self {
-        Self { caller, clock: &*node.clock, homes: &node.homes, admission: &node.admission, watches: &node.watches }
+        Self { caller, clock: &*node.clock, homes: &node.homes, admission: &node.admission }
     }
 
     /// Sends a request to the home of `user`, unless this node is still starting.
@@ -79,6 +92,21 @@ impl<'a> Reads<'a> {
         Err(HomeError::NoHome.into())
     }
 
+    /// Checks with the viewer's home which of the subjects the viewer blocks.
+    async fn check_blocks(&self, viewer: &Viewer, subjects: Vec<UserId>) -> Result<CheckedSubjects, ServiceError> {
+        let (blocked, groups, stale) = if viewer.service {
+            (vec![false; subjects.len()], Vec::new(), false)
+        } else {
+            let request = CheckViewer { viewer: viewer.user.clone(), subjects: subjects.clone() };
+            self.homes.request_as(self.caller, &viewer.user, request).await?
+        };
+        if blocked.len() != subjects.len() {
+            return Err(ServiceError::Internal);
+        }
+        let subjects = subjects.into_iter().zip(blocked).map(|(user, blocked)| CheckedUser { user, blocked }).collect();
+        Ok(CheckedSubjects { subjects, groups, stale })
+    }
+
     /// Whether the viewer still has the groups that it was read with. That needs no request if its home `confirmed` them a moment ago.
     async fn has_groups(&self, of: &GroupViewer, confirmed: Option<Times>) -> Result<bool, ServiceError> {
         if confirmed.is_some_and(|at| at.lease_left_ms(self.clock) > 0) {
@@ -98,7 +126,7 @@ impl<'a> Reads<'a> {
         let began = Times::now(self.clock);
         // Each user is read only once. Otherwise a query that repeats a user would multiply any difference in time.
         let distinct: BTreeSet<UserId> = users.iter().cloned().collect();
-        let mut checked = self.watches.check_blocks(self.caller, viewer, distinct.into_iter().collect()).await?;
+        let mut checked = self.check_blocks(viewer, distinct.into_iter().collect()).await?;
         checked.groups.retain(|group| scope.includes(group));
         if checked.stale {
             return Err(HomeError::NoHome.into());
@@ -148,8 +176,7 @@ impl<'a> Reads<'a> {
             return reading.await;
         }
         let began = Times::now(self.clock);
-        let (mut checked, mut all) =
-            try_join(self.watches.check_blocks(self.caller, viewer, users.to_vec()), reading).await?;
+        let (mut checked, mut all) = try_join(self.check_blocks(viewer, users.to_vec()), reading).await?;
         checked.groups.retain(|group| scope.includes(group));
         for (seen, subject) in all.iter_mut().zip(&checked.subjects) {
             seen.stale |= checked.stale;
@@ -224,7 +251,7 @@ impl<'a> Reads<'a> {
         viewer: &Viewer,
         users: &[UserId],
     ) -> Result<Option<Vec<VisiblePresence>>, ServiceError> {
-        let checked = self.watches.check_blocks(self.caller, viewer, users.to_vec()).await?;
+        let checked = self.check_blocks(viewer, users.to_vec()).await?;
         let all = checked.subjects.iter().all(|subject| subject.blocked);
         let unseen = |user: &UserId| VisiblePresence {
             presence: PublicPresence::never_seen(user.clone()),

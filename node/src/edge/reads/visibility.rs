@@ -4,8 +4,8 @@ use super::presences::Reads;
 use crate::{
     edge::node::Node,
     requests::{
+        presences::CheckViewer,
         users::{ReadList, ReadStatus},
-        watches::CheckViewer,
     },
     wire::error::HomeError,
 };
@@ -21,15 +21,11 @@ pub(crate) async fn explain(
     scope: &GroupScope,
 ) -> Result<Explanation, ServiceError> {
     let reads = Reads::of(node, &Caller::EXEMPT);
-    let ((by_user, mut groups), (by_viewer, of_viewer), (setting, ..), is_contact) = try_join4(
-        reads.request_fresh(user, CheckViewer { viewer: user.clone(), subjects: vec![viewer.clone()] }, |(read, _)| {
-            read.stale
-        }),
-        reads.request_fresh(
-            viewer,
-            CheckViewer { viewer: viewer.clone(), subjects: vec![user.clone()] },
-            |(read, _)| read.stale,
-        ),
+    let check =
+        |viewer: &UserId, subject: &UserId| CheckViewer { viewer: viewer.clone(), subjects: vec![subject.clone()] };
+    let ((by_user, mut groups, _), (by_viewer, of_viewer, _), (setting, ..), is_contact) = try_join4(
+        reads.request_fresh(user, check(user, viewer), |(.., stale)| *stale),
+        reads.request_fresh(viewer, check(viewer, user), |(.., stale)| *stale),
         reads.request_fresh(user, ReadStatus { user: user.clone() }, |(.., stale)| *stale),
         has_contact(&reads, user, viewer),
     )
@@ -41,8 +37,8 @@ pub(crate) async fn explain(
     groups.retain(|group| scope.includes(group) && of_viewer.contains(group));
     let reasons = [
         (user == viewer, VisibilityReason::Own),
-        (by_user.value == [true], VisibilityReason::BlockedByUser),
-        (by_viewer.value == [true], VisibilityReason::BlockedByViewer),
+        (by_user == [true], VisibilityReason::BlockedByUser),
+        (by_viewer == [true], VisibilityReason::BlockedByViewer),
         (partition.reads.visibility() == Visibility::Everyone, VisibilityReason::Everyone),
         (is_contact, VisibilityReason::Contact),
         (!groups.is_empty(), VisibilityReason::Group),

@@ -1,25 +1,14 @@
-//! All connections of this node by number, and the delivery of updates from homes to them.
+//! All connections of this node, by number, by user and by partition.
 
 use super::{delivery_counts::DeliveryCounts, delivery_latency::DeliveryLatency};
 use crate::{
     base::limits::{RETRY_AFTER_MS, is_oversized},
     edge::{
-        local_rooms::{
-            events::{KnownUser, Loss},
-            table::LocalRooms,
-        },
-        outboxes::{
-            contact_changes::ContactChange, latest::KnownDecisions, outbox::Outbox, slot::Decision, subject::Subjects,
-        },
+        local_rooms::table::LocalRooms,
+        outboxes::{outbox::Outbox, subjects::Subjects},
     },
     time::clock::Clock,
-    wire::{
-        announcement::HeldSession,
-        permission::Permission,
-        resume::BucketDigest,
-        update::{CheckedUser, Update},
-        user_state::UserState,
-    },
+    wire::{announcement::HeldSession, digest::BucketDigest},
 };
 use parking_lot::Mutex;
 use rollcall_api::service::{GoodbyeReason, ServiceError};
@@ -27,7 +16,7 @@ use rollcall_presence::{
     ConnectionRef, NodeInstance, PartitionId, UnixMs, UserId, partition_of, restrictions::UserToken,
 };
 use std::{
-    collections::{BTreeSet, HashMap, HashSet},
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet, btree_map::Entry},
     hash::BuildHasher as _,
     sync::{
         Arc,
@@ -52,8 +41,6 @@ pub struct RegisteredConnection {
     /// What it watches and still has to be sent.
     pub outbox: Arc<Outbox>,
     pub session: Option<HeldSession>,
-    /// Whether it follows the changes of its user's contacts.
-    pub follows: bool,
     /// When it was last seen, as reported to its home.
     pub last_contact: UnixMs,
     /// The token that an observer was opened with, unless it is exempt from bans.
@@ -79,6 +66,8 @@ struct ConnectionTable {
     /// The sockets of gateways, which belong to no partition.
     gateways: HashMap<u64, Arc<Outbox>>,
     sockets: usize,
+    /// Outboxes without a connection, which are given the lists of their user.
+    listeners: BTreeMap<(PartitionId, Option<UserId>), Vec<Arc<Outbox>>>,
 }
 
 impl ConnectionTable {
@@ -111,7 +100,7 @@ pub struct ConnectionRegistry {
     subjects: Subjects,
     rooms: LocalRooms,
     /// For each partition: whether a presence was stored that no home has confirmed.
-    pub(crate) unconfirmed: Vec<AtomicBool>,
+    unconfirmed: Vec<AtomicBool>,
     /// One reference is held here, and one more for each session that ends because its client closed it.
     closing: Arc<()>,
     pub(crate) delivered: DeliveryCounts,
@@ -123,13 +112,13 @@ impl ConnectionRegistry {
     #[must_use]
     pub fn new(instance: NodeInstance, limits: ConnectionLimits, partitions: u16, clock: Arc<dyn Clock>) -> Arc<Self> {
         Arc::new(Self {
+            subjects: Subjects::new(partitions, &clock),
             rooms: LocalRooms::new(&instance, partitions, clock),
             instance,
             limits,
             next: AtomicU64::new(1),
             partitions,
             table: Mutex::default(),
-            subjects: Subjects::new(partitions),
             unconfirmed: (0..partitions).map(|_| AtomicBool::new(false)).collect(),
             closing: Arc::new(()),
             delivered: DeliveryCounts::default(),
@@ -190,7 +179,6 @@ impl ConnectionRegistry {
             number,
             outbox: outbox.clone(),
             session: None,
-            follows: false,
             last_contact: now,
             observer_token: None,
             is_socket,
@@ -275,7 +263,7 @@ impl ConnectionRegistry {
         users: impl Iterator<Item = &'a UserId> + Clone,
     ) -> bool {
         while self.check_watch_limit(outbox, users.clone()).is_err() {
-            let follows = |of: &RegisteredConnection| of.follows && !of.outbox.ignores_contacts();
+            let follows = |of: &RegisteredConnection| of.outbox.follows_contacts();
             let newest = self.open_connections(&outbox.viewer().user).into_iter().rfind(follows);
             let newest = newest.map_or_else(|| outbox.clone(), |of| of.outbox);
             newest.goodbye(GoodbyeReason::Slow, RETRY_AFTER_MS);
@@ -295,7 +283,7 @@ impl ConnectionRegistry {
     /// Adds a connection to the digest of its partition, or removes it.
     fn toggle(&self, digests: &mut HashMap<PartitionId, BucketDigest>, of: &RegisteredConnection) {
         let partition = partition_of(&of.outbox.viewer().user, self.partitions);
-        digests.entry(partition).or_default().connection(of.number, of.session.as_ref(), of.follows);
+        digests.entry(partition).or_default().connection(of.number, of.session.as_ref());
     }
 
     fn update(&self, number: u64, change: impl FnOnce(&mut RegisteredConnection)) {
@@ -322,16 +310,6 @@ impl ConnectionRegistry {
         let table = self.table.lock();
         let numbers = table.by_partition.get(&partition).into_iter().flatten();
         numbers.filter_map(|n| Some((*n, table.by_number.get(n)?.observer_token.as_deref()?.clone()))).collect()
-    }
-
-    /// Remembers whether a connection follows its user's contacts.
-    pub fn record_followed(&self, number: u64, follows: bool) {
-        self.update(number, |of| of.follows = follows);
-    }
-
-    /// Whether a connection follows its user's contacts.
-    pub fn follows(&self, number: u64) -> bool {
-        self.table.lock().by_number.get(&number).is_some_and(|of| of.follows)
     }
 
     /// Remembers when a connection was last seen.
@@ -367,8 +345,8 @@ impl ConnectionRegistry {
         PartitionConnections { connections, below: self.next.load(Ordering::Relaxed) }
     }
 
-    /// The users of a partition that this node tracks: those with room members, and those whose clients are sent their manual status.
-    pub fn tracked_users(&self, partition: PartitionId) -> Vec<UserId> {
+    /// The users of a partition whose private state this node needs: those with room members, and those whose clients are sent their manual status.
+    pub fn private_users(&self, partition: PartitionId) -> Vec<UserId> {
         let following =
             self.of_partition(partition).connections.into_iter().filter(|of| of.outbox.follows_manual_status());
         let mut users = self.rooms.tracked.of_partition(partition);
@@ -378,15 +356,15 @@ impl ConnectionRegistry {
         users
     }
 
-    /// A digest of all connections and watches that concern the home of a partition.
+    /// A digest of the connections of a partition's users.
     pub fn digest(&self, partition: PartitionId) -> BucketDigest {
-        let connections = self.table.lock().digests.get(&partition).cloned().unwrap_or_default();
-        connections.difference(&self.subjects.digest(partition))
+        self.table.lock().digests.get(&partition).cloned().unwrap_or_default()
     }
 
-    /// Whether this node has a connection of one of the partition's users.
-    pub fn serves(&self, partition: PartitionId) -> bool {
-        self.table.lock().by_partition.get(&partition).is_some_and(|of| !of.is_empty())
+    /// Whether any connection, watch or room here concerns the home of a partition.
+    pub fn has_any_of(&self, partition: PartitionId) -> bool {
+        let has_connections = self.table.lock().by_partition.get(&partition).is_some_and(|of| !of.is_empty());
+        has_connections || self.subjects.watches(partition) || self.rooms.lock(partition).has_rooms()
     }
 
     /// How many sockets there are.
@@ -435,118 +413,74 @@ impl ConnectionRegistry {
         self.table.lock().by_number.get(&number).map(|r| r.outbox.clone())
     }
 
-    /// Handles an update from a home. `decisions` says how much this node knows of what the home had decided before. Returns the user of
-    /// a presence that no connection here watches.
-    pub fn deliver(&self, update: Update, decisions: KnownDecisions) -> Option<UserId> {
-        match update {
-            Update::Presence { presence, revision } => match self.subjects.get(&presence.user) {
-                Some(subject) => subject.set_presence(&presence, revision, false, decisions),
-                None => return Some(presence.user),
-            },
-            Update::Sample { user, version, at } => {
-                if let Some(outbox) = self.subjects.get(&user).and_then(|subject| subject.sample_watcher(version, at)) {
-                    self.latency.begin(&outbox, user, version, at);
-                }
-            }
-            Update::SubjectDecision { subject, viewers, is_in_group: false, revision } => {
-                self.decide(&subject, viewers, revision, decisions, |_| ());
-            }
-            Update::SubjectDecision { subject, viewers, is_in_group: true, revision } => {
-                self.decide(&subject, viewers, revision, decisions, Outbox::await_own_member);
-            }
-            Update::SubjectDeleted { subject: user, allowed, revision } => {
-                if let Some(subject) = self.subjects.get(&user) {
-                    if allowed && decisions == KnownDecisions::Partial {
-                        subject.mark_unconfirmed();
-                    }
-                    subject.decide(revision, true, |outbox| {
-                        let own = outbox.viewer().service || outbox.viewer().user == user;
-                        (!own).then_some(allowed)
-                    });
-                }
-            }
-            Update::ViewerDecision { number, subjects, revision } => {
-                if let Some(outbox) = self.outbox(number).filter(|o| !o.viewer().service) {
-                    for Permission { user, allowed } in subjects {
-                        outbox.viewer_decides(&user, Decision { allowed, revision });
-                    }
-                }
-            }
-            Update::Follow { number, added, removed, revision } => {
-                if let Some(outbox) = self.outbox(number) {
-                    let added = added
-                        .into_iter()
-                        .map(|CheckedUser { user, blocked }| (user, ContactChange::Added { blocked, revision }));
-                    outbox.follow(removed.into_iter().map(|u| (u, ContactChange::Removed)).chain(added), revision);
-                }
-            }
-            Update::User(state) => {
-                self.rooms.tracked.mark_updated(&state.user);
-                self.set_user_state(*state);
-            }
-            Update::Room(update) => self.rooms.update(*update),
-            Update::Replaced { number } => self.close_connection(number, GoodbyeReason::Replaced),
-            Update::Displaced { number } => self.close_connection(number, GoodbyeReason::Displaced),
-            Update::Revoked { number } => self.close_connection(number, GoodbyeReason::Revoked),
-            Update::Restricted { number } => {
-                if self.table.lock().by_number.get(&number).is_some_and(|of| of.observer_token.is_some()) {
-                    self.close_connection(number, GoodbyeReason::Revoked);
-                }
-            }
-            Update::Lost { number } => self.close_connection(number, GoodbyeReason::Isolated),
-        }
-        None
+    /// Whether this is the connection of an observer that a ban would close.
+    pub(super) fn is_observer(&self, number: u64) -> bool {
+        self.table.lock().by_number.get(&number).is_some_and(|of| of.observer_token.is_some())
     }
 
-    /// Applies the decisions of a subject's home. `before_denial` is called for each connection whose viewer is denied.
-    fn decide(
-        &self,
-        subject: &UserId,
-        viewers: Vec<Permission>,
-        revision: u64,
-        decisions: KnownDecisions,
-        before_denial: fn(&Outbox),
-    ) {
-        let Some(subject) = self.subjects.get(subject) else { return };
-        if decisions == KnownDecisions::Partial && viewers.iter().any(|viewer| viewer.allowed) {
-            subject.mark_unconfirmed();
-        }
-        let viewers: HashMap<UserId, bool> = viewers.into_iter().map(|viewer| (viewer.user, viewer.allowed)).collect();
-        subject.decide(revision, true, |outbox| {
-            let allowed = *viewers.get(&outbox.viewer().user).filter(|_| !outbox.viewer().service)?;
-            if !allowed {
-                before_denial(outbox);
+    /// The outboxes of a user: those of the connections, and the listeners.
+    pub(crate) fn outboxes_of(&self, user: &UserId) -> Vec<Arc<Outbox>> {
+        let table = self.table.lock();
+        let listeners = table.listeners.get(&self.listener_key(user)).into_iter().flatten();
+        table.of_user(user).map(|of| &of.outbox).chain(listeners).cloned().collect()
+    }
+
+    fn listener_key(&self, user: &UserId) -> (PartitionId, Option<UserId>) {
+        (partition_of(user, self.partitions), Some(user.clone()))
+    }
+
+    /// Gives an outbox without a connection the changes of its user's lists.
+    pub(crate) fn add_listener(&self, outbox: &Arc<Outbox>) {
+        self.table.lock().listeners.entry(self.listener_key(&outbox.viewer().user)).or_default().push(outbox.clone());
+    }
+
+    pub(crate) fn remove_listener(&self, outbox: &Arc<Outbox>) {
+        if let Entry::Occupied(mut of_user) =
+            self.table.lock().listeners.entry(self.listener_key(&outbox.viewer().user))
+        {
+            of_user.get_mut().retain(|other| !Arc::ptr_eq(other, outbox));
+            if of_user.get().is_empty() {
+                of_user.remove();
             }
-            Some(allowed)
-        });
+        }
     }
 
-    /// Applies the state of a tracked user, and returns what rooms need of it.
-    pub(crate) fn set_user_state(
-        &self,
-        UserState { user, revision, setting, connections, snapshot, dnd }: UserState,
-    ) -> KnownUser {
-        for outbox in connections.into_iter().filter_map(|number| self.outbox(number)) {
-            outbox.set_manual_status(setting.clone(), dnd.as_deref(), revision);
-        }
-        self.rooms.tracked.set(&user, KnownUser { revision, snapshot: Arc::new(snapshot) })
+    /// The listeners among a partition's users.
+    pub(crate) fn listeners(&self, partition: PartitionId) -> Vec<Arc<Outbox>> {
+        let table = self.table.lock();
+        let of_partition = table.listeners.range((partition, None)..).take_while(|((of, _), _)| *of == partition);
+        of_partition.flat_map(|(_, outboxes)| outboxes).cloned().collect()
     }
 
-    pub(crate) fn close_connection(&self, number: u64, reason: GoodbyeReason) {
-        if let Some(outbox) = self.outbox(number) {
-            outbox.goodbye(reason, 0);
-        }
-        if reason == GoodbyeReason::Revoked {
-            // A client that does not read delays the goodbye. Its members must not wait for that.
-            self.rooms.lose_connection(number, Loss::Revoked);
-        }
+    /// The outboxes of a partition's users who are in a group.
+    pub(crate) fn outboxes_with_groups(&self, partition: PartitionId) -> Vec<Arc<Outbox>> {
+        let connected = self.of_partition(partition).connections.into_iter().map(|of| of.outbox);
+        let all = connected.chain(self.listeners(partition));
+        all.filter(|outbox| outbox.viewer_lists(|lists| lists.lease().is_some())).collect()
+    }
+
+    /// Notes that something about the partition's users was stored without confirmation of a home. This causes another announcement.
+    pub fn flag_unconfirmed(&self, partition: PartitionId) {
+        self.unconfirmed[usize::from(partition.0)].store(true, Ordering::Release);
+    }
+
+    /// Whether that has happened since the last call.
+    #[must_use]
+    pub fn take_unconfirmed(&self, partition: PartitionId) -> bool {
+        self.unconfirmed[usize::from(partition.0)].swap(false, Ordering::AcqRel)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{edge::outboxes::outbox_tests::user, time::clock::SystemClock};
+    use crate::{
+        edge::outboxes::{
+            outbox_tests::{add, user},
+            slot::WatchReason,
+        },
+        time::clock::SystemClock,
+    };
     use rollcall_presence::{NodeName, Viewer};
 
     #[test]
@@ -556,12 +490,12 @@ mod tests {
         let sockets = ConnectionRegistry::new(instance, limits, 1, Arc::new(SystemClock::default()));
         let connect = |contacts: &[&str]| {
             let outbox = Outbox::new(Viewer { user: user("alice"), service: false });
-            let at = sockets.admit(&outbox, 0).unwrap();
+            sockets.admit(&outbox, 0).unwrap();
             for contact in contacts {
-                outbox.add(sockets.subjects(), &user(contact), false);
+                add(&outbox, sockets.subjects(), &user(contact), WatchReason::Contact);
             }
             if !contacts.is_empty() {
-                sockets.record_followed(at.number, true);
+                outbox.begin_following(&[], 1);
             }
             outbox
         };
@@ -570,7 +504,7 @@ mod tests {
         let come = [user("e")];
         for outbox in &following {
             if sockets.free_watch_capacity(outbox, come.iter()) {
-                outbox.add(sockets.subjects(), &come[0], false);
+                add(outbox, sockets.subjects(), &come[0], WatchReason::Contact);
             }
         }
         assert_eq!(following.each_ref().map(|outbox| outbox.is_leaving()), [false, false, true]);

@@ -3,5 +3,4 @@
 pub(crate) mod connections;
 mod delivery_counts;
 mod delivery_latency;
-mod home_updates;
-pub(crate) mod pages;
+mod updates;

@@ -147,7 +147,7 @@ impl Rooms {
         if let Some(intent) = after {
             self.homes.request(&user, Write { user: user.clone(), intent, key: None }).await?;
         }
-        Ok(self.sync.track(&[user]).await?.pop().unwrap_or_default())
+        Ok(self.sync.subscribe_private(&[user]).await?.pop().unwrap_or_default())
     }
 
     /// An unavailable home must not hold up rooms, so its users are left out.
@@ -157,7 +157,7 @@ impl Rooms {
             by_partition.entry(self.homes.partition_of(&user)).or_default().push(user);
         }
         for page in by_partition.values().flat_map(|users| users.chunks(GRACE_USERS_PER_REQUEST)) {
-            let reading = timeout(Duration::from_millis(SUPERSEDED_WAIT_MS), self.sync.track(page));
+            let reading = timeout(Duration::from_millis(SUPERSEDED_WAIT_MS), self.sync.subscribe_private(page));
             reads.push(async move { Some(Vec::from_iter(page.iter().cloned().zip(reading.await.ok()?.ok()?))) });
         }
         let checked = sessions.iter().map(|(user, session)| (session, user, session)).collect();

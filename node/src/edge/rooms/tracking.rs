@@ -100,7 +100,7 @@ impl Rooms {
 
     async fn refresh(self: Arc<Self>, due: DueUsers, findings: Arc<Mutex<RoundFindings>>) {
         let users: Vec<UserId> = due.keys().cloned().collect();
-        let Ok(snapshots) = self.sync.track(&users).await else { return }; // their next turn repeats it
+        let Ok(snapshots) = self.sync.subscribe_private(&users).await else { return }; // their next turn repeats it
         let mut findings = findings.lock().await;
         for (orphans, snapshot) in due.into_values().zip(snapshots.into_iter().map(|user| user.snapshot)) {
             for orphan in orphans {

@@ -3,14 +3,15 @@
 //! A follower holds only a position in a short log of earlier states. What it has to be sent is computed when its socket is ready, so a
 //! slow reader gets the sum of what it missed.
 
+use super::member::Member;
 use crate::{
     base::{
         injected_bugs::{self, InjectedBug},
         limits::{ROOM_THROTTLE_MS, ROOM_UNTHROTTLED_MAX, ROSTER_LOG_MAX},
     },
     edge::outboxes::{
-        group_member::Member,
         outbox::{Outbox, PendingList},
+        viewer_lists::NoAccess,
     },
 };
 use parking_lot::Mutex;
@@ -20,29 +21,25 @@ use rollcall_api::{
 };
 use rollcall_presence::{GroupId, PartitionId, UserId, Viewer};
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     ops::Bound,
     sync::Arc,
 };
+use tokio::sync::watch;
 
 /// Members are ordered as their homes list them.
 type Key = (PartitionId, UserId);
 
-/// Why a connection is sent nothing.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum NoAccess {
-    NotAMember,
-    /// The viewer's home has not confirmed the membership recently. `is_stale` if it has been silent for long.
-    Unconfirmed {
-        is_stale: bool,
-    },
-}
+/// The fingerprints of the users that the viewer blocks.
+type Filter = Arc<[u64]>;
 
-/// The state that the viewer's blocks are taken from; `None` for a service, which sees everyone.
-type Filter = Option<Arc<Member>>;
-
-fn is_visible(member: &Member, viewer: &Viewer, filter: &Filter) -> bool {
-    filter.as_ref().is_none_or(|own| member.is_visible_in_group(viewer, own))
+/// A page of one partition's online members. It covers the ids after `after`, up to `last` or to the end.
+pub(super) struct Page<'a> {
+    pub(super) partition: PartitionId,
+    pub(super) revision: u64,
+    pub(super) after: Option<&'a UserId>,
+    pub(super) last: Option<&'a UserId>,
+    pub(super) online: &'a [Arc<Member>],
 }
 
 /// What a client holds.
@@ -79,13 +76,9 @@ impl Follower {
 
     fn filter(&self, group: &GroupId) -> Result<Filter, NoAccess> {
         if self.outbox.viewer().service {
-            return Ok(None);
+            return Ok(Filter::default());
         }
-        match self.outbox.own_member() {
-            Some(own) if !own.member.is_in(group) => Err(NoAccess::NotAMember),
-            Some(own) if own.lease.is_valid() => Ok(Some(own.member)),
-            own => Err(NoAccess::Unconfirmed { is_stale: own.is_some_and(|own| own.member.presence.stale) }),
-        }
+        self.outbox.viewer_lists(|lists| lists.roster_filter(group))
     }
 }
 
@@ -130,7 +123,7 @@ impl Members {
         let is_complete = self.is_complete;
         let mut presences = Vec::new();
         if is_complete {
-            let visible = self.online.values().filter(|member| is_visible(member, viewer, &filter));
+            let visible = self.online.values().filter(|member| member.is_visible_to(viewer, &filter));
             presences.extend(visible.map(|member| member.presence.clone()));
         }
         let online = if is_complete { presences.len() } else { self.online.len() } as u64;
@@ -146,11 +139,11 @@ impl Members {
         if !self.is_complete {
             return Some(RosterChanges::empty(self.group.clone(), self.online.len() as u64));
         }
-        let has_other_blocks = filter.as_ref().map(|own| &own.blocks) != held.filter.as_ref().map(|own| &own.blocks);
+        let has_other_blocks = *filter != held.filter;
         let mut changes = RosterChanges::empty(self.group.clone(), held.online);
         for (key, before) in self.at(held.position, has_other_blocks || held.is_stale)? {
-            let before = before.filter(|member| is_visible(member, viewer, &held.filter));
-            match (before, self.online.get(key).filter(|member| is_visible(member, viewer, filter))) {
+            let before = before.filter(|member| member.is_visible_to(viewer, &held.filter));
+            match (before, self.online.get(key).filter(|member| member.is_visible_to(viewer, filter))) {
                 (None, Some(now)) => changes.joined.push(now.presence.clone()),
                 (Some(before), Some(now)) if held.is_stale || !before.has_same_presence(now) => {
                     changes.changed.push(now.presence.clone());
@@ -167,7 +160,7 @@ impl Members {
     fn stale_marks(&self, held: &mut Held, viewer: &Viewer) -> Option<RosterChanges> {
         let states = self.at(held.position, true).filter(|_| held.is_complete && !held.is_stale)?;
         let fresh = states.into_values().flatten().filter(|member| !member.presence.stale);
-        let visible = fresh.filter(|member| is_visible(member, viewer, &held.filter));
+        let visible = fresh.filter(|member| member.is_visible_to(viewer, &held.filter));
         let changed = visible.map(|member| Arc::new(member.presence.with_stale(true))).collect();
         held.is_stale = true;
         Some(RosterChanges { changed, ..RosterChanges::empty(self.group.clone(), held.online) })
@@ -177,7 +170,10 @@ impl Members {
 #[derive(Debug)]
 struct RosterState {
     members: Members,
+    /// By the number of the connection.
     followers: BTreeMap<u64, Follower>,
+    /// The revision of each page of the last listings, by the member that it begins after.
+    pages: BTreeMap<(PartitionId, Option<UserId>), u64>,
 }
 
 impl RosterState {
@@ -207,48 +203,59 @@ pub(crate) struct Roster {
     /// With more online members than this, followers get only their number.
     limit: usize,
     state: Mutex<RosterState>,
+    /// The partitions that have never been listed completely.
+    unlisted: watch::Sender<BTreeSet<PartitionId>>,
 }
 
 impl Roster {
-    pub(super) fn new(group: GroupId, limit: usize) -> Arc<Self> {
+    pub(super) fn new(group: GroupId, limit: usize, partitions: impl Iterator<Item = PartitionId>) -> Arc<Self> {
         let members = Members { group, online: BTreeMap::new(), log: VecDeque::new(), log_start: 0, is_complete: true };
-        Arc::new(Self { limit, state: Mutex::new(RosterState { members, followers: BTreeMap::new() }) })
+        let state = Mutex::new(RosterState { members, followers: BTreeMap::new(), pages: BTreeMap::new() });
+        Arc::new(Self { limit, state, unlisted: watch::Sender::new(partitions.collect()) })
     }
 
-    /// Applies the state of a user who is or was a member.
-    pub(super) fn set(&self, partition: PartitionId, member: &Arc<Member>) {
+    /// Applies the state of a user at `revision`, unless a page was newer. `member` is `None` for one who is offline or has left.
+    pub(super) fn set(&self, (partition, user): Key, revision: u64, member: Option<Arc<Member>>) {
         let mut state = self.state.lock();
-        let is_listed = member.is_online && member.is_in(&state.members.group);
-        state.set((partition, member.user().clone()), is_listed.then(|| member.clone()), self.limit);
+        let page = state.pages.range((partition, None)..(partition, Some(user.clone()))).next_back();
+        if page.is_none_or(|(_, listed_at)| *listed_at < revision) {
+            state.set((partition, user), member, self.limit);
+        }
     }
 
-    /// Applies a page of a partition's online members. It covers the ids after `after`, up to `last` or to the end.
-    pub(super) fn set_page(
-        &self,
-        partition: PartitionId,
-        (after, last): (Option<&UserId>, Option<&UserId>),
-        page: &[Arc<Member>],
-    ) {
-        let mut state = self.state.lock();
+    /// Applies a page, except for the users for whom an update `is_newer`.
+    pub(super) fn set_page(&self, page: &Page<'_>, is_newer: impl Fn(&UserId) -> bool) {
+        let (&Page { partition, revision, after, last, online }, mut state) = (page, self.state.lock());
+        // Until the next page, this one also stands for the ids behind it. That page has the updates that are dropped meanwhile.
+        let begin = (partition, after.cloned());
+        state.pages.extract_if(&begin.., |(of, _), _| *of == partition).for_each(drop);
+        state.pages.insert(begin, revision);
         let from = after.map_or(Bound::Unbounded, |after| Bound::Excluded((partition, after.clone())));
         let keys = state.members.online.range((from, Bound::Unbounded)).map(|(key, _)| key);
         let covered = keys
             .skip_while(|(of, _)| *of < partition)
             .take_while(|(of, user)| *of == partition && last.is_none_or(|last| user <= last));
-        let missing = covered.filter(|(_, user)| page.binary_search_by(|member| member.user().cmp(user)).is_err());
-        let missing = missing.filter(|_| !injected_bugs::is_active(InjectedBug::GroupListOnlyAdds));
+        let missing = covered.filter(|(_, user)| online.binary_search_by(|member| member.user().cmp(user)).is_err());
+        let missing =
+            missing.filter(|(_, user)| !is_newer(user) && !injected_bugs::is_active(InjectedBug::GroupListOnlyAdds));
         for key in missing.cloned().collect::<Vec<_>>() {
             state.set(key, None, self.limit);
         }
-        for member in page {
+        for member in online.iter().filter(|member| !is_newer(member.user())) {
             state.set((partition, member.user().clone()), Some(member.clone()), self.limit);
         }
+        self.unlisted.send_if_modified(|unlisted| last.is_none() && unlisted.remove(&partition));
     }
 
-    /// Marks the members of the given partitions as stale.
-    pub(super) fn mark_stale(&self, partitions: &[PartitionId]) {
+    /// Waits until every partition has been listed once.
+    pub(crate) async fn until_listed(&self) {
+        let _sender_is_held = self.unlisted.subscribe().wait_for(BTreeSet::is_empty).await.map(drop);
+    }
+
+    /// Marks the members of a partition as stale.
+    pub(super) fn mark_stale(&self, partition: PartitionId) {
         let mut state = self.state.lock();
-        let affected = state.members.online.iter().filter(|((of, _), _)| partitions.contains(of));
+        let affected = state.members.online.iter().filter(|((of, _), _)| *of == partition);
         for (key, member) in affected.map(|(key, member)| (key.clone(), member.to_stale())).collect::<Vec<_>>() {
             state.set(key, Some(member), self.limit);
         }
@@ -270,7 +277,7 @@ impl Roster {
 
     /// The whole roster for a follower, which is sent the changes from now on.
     pub(crate) fn list(&self, id: u64, now_ms: u64) -> Result<RosterList, NoAccess> {
-        let RosterState { members, followers } = &mut *self.state.lock();
+        let RosterState { members, followers, .. } = &mut *self.state.lock();
         let follower = followers.get_mut(&id).ok_or(NoAccess::NotAMember)?;
         let (list, held) = members.list(follower.outbox.viewer(), follower.filter(&members.group)?, now_ms);
         (follower.held, follower.is_withheld) = (Some(held), false);
@@ -279,7 +286,7 @@ impl Roster {
 
     /// Has a follower's access checked again, because its user's groups, blocks or lease have changed.
     pub(crate) fn review(&self, id: u64) {
-        let RosterState { members, followers } = &mut *self.state.lock();
+        let RosterState { members, followers, .. } = &mut *self.state.lock();
         if let Some(follower) = followers.get_mut(&id) {
             follower.is_withheld = false;
             follower.mark(&members.group);
@@ -288,7 +295,7 @@ impl Roster {
 
     /// What a follower has to be sent now. After [`Delivery::Unfollowed`] the caller removes the follower.
     pub(crate) fn delivery(&self, id: u64, now_ms: u64) -> Option<Delivery> {
-        let RosterState { members, followers } = &mut *self.state.lock();
+        let RosterState { members, followers, .. } = &mut *self.state.lock();
         let follower = followers.get_mut(&id)?;
         follower.is_marked = false;
         let filter = follower.filter(&members.group);
@@ -320,7 +327,7 @@ impl Roster {
 
     /// Gives a turn to the followers whose interval has passed, and trims the log. Returns whether the roster needs further ticks.
     pub(super) fn tick(&self, now_ms: u64) -> bool {
-        let RosterState { members, followers } = &mut *self.state.lock();
+        let RosterState { members, followers, .. } = &mut *self.state.lock();
         let (position, is_throttled) = (members.position(), members.is_throttled());
         let mut oldest = position;
         for follower in followers.values_mut() {

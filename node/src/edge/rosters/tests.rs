@@ -1,23 +1,24 @@
-//! What a connection is sent through groups, for given responses of a home.
+//! What a connection is sent through groups, for given updates and pages of a home.
 
 use super::{directory::GroupDirectory, roster::Roster};
 use crate::{
-    base::limits::{GROUP_LEASE_MS, HOME_LOST_MS, ROOM_THROTTLE_MS, ROSTER_EMPTY_MS, ROSTER_LOG_MAX},
+    base::limits::{GROUP_LEASE_MS, ROOM_THROTTLE_MS, ROSTER_EMPTY_MS, ROSTER_LOG_MAX},
     edge::outboxes::{
-        group_member::Times,
+        group_lease::{GroupLease, Times},
         outbox::{Outbox, OutboxItem, PendingList},
-        outbox_tests::{Watch, presence, user},
-        slot::Decision,
+        outbox_tests::{BLOCKED, CONTACT, STRANGER, Watch, edit, outbox_of, subscribe, update, user, view},
+        subjects::Subjects,
     },
     time::clock::Clock,
     wire::{
-        leader_term::LeaderTerm,
-        member_feed::{FeedCursor, FeedJob, FeedReply, JobResult, MemberChange, MemberState},
+        subscription::{MemberPage, PageQuestion},
+        user_view::{UserUpdate, UserView, ViewWithBlocks},
     },
 };
 use rollcall_api::{service::Delivery, wire::EncodedPresence};
-use rollcall_presence::{GroupId, NodeInstance, NodeName, PartitionId, Status, UserId, ring::fingerprint};
+use rollcall_presence::{GroupId, PartitionId, Status, UserId, Visibility, ring::fingerprint};
 use std::{
+    cell::Cell,
     collections::BTreeMap,
     sync::{
         Arc,
@@ -45,37 +46,42 @@ fn acme() -> GroupId {
     GroupId::new("acme").unwrap()
 }
 
-fn instance() -> NodeInstance {
-    NodeInstance { node: NodeName::new("n1").unwrap(), generation: 1 }
-}
-
 /// A connection of bob, and a home whose users all start as online members of acme.
 struct Fixture {
     clock: Arc<TestClock>,
     directory: GroupDirectory,
     watch: Watch,
     roster: Option<Arc<Roster>>,
-    stored: BTreeMap<UserId, MemberState>,
-    changed: Vec<UserId>,
+    stored: BTreeMap<UserId, ViewWithBlocks>,
+    revision: u64,
 }
 
 impl Fixture {
-    fn new(watched: &[&str], roster_limit: u32) -> Self {
+    fn new(roster_limit: u32) -> Self {
         let clock = Arc::new(TestClock::default());
-        let directory = GroupDirectory::new(instance(), clock.clone(), 1, roster_limit);
-        let (stored, changed) = Default::default();
-        let mut fixture = Self { clock, directory, watch: Watch::of(watched), roster: None, stored, changed };
+        let directory = GroupDirectory::new(clock.clone(), 1, roster_limit);
+        let subjects = Subjects::new(1, &(clock.clone() as Arc<dyn Clock>));
+        let watch = Watch { outbox: outbox_of("bob", &subjects), subjects };
+        let mut fixture = Self { clock, directory, watch, roster: None, stored: BTreeMap::new(), revision: 1 };
         ["alice", "bob"].into_iter().for_each(|name| fixture.change(name, |_| ()));
+        fixture.renew();
+        assert_eq!(fixture.sent(), NOTHING);
         fixture
     }
 
     fn following(roster_limit: u32) -> Self {
-        let mut fixture = Self::new(&[], roster_limit);
-        fixture.directory.load_viewer(fixture.outbox());
-        let (roster, _) = fixture.directory.follow(&acme(), fixture.outbox());
-        fixture.respond();
+        let mut fixture = Self::new(roster_limit);
+        let roster = fixture.directory.follow(&acme(), 1, fixture.outbox(), fixture.lease());
+        fixture.list();
         assert_eq!(roster.list(1, 0).unwrap().online, 2);
         fixture.roster = Some(roster);
+        fixture
+    }
+
+    /// Bob watches alice, who has him as a contact.
+    fn watching() -> Self {
+        let fixture = Self::new(100);
+        subscribe(fixture.outbox(), &fixture.watch.subjects, fixture.stored[&user("alice")].view.clone(), CONTACT);
         fixture
     }
 
@@ -83,37 +89,56 @@ impl Fixture {
         &self.watch.outbox
     }
 
-    fn change(&mut self, name: &str, change: impl FnOnce(&mut MemberState)) {
-        let new = MemberState { presence: presence(name, 1), groups: vec![acme()], blocks: Vec::new() };
-        change(self.stored.entry(user(name)).or_insert(new));
-        self.changed.push(user(name));
+    fn lease(&self) -> &Arc<GroupLease> {
+        self.watch.subjects.lease(PARTITION)
     }
 
-    fn respond(&mut self) {
-        let request = self.directory.next_poll(PARTITION).unwrap();
-        let result = |job: &FeedJob| match job {
-            FeedJob::Track(user) => JobResult::User(Box::new(self.stored[user].clone())),
-            FeedJob::List { group, .. } => {
-                let members = self.stored.values().filter(|state| state.groups.contains(group));
-                let online = members.filter(|state| state.presence.status != Status::Offline).cloned().collect();
-                JobResult::Page { online, last: None }
-            }
-            FeedJob::Untrack(_) | FeedJob::Unsubscribe(_) => JobResult::Done,
-        };
-        let results = request.jobs.iter().map(result).collect();
-        // A new subscription has no changes.
-        let changed = self.changed.drain(..).filter(|_| request.cursor.is_some());
-        let changes =
-            changed.map(|user| MemberChange { state: self.stored[&user].clone(), left: vec![acme()] }).collect();
-        let leader_term = LeaderTerm { instance: instance(), term: 1, number: 1 };
-        let cursor = FeedCursor { leader_term, subscription: 1, position: 0 };
-        let reply = FeedReply { cursor, changes, is_current: true, results };
-        self.directory.apply(PARTITION, Times::now(&*self.clock), Some(reply));
+    fn renew(&self) {
+        self.lease().set_silent(false);
+        self.lease().renew(Times::now(&*self.clock));
+        self.outbox().review_groups();
+    }
+
+    /// Changes a user at the home, and returns the update.
+    fn commit(&mut self, name: &str, change: impl FnOnce(&mut ViewWithBlocks)) -> UserUpdate {
+        let new = ViewWithBlocks { view: UserView { groups: vec![acme()], ..view(name, 1, 1) }, blocks: Vec::new() };
+        let state = self.stored.entry(user(name)).or_insert(new);
+        change(state);
+        self.revision += 1;
+        state.view.revision = self.revision;
+        let left_groups = Vec::from_iter((!state.view.groups.contains(&acme())).then(acme));
+        UserUpdate { left_groups, blocks: Some(state.blocks.clone()), ..update(state.view.clone()) }
+    }
+
+    fn receive(&self, update: &UserUpdate) {
+        self.directory.apply_update(PARTITION, update, |_| ());
+        if update.view.user().as_str() == "bob" {
+            self.outbox().apply_own_update(update, self.lease());
+        } else if self.outbox().is_watched(update.view.user()) {
+            self.watch.apply(update);
+        }
+    }
+
+    fn change(&mut self, name: &str, change: impl FnOnce(&mut ViewWithBlocks)) {
+        let update = self.commit(name, change);
+        self.receive(&update);
+    }
+
+    fn page(&self, PageQuestion { group, .. }: &PageQuestion) -> MemberPage {
+        let members = self.stored.values().filter(|state| state.view.groups.contains(group));
+        let online = members.filter(|state| state.view.presence.status != Status::Offline).cloned().collect();
+        MemberPage { revision: self.revision, online, last: None }
+    }
+
+    fn list(&self) {
+        let request = self.directory.next_request(PARTITION).unwrap();
+        let pages = request.questions().iter().map(|question| self.page(question)).collect();
+        self.directory.apply_pages(PARTITION, request, pages);
     }
 
     fn advance(&self, ms: u64) {
         self.clock.0.fetch_add(ms, Ordering::SeqCst);
-        self.directory.tick();
+        self.directory.tick(|_| ());
     }
 
     /// The pending deliveries, such as `group alice@2 -carol =2`. A stale presence has a `?`.
@@ -131,7 +156,6 @@ impl Fixture {
                     self.roster.as_ref().unwrap().delivery(1, self.clock.monotonic_ms())
                 }
                 OutboxItem::Review => {
-                    self.directory.review(self.outbox(), std::iter::empty());
                     self.roster.iter().for_each(|roster| roster.review(1));
                     None
                 }
@@ -153,21 +177,21 @@ impl Fixture {
         sent
     }
 
-    /// Responds, and returns what is sent for it.
-    fn step(&mut self) -> Vec<String> {
-        self.respond();
+    /// Renews the lease, and returns what is sent then.
+    fn step(&self) -> Vec<String> {
+        self.renew();
         self.sent()
     }
 }
 
 const NOTHING: [&str; 0] = [];
 
-fn set_version(version: u64) -> impl FnOnce(&mut MemberState) {
-    move |state| state.presence.version = version
+fn set_version(version: u64) -> impl FnOnce(&mut ViewWithBlocks) {
+    move |state| state.view.presence.version = version
 }
 
-fn sign_off(state: &mut MemberState) {
-    (state.presence.status, state.presence.version) = (Status::Offline, state.presence.version + 1);
+fn sign_off(state: &mut ViewWithBlocks) {
+    (state.view.presence.status, state.view.presence.version) = (Status::Offline, state.view.presence.version + 1);
 }
 
 #[test]
@@ -175,13 +199,11 @@ fn a_slow_reader_gets_the_net_change_or_the_full_roster_if_too_far_behind() {
     let mut f = Fixture::following(100);
     for version in 2..=5 {
         f.change("alice", set_version(version));
-        f.change("carol", if version == 5 { sign_off } else { |_: &mut MemberState| () });
-        f.respond();
+        f.change("carol", if version == 5 { sign_off } else { |_: &mut ViewWithBlocks| () });
     }
     assert_eq!(f.sent(), ["group alice@5 =2"], "carol came and went");
     for version in 6..7 + ROSTER_LOG_MAX {
         f.change("alice", set_version(version));
-        f.respond();
     }
     assert_eq!(f.sent(), [format!("roster alice@{} bob@1 =2 true", 6 + ROSTER_LOG_MAX)]);
 }
@@ -194,7 +216,7 @@ fn a_blocked_member_is_gone_once_and_causes_no_further_frame() {
         assert_eq!(f.step(), ["group -alice =1"]);
         f.change("alice", sign_off);
         assert_eq!(f.step(), NOTHING);
-        f.change("alice", |state| state.presence = presence("alice", 3));
+        f.change("alice", |state| state.view.presence = view("alice", 3, 0).presence);
         assert_eq!(f.step(), NOTHING);
         f.change(blocker, |state| state.blocks.clear());
         assert_eq!(f.step(), ["group alice@3 =2"]);
@@ -205,37 +227,38 @@ fn a_blocked_member_is_gone_once_and_causes_no_further_frame() {
 fn without_a_lease_a_roster_withholds_changes_and_is_marked_stale() {
     let mut f = Fixture::following(100);
     f.change("alice", set_version(2));
-    f.respond();
     f.advance(GROUP_LEASE_MS);
     assert_eq!(f.sent(), NOTHING);
-    f.advance(HOME_LOST_MS);
+    f.lease().set_silent(true);
+    f.outbox().review_groups();
     assert_eq!(f.sent(), ["group alice@1? bob@1? =2"]);
     assert_eq!(f.step(), ["group alice@2 bob@1 =2"]);
 }
 
 #[test]
-fn cursor_checks_renew_the_lease_but_never_shorten_it_or_end_staleness() {
+fn a_new_listing_removes_members_who_left_meanwhile() {
     let mut f = Fixture::following(100);
-    f.change("alice", set_version(2));
-    f.respond();
-    for _ in 0..3 {
-        f.advance(GROUP_LEASE_MS);
-        assert!(f.directory.confirm(PARTITION, Times::now(&*f.clock)));
-    }
-    assert!(f.directory.confirm(PARTITION, Times::default()));
-    assert_eq!(f.sent(), ["group alice@2 =2"]);
-    f.advance(HOME_LOST_MS);
-    assert!(!f.directory.confirm(PARTITION, Times::now(&*f.clock)));
+    f.commit("alice", |state| state.view.groups.clear());
+    f.directory.list_again(PARTITION);
+    f.list();
+    assert_eq!(f.sent(), ["group -alice =1"]);
+    f.change("bob", |state| state.view.groups.clear());
+    assert_eq!(f.sent(), ["unfollowed"]);
 }
 
 #[test]
-fn a_new_subscription_removes_members_who_left_meanwhile() {
+fn the_newer_of_a_page_and_an_update_counts() {
     let mut f = Fixture::following(100);
-    f.change("alice", |state| state.groups.clear());
-    f.directory.apply(PARTITION, Times::default(), None);
-    assert_eq!(f.step(), ["group -alice =1"]);
-    f.change("bob", |state| state.groups.clear());
-    assert_eq!(f.step(), ["unfollowed"]);
+    f.directory.list_again(PARTITION);
+    let request = f.directory.next_request(PARTITION).unwrap();
+    let late_update = f.commit("carol", |_| ());
+    f.commit("carol", sign_off);
+    let late_page = f.page(&request.questions()[0]);
+    f.change("alice", sign_off);
+    f.change("dave", |_| ());
+    f.directory.apply_pages(PARTITION, request, vec![late_page]);
+    f.receive(&late_update);
+    assert_eq!(f.sent(), ["group dave@1 -alice =2"]);
 }
 
 #[test]
@@ -243,84 +266,82 @@ fn above_the_limit_only_the_count_is_sent_until_it_falls_below_ninety_percent() 
     let mut f = Fixture::following(10);
     let names: Vec<String> = (0..9).map(|n| format!("u{n}")).collect();
     names.iter().for_each(|name| f.change(name, |_| ()));
-    let after_an_interval = |f: &mut Fixture| {
+    let after_an_interval = |f: &Fixture| {
         assert_eq!(f.step(), NOTHING, "within the interval");
         f.advance(ROOM_THROTTLE_MS);
         f.step()
     };
-    assert_eq!(after_an_interval(&mut f), ["roster =11 false"]);
+    assert_eq!(after_an_interval(&f), ["roster =11 false"]);
     names[..2].iter().for_each(|name| f.change(name, sign_off));
-    assert_eq!(after_an_interval(&mut f), ["group =9"]);
+    assert_eq!(after_an_interval(&f), ["group =9"]);
     f.change(&names[2], sign_off);
     assert!(f.step()[0].ends_with("u8@1 =8 true"));
 }
 
+/// Alice removes bob from her contacts, so that only the group lets him see her.
+fn watching_through_the_group() -> Fixture {
+    let mut f = Fixture::watching();
+    let removal = edit(f.commit("alice", |_| ()).view, 1, "bob", STRANGER);
+    f.stored.get_mut(&user("alice")).unwrap().view.lists_revision = removal.view.lists_revision;
+    f.receive(&removal);
+    assert_eq!(f.sent(), NOTHING);
+    f
+}
+
 #[test]
 fn a_watch_passes_from_a_contact_to_a_group_without_a_gap() {
-    let mut f = Fixture::new(&["alice"], 100);
-    f.watch.subjects.get(&user("alice")).unwrap().decide(2, true, |outbox| {
-        outbox.await_own_member();
-        Some(false)
-    });
-    assert_eq!([f.sent(), f.step(), f.step()], [NOTHING; 3], "while bob's groups and then alice's are read");
+    let mut f = watching_through_the_group();
     f.change("alice", set_version(3));
-    assert_eq!(f.step(), ["presence alice@3"]);
-    f.watch.outbox.subject_decides(0, Decision { allowed: true, revision: 3 }, true);
-    assert_eq!(f.sent(), NOTHING, "the home's batches are behind the feed");
-    f.watch.outbox.subject_decides(0, Decision { allowed: false, revision: 4 }, true);
+    assert_eq!(f.sent(), ["presence alice@3"]);
     f.change("alice", set_version(5));
-    f.respond();
     f.advance(GROUP_LEASE_MS);
     assert_eq!(f.sent(), NOTHING, "without a lease");
     assert_eq!(f.step(), ["presence alice@5"]);
-    f.change("alice", |state| (state.presence.version, state.groups) = (6, Vec::new()));
-    assert_eq!(f.step(), ["presence alice@0"]);
+    f.change("alice", |state| (state.view.presence.version, state.view.groups) = (6, Vec::new()));
+    assert_eq!(f.sent(), ["presence alice@0"]);
+}
+
+#[test]
+fn a_view_through_a_group_turns_stale_without_revealing_anything_newer() {
+    let mut f = watching_through_the_group();
+    f.advance(GROUP_LEASE_MS);
+    f.change("alice", set_version(2));
+    f.lease().set_silent(true);
+    f.outbox().review_groups();
+    assert_eq!(f.sent(), ["presence alice@1?"]);
+    assert_eq!(f.step(), ["presence alice@2"]);
+}
+
+#[test]
+fn a_watch_waits_for_the_lease_only_where_groups_can_decide() {
+    let f = watching_through_the_group();
+    f.advance(GROUP_LEASE_MS);
+    assert!(f.outbox().missing_lease().is_some());
+    f.watch.subjects.set_visibility(Visibility::Everyone);
+    subscribe(f.outbox(), &f.watch.subjects, view("carol", 1, 1), BLOCKED);
+    assert!(f.outbox().missing_lease().is_none());
 }
 
 #[test]
 fn a_view_that_ends_without_a_lease_is_stale_until_the_renewal() {
-    let mut f = Fixture::new(&["alice"], 100);
-    f.watch.subjects.get(&user("alice")).unwrap().decide(2, true, |outbox| {
-        outbox.await_own_member();
-        Some(false)
-    });
-    assert_eq!([f.sent(), f.step(), f.step()], [NOTHING; 3]);
-    f.change("bob", |state| state.groups = vec![GroupId::new("other").unwrap()]);
-    f.respond();
+    let mut f = watching_through_the_group();
+    f.change("bob", |state| state.view.groups = vec![GroupId::new("other").unwrap()]);
     f.advance(GROUP_LEASE_MS);
     assert_eq!(f.sent(), ["presence alice@0?"]);
     assert_eq!(f.step(), ["presence alice@0"]);
 }
 
 #[test]
-fn a_viewers_block_that_only_the_feed_reports_withholds_changes_without_hiding_the_user() {
-    let mut f = Fixture::new(&["alice"], 100);
-    f.watch.subjects.get(&user("alice")).unwrap().decide(2, true, |outbox| {
-        outbox.await_own_member();
-        Some(false)
-    });
-    assert_eq!([f.sent(), f.step(), f.step()], [NOTHING; 3]);
-    f.outbox().viewer_decides(&user("alice"), Decision { allowed: false, revision: 3 });
-    assert_eq!(f.sent(), ["presence alice@0"]);
-    f.outbox().viewer_decides(&user("alice"), Decision { allowed: true, revision: 4 });
-    assert_eq!(f.sent(), ["presence alice@1"]);
-    f.change("bob", |state| state.blocks = vec![fingerprint(&user("alice"))]);
-    assert_eq!(f.step(), NOTHING, "bob has removed this block already");
-    f.change("alice", set_version(2));
-    assert_eq!(f.step(), NOTHING, "it may also be a new block, whose report from the home was lost");
-    f.change("bob", |state| state.blocks.clear());
-    assert_eq!(f.step(), ["presence alice@2"]);
-    f.change("alice", |state| state.blocks = vec![fingerprint(&user("bob"))]);
-    assert_eq!(f.step(), ["presence alice@0"], "only the feed reports alice's blocks");
-}
-
-#[test]
-fn nothing_is_followed_after_the_last_connection() {
-    let f = Fixture::following(100);
-    assert_eq!(f.directory.counts(), (1, 1));
+fn a_group_is_unsubscribed_after_its_last_follower_and_again_if_updates_continue() {
+    let (mut f, unsubscribes) = (Fixture::following(100), Cell::new(0));
+    let count = |_: &GroupId| unsubscribes.update(|count| count + 1);
     f.directory.unfollow(&acme(), 1);
-    f.directory.release(f.outbox());
-    f.advance(ROSTER_EMPTY_MS);
-    assert_eq!(f.directory.counts(), (0, 0));
-    assert!(f.directory.next_poll(PARTITION).is_none());
+    f.directory.tick(count);
+    assert_eq!(unsubscribes.get(), 0);
+    f.clock.0.fetch_add(ROSTER_EMPTY_MS, Ordering::SeqCst);
+    f.directory.tick(count);
+    assert_eq!(unsubscribes.get(), 1);
+    let update = f.commit("alice", set_version(2));
+    f.directory.apply_update(PARTITION, &update, count);
+    assert_eq!(unsubscribes.get(), 2);
 }

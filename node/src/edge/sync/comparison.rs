@@ -5,7 +5,7 @@
 
 use crate::{
     base::limits::{COMPARE_RETRY_MS, HOME_DEADLINE_MS},
-    wire::resume::{BucketDigest, DIGEST_BUCKETS, ResumePoint},
+    wire::digest::{BucketDigest, DIGEST_BUCKETS},
 };
 
 /// How many digests in a row must have the same difference. No request is in flight for that long.
@@ -16,8 +16,7 @@ pub(super) const OVERTAKING_DIGESTS_MAX: u64 = 3;
 /// The result of a comparison so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// Both sides agree, and the node has every change up to this point. A home may name none.
-    Agreed(Option<ResumePoint>),
+    Agreed,
     /// More digests are needed.
     Undecided,
     /// A message was lost.
@@ -36,18 +35,17 @@ struct OpenBucket {
 /// One comparison with one leader term.
 #[derive(Debug)]
 pub(super) struct Comparison {
-    /// The last batch that the home had sent at the first digest, and the point that it reaches.
+    /// The last batch that the home had sent at the first digest.
     number: u64,
-    point: Option<ResumePoint>,
     digests: u64,
     open: Vec<OpenBucket>,
 }
 
 impl Comparison {
-    /// Begins with a digest for which the home reported this batch `number` and `point`.
-    pub(crate) fn new(number: u64, point: Option<ResumePoint>) -> Self {
+    /// Begins with a digest for which the home reported this batch `number`.
+    pub(crate) fn new(number: u64) -> Self {
         let open = (0..DIGEST_BUCKETS).map(|index| OpenBucket { index, difference: 0, repeats: 0 }).collect();
-        Self { number, point, digests: 0, open }
+        Self { number, digests: 0, open }
     }
 
     /// Takes the `difference` of the next digests. `received` is the number of the last batch that has arrived.
@@ -67,7 +65,7 @@ impl Comparison {
         } else if lacks_batch || !self.open.is_empty() {
             Verdict::Undecided
         } else {
-            Verdict::Agreed(self.point)
+            Verdict::Agreed
         }
     }
 }
@@ -75,37 +73,36 @@ impl Comparison {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rollcall_presence::UserId;
 
-    /// The difference that these watches make.
-    fn watches(numbers: impl IntoIterator<Item = u64>) -> BucketDigest {
+    /// The difference that these connections make.
+    fn connections(numbers: impl IntoIterator<Item = u64>) -> BucketDigest {
         let mut digest = BucketDigest::default();
-        numbers.into_iter().for_each(|number| digest.subject(&UserId::new(&format!("user{number}")).unwrap()));
+        numbers.into_iter().for_each(|number| digest.connection(number, None));
         digest
     }
 
-    /// The verdict on a home that lacks the watches `lost`, while 40 other watches are in flight at each digest.
+    /// The verdict on a home that lacks the connections `lost`, while 40 other connections are in flight at each digest.
     fn verdict_under_churn(lost: Option<u64>) -> Verdict {
-        let mut comparison = Comparison::new(0, None);
-        let differences = (1..200).map(|round| watches((round * 40..(round + 1) * 40).chain(lost)));
+        let mut comparison = Comparison::new(0);
+        let differences = (1..200).map(|round| connections((round * 40..(round + 1) * 40).chain(lost)));
         let mut verdicts = differences.map(|difference| comparison.add(&difference, 0));
         verdicts.find(|verdict| *verdict != Verdict::Undecided).unwrap()
     }
 
     #[test]
-    fn watches_in_flight_are_no_difference_even_if_no_two_digests_are_ever_equal() {
-        assert_eq!(verdict_under_churn(None), Verdict::Agreed(None));
+    fn connections_in_flight_are_no_difference_even_if_no_two_digests_are_ever_equal() {
+        assert_eq!(verdict_under_churn(None), Verdict::Agreed);
     }
 
     #[test]
-    fn a_lost_watch_is_found_among_watches_in_flight() {
+    fn a_lost_connection_is_found_among_connections_in_flight() {
         assert_eq!(verdict_under_churn(Some(7)), Verdict::Diverged);
     }
 
     #[test]
     fn batches_sent_after_the_first_digest_are_not_awaited() {
-        let (mut comparison, equal) = (Comparison::new(5, None), BucketDigest::default());
+        let (mut comparison, equal) = (Comparison::new(5), BucketDigest::default());
         assert_eq!(comparison.add(&equal, 4), Verdict::Undecided);
-        assert_eq!(comparison.add(&equal, 5), Verdict::Agreed(None));
+        assert_eq!(comparison.add(&equal, 5), Verdict::Agreed);
     }
 }

@@ -9,20 +9,25 @@ use super::{
 };
 use crate::{
     base::limits::{ANNOUNCE_CONCURRENCY, PAUSE_RECOVERY_MS, PAUSE_THRESHOLD_MS, SYNC_LOCK_WAIT_MS},
-    edge::{outboxes::latest::KnownDecisions, registry::connections::ConnectionRegistry},
+    edge::{
+        outboxes::subject::MissedEdits, registry::connections::ConnectionRegistry, rosters::directory::GroupDirectory,
+    },
     routing::homes::Homes,
     time::clock::Clock,
     wire::{
         announcement_step::{AnnouncementReply, AnnouncementStep},
+        digest::HomeDigest,
         leader_term::LeaderTerm,
-        resume::HomeDigest,
-        update::UpdateBatch,
+        subscription::StreamPosition,
+        update::{Update, UpdateBatch},
+        user_view::UserUpdate,
     },
 };
 use futures::{FutureExt as _, future::BoxFuture};
 use parking_lot::{Mutex, MutexGuard};
+use rollcall_api::service::GoodbyeReason;
 use rollcall_cluster::{Pressure, Role, off_worker, panic_text, spawn_boxed};
-use rollcall_presence::{NodeName, PartitionId, UserId};
+use rollcall_presence::{NodeName, PartitionId, UserId, Visibility};
 use std::{
     collections::HashSet,
     panic::AssertUnwindSafe,
@@ -32,18 +37,24 @@ use std::{
     },
     time::Duration,
 };
-use tokio::sync::Semaphore;
+use tokio::{
+    sync::{Notify, Semaphore},
+    time::timeout,
+};
 
 /// Announces this node's room members to the home of a partition, and returns whether it has them all. Rooms are a higher layer.
 pub(crate) type AnnounceRooms = Box<dyn Fn(PartitionId, LeaderTerm) -> BoxFuture<'static, bool> + Send + Sync>;
 
-/// Keeps all homes informed about this node's connections and watches.
+/// Keeps all homes informed about this node's connections and subscriptions.
 pub struct HomeSync {
     /// One lock each, so that no partition holds up the batches of the others.
     partitions: Vec<Mutex<PartitionSync>>,
+    /// For each partition: is notified after every batch.
+    received: Vec<Notify>,
     /// Users that homes sent presences of, although no connection here watches them. The homes are notified.
     unwatched_users: Mutex<HashSet<UserId>>,
-    stale_marks: StaleMarks,
+    pub(super) stale_marks: StaleMarks,
+    pub(crate) directory: GroupDirectory,
     pub(crate) homes: Arc<Homes>,
     pub(crate) registry: Arc<ConnectionRegistry>,
     pub(crate) clock: Arc<dyn Clock>,
@@ -58,7 +69,7 @@ pub struct HomeSync {
     resumed_at: AtomicU64,
     /// How often this node had been declared dead at the last check.
     deaths: AtomicU64,
-    /// The announcements that were completed, by kind.
+    /// The announcements that were completed: the first one for each partition, and the later ones.
     pub(super) full_announcements: AtomicU64,
     pub(super) resumed_announcements: AtomicU64,
 }
@@ -86,6 +97,7 @@ impl HomeSync {
     pub(crate) fn new(
         homes: Arc<Homes>,
         registry: Arc<ConnectionRegistry>,
+        directory: GroupDirectory,
         clock: Arc<dyn Clock>,
         announce_rooms: AnnounceRooms,
     ) -> Arc<Self> {
@@ -94,7 +106,9 @@ impl HomeSync {
         let spread = |n: u64| crate::base::limits::COMPARE_INTERVAL_MS * n / count.max(1);
         Arc::new(Self {
             partitions: (0..count).map(|n| Mutex::new(PartitionSync::new(now, spread(n)))).collect(),
+            received: (0..count).map(|_| Notify::new()).collect(),
             unwatched_users: Mutex::default(),
+            directory,
             stale_marks: StaleMarks::default(),
             homes,
             registry,
@@ -110,7 +124,11 @@ impl HomeSync {
         })
     }
 
-    fn lock(&self, partition: PartitionId) -> Option<MutexGuard<'_, PartitionSync>> {
+    pub(super) fn partition_ids(&self) -> impl Iterator<Item = PartitionId> + use<> {
+        (0..).take(self.partitions.len()).map(PartitionId)
+    }
+
+    pub(super) fn lock(&self, partition: PartitionId) -> Option<MutexGuard<'_, PartitionSync>> {
         self.partitions.get(usize::from(partition.0)).map(lock)
     }
 
@@ -122,19 +140,6 @@ impl HomeSync {
         }
     }
 
-    /// How much this node knows of the decisions that the home had made before it sent a batch; `None` if the batch is outdated.
-    fn decisions(&self, partition: PartitionId, leader_term: &LeaderTerm, number: u64) -> Option<KnownDecisions> {
-        let sync = self.lock(partition)?;
-        if sync.is_outdated(leader_term, number) {
-            return None;
-        }
-        Some(if sync.has_all_decisions(leader_term, number) {
-            KnownDecisions::Complete
-        } else {
-            KnownDecisions::Partial
-        })
-    }
-
     fn on_all(self: &Arc<Self>, event: &SyncEvent) {
         for partition in self.homes.partitions() {
             self.on(partition.id(), event.clone());
@@ -142,27 +147,80 @@ impl HomeSync {
     }
 
     /// Handles a batch from a home.
-    pub fn receive(self: &Arc<Self>, batch: UpdateBatch) {
+    pub fn receive(self: &Arc<Self>, UpdateBatch { partition, leader_term, number, updates }: UpdateBatch) {
         tracing::trace!(target: "rollcall::path", hop = "HomeSync::receive");
-        let UpdateBatch { partition, leader_term, number, updates } = batch;
-        if updates.is_empty() {
-            self.on(partition, SyncEvent::VisibilityChanged);
+        let Some(sync) = self.lock(partition) else { return };
+        // This node's own earlier term can lag behind a whole announcement to the next home.
+        if sync.is_outdated(&leader_term) && leader_term.instance == *self.registry.instance() {
+            return;
         }
-        if number > 0 {
-            self.on(partition, SyncEvent::UpdateBatch(leader_term.clone(), number));
+        let (is_superseded, registry, mut is_usable) = (sync.is_superseded(&leader_term), &self.registry, true);
+        drop(sync);
+        for update in updates {
+            match update {
+                Update::User(_) if is_superseded => {}
+                Update::User(update) => is_usable &= self.apply_user_update(partition, *update).is_ok(),
+                Update::Sample { user, version, at } => registry.sample_delivery(user, version, at),
+                Update::Room(update) => registry.rooms().update(*update),
+                Update::Replaced { number } => registry.close_connection(number, GoodbyeReason::Replaced),
+                Update::Displaced { number } => registry.close_connection(number, GoodbyeReason::Displaced),
+                Update::Revoked { number } => registry.close_connection(number, GoodbyeReason::Revoked),
+                Update::Lost { number } => registry.close_connection(number, GoodbyeReason::Isolated),
+                Update::Restricted { number } => registry.restrict_observer(number),
+            }
         }
-        let Some(decisions) = self.decisions(partition, &leader_term, number) else { return };
-        let unwatched_users: Vec<UserId> =
-            updates.into_iter().filter_map(|update| self.registry.deliver(update, decisions)).collect();
-        if decisions == KnownDecisions::Partial
-            && self.decisions(partition, &leader_term, number) != Some(KnownDecisions::Partial)
-        {
-            // The missing part has arrived in the meantime.
-            off_worker(|| self.registry.complete_decisions(partition));
+        // Only now, because a barrier relies on the batch having been applied.
+        self.on(
+            partition,
+            if is_usable { SyncEvent::UpdateBatch } else { SyncEvent::UnusableBatch }(leader_term, number),
+        );
+        self.received[usize::from(partition.0)].notify_waiters();
+    }
+
+    /// Applies a user's update. If this node has no use for it, an unsubscribe was lost, and is repeated.
+    fn apply_user_update(&self, partition: PartitionId, update: UserUpdate) -> Result<(), MissedEdits> {
+        self.directory.apply_update(partition, &update, |group| self.homes.unsubscribe_group(partition, group));
+        let only_for_watchers =
+            (update.blocks.is_none() && update.private.is_none()).then(|| update.view.user().clone());
+        if !self.registry.apply_user_update(partition, update)? {
+            self.unwatched_users.lock().extend(only_for_watchers);
         }
-        if !unwatched_users.is_empty() {
-            self.unwatched_users.lock().extend(unwatched_users);
+        Ok(())
+    }
+
+    /// Whether the home's batches keep this node's views of a partition current, as far as it knows.
+    pub(crate) fn is_current(&self, partition: PartitionId) -> bool {
+        self.lock(partition).is_some_and(|sync| sync.position().is_some() && !sync.is_lost())
+    }
+
+    /// Whether all batches up to `barrier` have been applied, and nothing is missing before them; `None` if that may yet happen.
+    pub(crate) fn has_passed(&self, partition: PartitionId, barrier: StreamPosition) -> Option<bool> {
+        match self.lock(partition).and_then(|sync| sync.position()) {
+            Some(position) if position.term == barrier.term => (position.number >= barrier.number).then_some(true),
+            _ => Some(false),
         }
+    }
+
+    /// The same, but waits up to `wait_ms` for batches that are in flight.
+    pub(crate) async fn await_barrier(
+        self: &Arc<Self>,
+        partition: PartitionId,
+        barrier: StreamPosition,
+        wait_ms: u64,
+    ) -> bool {
+        let waiting = async {
+            loop {
+                let received = self.received[usize::from(partition.0)].notified();
+                match self.has_passed(partition, barrier) {
+                    Some(has_passed) => return has_passed,
+                    None => received.await,
+                }
+            }
+        };
+        timeout(Duration::from_millis(wait_ms), waiting).await.unwrap_or_else(|_| {
+            self.on(partition, SyncEvent::BarrierMissed);
+            false
+        })
     }
 
     /// A node reports that it is now the home of a partition.
@@ -177,9 +235,11 @@ impl HomeSync {
         self.homes.search_successor(partition);
     }
 
-    /// Has this node's own home of `partition` check all watches here again.
-    pub fn visibility_changed(self: &Arc<Self>, partition: PartitionId) {
-        self.on(partition, SyncEvent::VisibilityChanged);
+    /// Applies the effective visibility to all watches.
+    pub fn set_visibility(&self, visibility: Visibility) {
+        if self.registry.subjects().set_visibility(visibility) {
+            self.stale_marks.request_sweep();
+        }
     }
 
     /// The link to a node was established or lost.
@@ -204,12 +264,6 @@ impl HomeSync {
     /// Whether everything is announced, to homes that could confirm their lease.
     pub fn is_settled(&self) -> bool {
         self.partitions.iter().all(|sync| lock(sync).is_settled())
-    }
-
-    /// A number that changes with every announcement. `None` while one to the home of `user` is due or in flight.
-    pub(crate) fn settled_epoch(&self, user: &UserId) -> Option<u64> {
-        let is_settled = self.lock(self.homes.partition_of(user))?.is_settled();
-        is_settled.then(|| self.full_announcements() + self.resumed_announcements())
     }
 
     /// Schedules an announcement, without casting doubt on the partition's presences.
@@ -237,17 +291,12 @@ impl HomeSync {
             || (resumed_at > 0 && now < resumed_at + PAUSE_RECOVERY_MS)
     }
 
-    /// Whether the next announcement to the home of `partition` can be a resumed one.
-    pub fn can_resume(&self, partition: PartitionId) -> bool {
-        self.lock(partition).is_some_and(|sync| sync.can_resume())
-    }
-
-    /// How many full announcements this node has completed.
+    /// To how many partitions this node has completed a first announcement.
     pub fn full_announcements(&self) -> u64 {
         self.full_announcements.load(Ordering::Relaxed)
     }
 
-    /// How many resumed announcements this node has completed.
+    /// How many later announcements this node has completed.
     pub fn resumed_announcements(&self) -> u64 {
         self.resumed_announcements.load(Ordering::Relaxed)
     }
@@ -279,6 +328,7 @@ impl HomeSync {
             }
         }
         self.stale_marks.tick(&self.registry);
+        self.directory.tick(|group| self.partition_ids().for_each(|id| self.homes.unsubscribe_group(id, group)));
         // After a pause, this node first has to find out which links are gone.
         if self.was_isolated.load(Ordering::Acquire) && !self.was_frozen() && self.is_settled() {
             self.was_isolated.store(false, Ordering::Release);
@@ -313,18 +363,15 @@ impl HomeSync {
                 tracing::debug!(%partition, stale, "partition staleness changed");
                 self.stale_marks.set(&self.registry, partition, stale);
             }
-            SyncEffect::Decided => self.registry.complete_decisions(partition),
-            SyncEffect::Announce(from) => {
+            SyncEffect::Announce => {
                 let this = self.clone();
                 spawn_boxed(async move {
                     // With little memory, only one partition has its pages built at a time.
                     let has_room = this.homes.peers().links().memory().pressure() == Pressure::Normal;
                     let permits = if has_room { 1 } else { ANNOUNCE_CONCURRENCY as u32 };
                     let Ok(_permit) = this.announce_permits.acquire_many(permits).await else { return };
-                    let announced = catch_panic(partition, this.announce(partition, from)).await.and_then(Result::ok);
-                    let Some(announced) = announced else { return this.on(partition, SyncEvent::NotAnnounced) };
-                    this.on(partition, announced);
-                    this.on(partition, SyncEvent::CompareSoon); // only a comparison gives a new resume point
+                    let announced = catch_panic(partition, this.announce(partition)).await.and_then(Result::ok);
+                    this.on(partition, announced.unwrap_or(SyncEvent::NotAnnounced));
                 });
             }
             SyncEffect::Compare => {
@@ -342,7 +389,7 @@ impl HomeSync {
         let AnnouncementReply::Digest(reply) = self.send_step(partition, AnnouncementStep::Digest).await.ok()? else {
             return None;
         };
-        let HomeDigest { leader_term, number, point, digest, stale } = *reply;
-        Some(Compared { leader_term, number, point, difference: own.difference(&digest), stale })
+        let HomeDigest { leader_term, number, digest, stale } = *reply;
+        Some(Compared { leader_term, number, difference: own.difference(&digest), stale })
     }
 }

@@ -7,10 +7,7 @@
 use super::comparison::{Comparison, Verdict};
 use crate::{
     base::limits::{COMPARE_INTERVAL_MS, COMPARE_RETRY_MS, HOME_LOST_MS, SYNC_RETRY_MS},
-    wire::{
-        leader_term::LeaderTerm,
-        resume::{BucketDigest, ResumePoint},
-    },
+    wire::{digest::BucketDigest, leader_term::LeaderTerm, subscription::StreamPosition},
 };
 use rollcall_presence::NodeName;
 
@@ -21,9 +18,7 @@ pub(crate) struct Compared {
     pub(crate) leader_term: LeaderTerm,
     /// The number of the last batch that the home has sent.
     pub(crate) number: u64,
-    /// The point that the batches reach; `None` if the home names none.
-    pub(crate) point: Option<ResumePoint>,
-    /// The connections and watches that only one side knows.
+    /// The connections that only one side knows.
     pub(crate) difference: BucketDigest,
     /// Whether the home could not confirm its lease.
     pub(crate) stale: bool,
@@ -37,24 +32,18 @@ pub(crate) enum SyncEvent {
     TermStarted(LeaderTerm),
     /// A node reports that it leads the partition without a read lease.
     LeaseLapsed(NodeName),
-    /// A batch arrived, with its number; 0 if it came from this node itself.
+    /// A batch was applied, with its number.
     UpdateBatch(LeaderTerm, u64),
+    /// A batch could be applied only in part, because it builds on something that this node has missed.
+    UnusableBatch(LeaderTerm, u64),
     /// The link to a node was established.
     Linked(NodeName),
     /// The link to a node was lost.
     Unlinked(NodeName),
     /// This node reaches a majority of the cluster again, or no longer does.
     ReachesMajority(bool),
-    /// The home knows all connections and watches, and its decisions about who may see its users are applied. It remains to check which
-    /// users the viewers block.
-    Decided {
-        /// The home.
-        leader_term: LeaderTerm,
-        /// The number of the last batch that the home had sent when the announcement began.
-        number: u64,
-        /// Whether the home could not confirm its lease.
-        stale: bool,
-    },
+    /// The home, with its lease, has confirmed all views and viewers. The number is that of its last batch before the announcement.
+    Subscribed(LeaderTerm, u64),
     /// The whole announcement is complete.
     Announced {
         /// The home.
@@ -64,8 +53,6 @@ pub(crate) enum SyncEvent {
         /// Whether the home could not confirm its lease.
         stale: bool,
     },
-    /// The home cannot resume from the point, so it checks everything under its own visibility.
-    NotResumed,
     /// The home was not reached, or changed in the meantime.
     NotAnnounced,
     /// The home responded to a comparison.
@@ -74,8 +61,8 @@ pub(crate) enum SyncEvent {
     NotCompared,
     /// A presence was stored that no home has confirmed: it came through another node, from a replica, or from a home without a lease.
     Unconfirmed,
-    /// The effective visibility of the home has changed: its earlier decisions may be wrong.
-    VisibilityChanged,
+    /// The batches up to a barrier have not arrived in time.
+    BarrierMissed,
     /// There is a reason to compare earlier than planned.
     CompareSoon,
     Tick {
@@ -87,13 +74,11 @@ pub(crate) enum SyncEvent {
 /// What the caller must do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SyncEffect {
-    /// Announce all connections and watches, and resume from this point if there is one.
-    Announce(Option<ResumePoint>),
+    /// Announce all connections, and subscribe again.
+    Announce,
     Compare,
     /// Mark the partition's users as stale, or as fresh again.
     Stale(bool),
-    /// Note that all of the home's decisions about the partition's users are known.
-    Decided,
 }
 
 /// The batches received from one home, without a gap from the first to the last. An announcement may be in flight at the same time.
@@ -119,12 +104,10 @@ pub(crate) struct PartitionSync {
     compare_at: u64,
     comparing: bool,
     comparison: Option<Comparison>,
-    /// Where the last successful comparison began. A message that was lost since then concerns only later changes.
-    resume_point: Option<ResumePoint>,
     lost_at: Option<u64>,
     stale: bool,
-    /// Whether batches were lost, or came from a home that did not know everything, and no announcement has repaired that yet.
-    behind: bool,
+    /// Whether all views were confirmed by the home that `batches` come from, and none of its batches was lost since.
+    is_current: bool,
     /// When the partition's users are marked as stale once more. Presences that a home sent before it knew everything were not marked the
     /// first time.
     mark_at: Option<u64>,
@@ -145,10 +128,9 @@ impl PartitionSync {
             compare_at: now + COMPARE_INTERVAL_MS + spread_ms,
             comparing: false,
             comparison: None,
-            resume_point: None,
             lost_at: Some(now),
             stale: false,
-            behind: false,
+            is_current: false,
             mark_at: None,
         }
     }
@@ -167,34 +149,40 @@ impl PartitionSync {
         self.lost_at.is_some()
     }
 
-    /// Whether there is a resume point.
-    pub(crate) fn can_resume(&self) -> bool {
-        self.resume_point.is_some()
+    /// Whether an announcement has ever been completed.
+    pub(crate) fn has_announced(&self) -> bool {
+        self.leader_term.is_some()
     }
 
-    /// Whether this node knows all decisions that the home had made before it sent batch `number`, the last one received.
-    pub(crate) fn has_all_decisions(&self, leader_term: &LeaderTerm, number: u64) -> bool {
-        // This node loses no batches to itself, once its own home knows all its connections and watches.
-        if number == 0 { self.leader_term.as_ref() == Some(leader_term) } else { !self.behind }
+    /// How far the batches have come that keep all subscriptions current; `None` while something may be missing before them.
+    pub(crate) fn position(&self) -> Option<StreamPosition> {
+        let batches = self.batches.as_ref().filter(|_| self.is_current)?;
+        Some(StreamPosition { term: batches.leader_term.id(), number: batches.last })
     }
 
-    /// Whether a batch comes late from an earlier leader term of this node as the home. The later home, to which everything was announced,
-    /// has sent this node the same.
-    pub(crate) fn is_outdated(&self, leader_term: &LeaderTerm, number: u64) -> bool {
-        number == 0 && self.leader_term.as_ref().is_some_and(|known| known.is_after(leader_term))
+    /// Whether a later home has been heard from. It sends this node again what `leader_term` has sent about users.
+    pub(crate) fn is_superseded(&self, leader_term: &LeaderTerm) -> bool {
+        self.batches.as_ref().is_some_and(|batches| batches.leader_term.is_after(leader_term))
+    }
+
+    /// Whether everything was announced to a later home.
+    pub(crate) fn is_outdated(&self, leader_term: &LeaderTerm) -> bool {
+        self.leader_term.as_ref().is_some_and(|known| known.is_after(leader_term))
     }
 
     pub(crate) fn on(&mut self, event: SyncEvent, now: u64) -> Vec<SyncEffect> {
         match event {
             SyncEvent::Leader(leader) => self.set_leader(leader, now),
             SyncEvent::TermStarted(leader_term) => self.term_started(leader_term, now),
-            SyncEvent::LeaseLapsed(sender) => self.lease_lapsed(&sender, now),
+            SyncEvent::LeaseLapsed(sender) if self.leader.as_ref() == Some(&sender) => self.compare_early(now),
+            SyncEvent::BarrierMissed => self.compare_early(now),
             SyncEvent::UpdateBatch(leader_term, number) => self.received(leader_term, number, now),
+            SyncEvent::UnusableBatch(leader_term, number) => self.missed(leader_term, number, now),
             SyncEvent::Linked(peer) if self.leader.as_ref() == Some(&peer) => self.announce_at = Some(now),
             SyncEvent::Unlinked(peer) if self.leader.as_ref() == Some(&peer) => self.mark_lost(now),
             // That node may have become the home without this node hearing of it.
             SyncEvent::Linked(_) => self.compare_at = now,
-            SyncEvent::Unlinked(_) => {}
+            SyncEvent::Unlinked(_) | SyncEvent::LeaseLapsed(_) => {}
             SyncEvent::ReachesMajority(reaches_majority) => {
                 self.reaches_majority = reaches_majority;
                 if reaches_majority {
@@ -203,16 +191,10 @@ impl PartitionSync {
                     self.mark_lost(now);
                 }
             }
-            SyncEvent::Decided { leader_term, number, stale } => {
-                if self.has_no_gap(&leader_term, number) {
-                    self.leader_term = Some(leader_term);
-                    return if stale { Vec::new() } else { vec![SyncEffect::Decided] };
-                }
-            }
+            SyncEvent::Subscribed(leader_term, number) => self.is_current = self.has_no_gap(&leader_term, number),
             SyncEvent::Announced { leader_term, number, stale } => {
                 return self.announced(leader_term, number, stale, now);
             }
-            SyncEvent::NotResumed => self.resume_point = None,
             SyncEvent::NotAnnounced => {
                 self.busy = false;
                 // A home that was found in the meantime is not kept waiting.
@@ -229,9 +211,6 @@ impl PartitionSync {
             SyncEvent::Unconfirmed => {
                 self.mark_lost(now);
                 self.announce_at = self.announce_at.or(Some(now + SYNC_RETRY_MS));
-            }
-            SyncEvent::VisibilityChanged => {
-                (self.leader_term, self.resume_point, self.announce_at) = (None, None, Some(now));
             }
             SyncEvent::CompareSoon => self.compare_at = now,
             SyncEvent::Tick { in_use } => return self.tick(in_use, now),
@@ -256,8 +235,8 @@ impl PartitionSync {
     }
 
     /// A comparison in progress keeps its pace, which its verdict depends on.
-    fn lease_lapsed(&mut self, sender: &NodeName, now: u64) {
-        if self.leader.as_ref() == Some(sender) && self.comparison.is_none() {
+    fn compare_early(&mut self, now: u64) {
+        if self.comparison.is_none() {
             self.compare_at = now;
         }
     }
@@ -278,19 +257,26 @@ impl PartitionSync {
     }
 
     fn received(&mut self, leader_term: LeaderTerm, number: u64, now: u64) {
-        if number == 0 {
-            return;
-        }
         match &mut self.batches {
             Some(batches) if batches.leader_term == leader_term && number <= batches.last + 1 => {
                 batches.last = batches.last.max(number);
-                return;
             }
             // It comes late from an earlier home. The later home has reported what became of it.
-            Some(batches) if batches.leader_term.is_after(&leader_term) => return,
-            _ => self.batches = Some(BatchNumbers { leader_term, first: number, last: number }),
+            Some(batches) if batches.leader_term.is_after(&leader_term) => {}
+            _ => self.restart_batches(BatchNumbers { leader_term, first: number, last: number }, now),
         }
-        self.behind = true;
+    }
+
+    /// Counts a batch as lost, so that only an announcement that begins after it is complete.
+    fn missed(&mut self, leader_term: LeaderTerm, number: u64, now: u64) {
+        self.received(leader_term.clone(), number, now);
+        if let Some(BatchNumbers { last, .. }) = self.batches.take_if(|batches| batches.leader_term == leader_term) {
+            self.restart_batches(BatchNumbers { leader_term, first: last + 1, last }, now);
+        }
+    }
+
+    fn restart_batches(&mut self, batches: BatchNumbers, now: u64) {
+        (self.batches, self.is_current) = (Some(batches), false);
         if !self.busy {
             self.announce_at = Some(now);
         }
@@ -299,18 +285,18 @@ impl PartitionSync {
     /// Whether every batch has arrived that the home sent after `number`, the last one before an announcement began. Nothing is missing
     /// then.
     fn has_no_gap(&mut self, leader_term: &LeaderTerm, number: u64) -> bool {
-        self.behind = match &mut self.batches {
+        match &mut self.batches {
             Some(batches) if batches.leader_term == *leader_term => {
                 batches.last = batches.last.max(number);
-                batches.first > number + 1
+                batches.first <= number + 1
             }
-            Some(batches) if batches.leader_term.is_after(leader_term) => true,
+            Some(batches) if batches.leader_term.is_after(leader_term) => false,
             _ => {
                 self.batches = Some(BatchNumbers { leader_term: leader_term.clone(), first: number + 1, last: number });
-                false
+                self.is_current = false;
+                true
             }
-        };
-        !self.behind
+        }
     }
 
     fn announced(&mut self, leader_term: LeaderTerm, number: u64, stale: bool, now: u64) -> Vec<SyncEffect> {
@@ -318,6 +304,7 @@ impl PartitionSync {
         self.comparing = false;
         self.compare_at = now + COMPARE_INTERVAL_MS;
         let has_no_gap = self.has_no_gap(&leader_term, number);
+        self.is_current &= !stale;
         if !has_no_gap {
             self.announce_at = Some(now + SYNC_RETRY_MS);
         }
@@ -338,7 +325,7 @@ impl PartitionSync {
         vec![SyncEffect::Stale(false)]
     }
 
-    fn compared(&mut self, Compared { leader_term, number, point, difference, stale }: &Compared, now: u64) {
+    fn compared(&mut self, Compared { leader_term, number, difference, stale }: &Compared, now: u64) {
         self.comparing = false;
         self.compare_at = now + COMPARE_RETRY_MS;
         if *stale {
@@ -351,12 +338,10 @@ impl PartitionSync {
             return;
         }
         let received = self.batches.as_ref().filter(|p| p.leader_term == *leader_term).map_or(0, |p| p.last);
-        match self.comparison.get_or_insert_with(|| Comparison::new(*number, *point)).add(difference, received) {
+        match self.comparison.get_or_insert_with(|| Comparison::new(*number)).add(difference, received) {
             Verdict::Undecided => {}
             Verdict::Diverged => self.announce_at = Some(now),
-            Verdict::Agreed(point) => {
-                (self.comparison, self.resume_point, self.compare_at) = (None, point, now + COMPARE_INTERVAL_MS);
-            }
+            Verdict::Agreed => (self.comparison, self.compare_at) = (None, now + COMPARE_INTERVAL_MS),
         }
     }
 
@@ -366,7 +351,7 @@ impl PartitionSync {
             self.announce_at = None;
             self.busy = true;
             self.comparison = None;
-            effects.push(SyncEffect::Announce(self.resume_point));
+            effects.push(SyncEffect::Announce);
         } else if in_use && !self.busy && !self.comparing && self.leader.is_some() && self.compare_at <= now {
             self.comparing = true;
             effects.push(SyncEffect::Compare);

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::edge::sync::comparison::{OVERTAKING_DIGESTS_MAX, SAME_DIFFERENCES_MAX};
-use rollcall_presence::{NodeInstance, Visibility};
+use rollcall_presence::NodeInstance;
 
 fn node(name: &str) -> NodeName {
     NodeName::new(name).unwrap()
@@ -13,18 +13,18 @@ fn leader_term(name: &str, number: u64) -> LeaderTerm {
 }
 
 const TICK: SyncEvent = SyncEvent::Tick { in_use: true };
-const ANNOUNCE: SyncEffect = SyncEffect::Announce(None);
+const ANNOUNCE: SyncEffect = SyncEffect::Announce;
 
-fn point(revision: u64) -> ResumePoint {
-    ResumePoint { revision, visibility: Visibility::Contacts }
-}
-
-/// A digest from n1, which has sent `number` batches up to `revision`. `difference` is that of the first bucket.
-fn compared(number: u64, revision: u64, difference: u64) -> SyncEvent {
+/// A digest from n1, which has sent `number` batches. `difference` is that of the first bucket.
+fn compared(number: u64, difference: u64) -> SyncEvent {
     let mut buckets = BucketDigest::default();
     buckets.0[0] = difference;
-    let (leader_term, point) = (leader_term("n1", 1), Some(point(revision)));
-    SyncEvent::Compared(Box::new(Compared { leader_term, number, point, difference: buckets, stale: false }))
+    SyncEvent::Compared(Box::new(Compared {
+        leader_term: leader_term("n1", 1),
+        number,
+        difference: buckets,
+        stale: false,
+    }))
 }
 
 /// A sync that has announced everything to n1 at time 0.
@@ -32,6 +32,7 @@ fn settled() -> PartitionSync {
     let mut sync = PartitionSync::new(0, 0);
     sync.on(SyncEvent::Leader(Some(node("n1"))), 0);
     assert_eq!(sync.on(TICK, 0), [ANNOUNCE]);
+    sync.on(SyncEvent::Subscribed(leader_term("n1", 1), 0), 0);
     let announced = SyncEvent::Announced { leader_term: leader_term("n1", 1), number: 0, stale: false };
     // This also makes presences fresh that came from a replica.
     assert_eq!(sync.on(announced, 0), [SyncEffect::Stale(false)]);
@@ -71,7 +72,7 @@ fn only_a_lease_lapse_of_the_current_home_starts_a_comparison() {
 #[test]
 fn a_lease_lapse_does_not_speed_up_a_comparison_in_progress() {
     let mut sync = settled();
-    sync.on(compared(0, 5, 1), 1);
+    sync.on(compared(0, 1), 1);
     sync.on(SyncEvent::LeaseLapsed(NodeName::new("n1").unwrap()), 2);
     assert!(sync.on(TICK, 3).is_empty());
 }
@@ -124,7 +125,7 @@ fn a_lost_last_batch_is_detected_when_digests_are_compared() {
     let mut now = COMPARE_INTERVAL_MS;
     for _ in 0..OVERTAKING_DIGESTS_MAX {
         assert_eq!(sync.on(TICK, now), [SyncEffect::Compare]);
-        sync.on(compared(1, 9, 0), now);
+        sync.on(compared(1, 0), now);
         now += COMPARE_RETRY_MS;
     }
     assert_eq!(sync.on(TICK, now), [ANNOUNCE]);
@@ -134,7 +135,7 @@ fn a_lost_last_batch_is_detected_when_digests_are_compared() {
 fn equal_digests_cause_no_announcement() {
     let mut sync = settled();
     assert_eq!(sync.on(TICK, COMPARE_INTERVAL_MS), [SyncEffect::Compare]);
-    sync.on(compared(0, 9, 0), COMPARE_INTERVAL_MS);
+    sync.on(compared(0, 0), COMPARE_INTERVAL_MS);
     assert!(sync.on(TICK, COMPARE_INTERVAL_MS + COMPARE_RETRY_MS).is_empty());
     assert!(settled().on(SyncEvent::Tick { in_use: false }, COMPARE_INTERVAL_MS).is_empty(), "nothing is in use");
 }
@@ -234,58 +235,56 @@ fn presences_received_while_stale_are_marked_stale_when_the_home_is_lost_again()
     assert!(sync.on(TICK, 6_000 + HOME_LOST_MS).contains(&SyncEffect::Stale(true)), "it is lost still");
 }
 
+fn position(sync: &PartitionSync) -> Option<u64> {
+    sync.position().map(|position| position.number)
+}
+
 #[test]
-fn batches_after_a_gap_are_trusted_only_once_the_home_has_the_full_announcement() {
+fn no_barrier_passes_after_a_gap_until_the_home_has_confirmed_all_views() {
     let (mut sync, home) = (settled(), leader_term("n1", 1));
-    let decided = |number| SyncEvent::Decided { leader_term: leader_term("n1", 1), number, stale: false };
     sync.on(SyncEvent::UpdateBatch(home.clone(), 1), 1);
-    assert!(sync.has_all_decisions(&home, 1));
+    assert_eq!(position(&sync), Some(1));
     sync.on(SyncEvent::UpdateBatch(home.clone(), 3), 1);
-    assert!(!sync.has_all_decisions(&home, 3), "2 is missing");
+    assert_eq!(position(&sync), None, "2 is missing");
     assert_eq!(sync.on(TICK, 1), [ANNOUNCE]);
     // Another batch is lost after the home has said how many it had sent.
     sync.on(SyncEvent::UpdateBatch(home.clone(), 5), 2);
-    assert!(sync.on(decided(3), 2).is_empty());
-    assert!(!sync.has_all_decisions(&home, 5), "4 is missing");
+    sync.on(SyncEvent::Subscribed(home.clone(), 3), 2);
+    assert_eq!(position(&sync), None, "4 is missing");
     sync.on(SyncEvent::Announced { leader_term: home.clone(), number: 3, stale: false }, 2);
     assert_eq!(sync.on(TICK, 2 + SYNC_RETRY_MS), [ANNOUNCE]);
-    assert_eq!(sync.on(decided(5), 400), [SyncEffect::Decided]);
-    sync.on(SyncEvent::UpdateBatch(home.clone(), 6), 400);
-    assert!(sync.has_all_decisions(&home, 6), "before its watchers' homes were queried, too");
+    sync.on(SyncEvent::Subscribed(home.clone(), 5), 400);
+    sync.on(SyncEvent::UpdateBatch(home, 6), 400);
+    assert_eq!(position(&sync), Some(6));
 }
 
 #[test]
-fn batches_from_an_unreachable_home_are_trusted_as_long_as_none_is_missing() {
+fn a_batch_that_could_not_be_applied_counts_as_lost() {
     let (mut sync, home) = (settled(), leader_term("n1", 1));
-    sync.on(SyncEvent::Unlinked(node("n1")), 0);
-    for number in 1..5 {
-        sync.on(SyncEvent::Unconfirmed, number * 1_000);
-        assert!(sync.on(TICK, number * 1_000 + SYNC_RETRY_MS).contains(&ANNOUNCE));
-        sync.on(SyncEvent::UpdateBatch(home.clone(), number), number * 1_000 + SYNC_RETRY_MS);
-        assert!(sync.has_all_decisions(&home, number), "{number}");
-        sync.on(SyncEvent::NotAnnounced, number * 1_000 + SYNC_RETRY_MS);
-    }
+    sync.on(SyncEvent::Linked(node("n1")), 1);
+    assert_eq!(sync.on(TICK, 1), [ANNOUNCE]);
+    sync.on(SyncEvent::UnusableBatch(home.clone(), 1), 1);
+    sync.on(SyncEvent::Subscribed(home.clone(), 0), 2);
+    assert_eq!(position(&sync), None);
+    assert_eq!(sync.on(SyncEvent::Announced { leader_term: home, number: 0, stale: false }, 2), []);
+    assert_eq!(sync.on(TICK, 2 + SYNC_RETRY_MS), [ANNOUNCE]);
 }
 
 #[test]
-fn a_new_home_is_trusted_after_the_announcement_and_batches_of_the_old_one_are_outdated() {
+fn a_new_home_is_current_after_the_announcement_and_batches_of_the_old_one_are_outdated() {
     let (mut sync, old, new) = (settled(), leader_term("n1", 1), leader_term("n2", 2));
-    assert!(!sync.has_all_decisions(&new, 0), "be it this very node");
     sync.on(SyncEvent::TermStarted(new.clone()), 1);
     assert_eq!(sync.on(TICK, 1), [ANNOUNCE]);
     sync.on(SyncEvent::UpdateBatch(new.clone(), 1), 1);
-    assert!(!sync.has_all_decisions(&new, 1));
-    assert_eq!(
-        sync.on(SyncEvent::Decided { leader_term: new.clone(), number: 0, stale: false }, 2),
-        [SyncEffect::Decided]
-    );
-    assert!(sync.has_all_decisions(&new, 1) && sync.has_all_decisions(&new, 0));
+    assert_eq!(position(&sync), None);
+    sync.on(SyncEvent::Subscribed(new.clone(), 0), 2);
+    assert_eq!(sync.position(), Some(StreamPosition { term: new.id(), number: 1 }));
     sync.on(SyncEvent::Announced { leader_term: new.clone(), number: 0, stale: false }, 2);
-    assert!(sync.is_outdated(&old, 0) && !sync.is_outdated(&new, 0), "what this node applies late as a home of before");
+    assert!(sync.is_outdated(&old) && sync.is_superseded(&old) && !sync.is_outdated(&new));
     sync.on(SyncEvent::UpdateBatch(old, 9), 3);
     assert!(sync.on(TICK, 3).is_empty(), "nothing is missing");
-    sync.on(SyncEvent::UpdateBatch(new.clone(), 2), 4);
-    assert!(sync.has_all_decisions(&new, 2));
+    sync.on(SyncEvent::UpdateBatch(new, 2), 4);
+    assert_eq!(position(&sync), Some(2));
 }
 
 #[test]
@@ -294,42 +293,14 @@ fn differences_that_come_and_go_cause_no_announcement() {
     for round in 0..20 {
         let now = COMPARE_INTERVAL_MS + round * COMPARE_RETRY_MS;
         assert_eq!(sync.on(TICK, now), [SyncEffect::Compare]);
-        sync.on(compared(0, round, 1 + round), now);
+        sync.on(compared(0, 1 + round), now);
     }
     assert!(sync.is_settled());
 }
 
 #[test]
-fn a_lasting_difference_is_repaired_from_the_last_agreement() {
+fn a_lasting_difference_causes_an_announcement() {
     let mut sync = settled();
-    sync.on(compared(0, 5, 0), 1);
-    (0..SAME_DIFFERENCES_MAX).for_each(|_| drop(sync.on(compared(0, 9, 1), 2)));
-    assert_eq!(sync.on(TICK, 2), [SyncEffect::Announce(Some(point(5)))]);
-}
-
-#[test]
-fn a_new_home_is_given_the_point_at_which_the_last_agreement_began() {
-    let mut sync = settled();
-    sync.on(compared(0, 5, 1), 1);
-    sync.on(compared(3, 9, 0), 2);
-    sync.on(SyncEvent::TermStarted(leader_term("n2", 2)), 3);
-    assert_eq!(sync.on(TICK, 3), [SyncEffect::Announce(Some(point(5)))], "the batches up to 9 have not arrived");
-}
-
-#[test]
-fn the_resume_point_does_not_pass_a_gap() {
-    let mut sync = settled();
-    sync.on(compared(0, 5, 0), 1);
-    sync.on(SyncEvent::UpdateBatch(leader_term("n1", 1), 2), 2);
-    sync.on(compared(2, 9, 0), 2);
-    assert_eq!(sync.on(TICK, 2), [SyncEffect::Announce(Some(point(5)))]);
-}
-
-#[test]
-fn a_change_of_visibility_needs_a_full_announcement() {
-    let mut sync = settled();
-    sync.on(compared(0, 5, 0), 1);
-    sync.on(SyncEvent::VisibilityChanged, 2);
-    sync.on(compared(0, 5, 0), 2);
+    (0..SAME_DIFFERENCES_MAX).for_each(|_| drop(sync.on(compared(0, 1), 2)));
     assert_eq!(sync.on(TICK, 2), [ANNOUNCE]);
 }

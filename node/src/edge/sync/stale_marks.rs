@@ -1,4 +1,4 @@
-//! Sweeps over the connections after a partition's stale flag has changed, so that each is sent the presences concerned.
+//! Sweeps over the connections after a partition's staleness or the visibility has changed, so that each is sent the presences concerned.
 //!
 //! The sweep is paced: millions of deliveries at once would starve Raft, which would then lose further homes. On a saturated node, even
 //! the share of one tick can outlast a heartbeat's timeout, so it must not hold up a worker.
@@ -27,8 +27,12 @@ impl StaleMarks {
     /// Calls for one partition must not overlap.
     pub(super) fn set(&self, registry: &ConnectionRegistry, partition: PartitionId, stale: bool) {
         if registry.subjects().set_stale(partition, stale) {
-            self.has_changed.store(true, Ordering::Release);
+            self.request_sweep();
         }
+    }
+
+    pub(super) fn request_sweep(&self) {
+        self.has_changed.store(true, Ordering::Release);
     }
 
     pub(super) fn tick(&self, registry: &ConnectionRegistry) {
@@ -58,7 +62,7 @@ impl Sweep {
     fn advance(&mut self, registry: &ConnectionRegistry, mut steps: usize) {
         while steps > 0 {
             if let Some(outbox) = self.taken.pop() {
-                let (scanned, marked) = outbox.mark_changed_staleness();
+                let (scanned, marked) = outbox.mark_outdated();
                 let sending = marked * STALE_STEPS_PER_PRESENCE + marked.min(1) * STALE_STEPS_PER_FRAME;
                 steps = steps.saturating_sub(1 + scanned + sending);
             } else if self.partitions_left > 0 {

@@ -2,18 +2,13 @@
 
 use super::StaleMarks;
 use crate::edge::{
-    outboxes::{
-        latest::KnownDecisions,
-        outbox::Outbox,
-        outbox_tests::{Watch, allowed_at, presence, user},
-        subject::Subjects,
-    },
+    outboxes::outbox_tests::{CONTACT, Watch, outbox_of, refresh, subscribe, user, view},
     registry::connections::{ConnectionLimits, ConnectionRegistry},
 };
-use crate::time::clock::SystemClock;
+use crate::{time::clock::SystemClock, wire::subscription::Source};
 use parking_lot::Mutex;
 use rollcall_api::service::Delivery;
-use rollcall_presence::{NodeInstance, NodeName, PartitionId, UserId, Viewer, partition_of};
+use rollcall_presence::{NodeInstance, NodeName, PartitionId, UserId, partition_of};
 use std::{
     sync::{Arc, mpsc},
     task::{Context, Wake, Waker},
@@ -32,15 +27,12 @@ fn connect() -> (Arc<ConnectionRegistry>, Vec<Watch>, StaleMarks) {
     let limits = ConnectionLimits { node: 9, user: 9, watches_of_user: 9 };
     let registry = ConnectionRegistry::new(instance, limits, 2, Arc::new(SystemClock::default()));
     let watch = |n: u8| {
-        let outbox = Outbox::new(Viewer { user: user(&format!("viewer{n}")), service: false });
+        let outbox = outbox_of(&format!("viewer{n}"), registry.subjects());
         registry.admit(&outbox, 0).unwrap();
         for user in users_of(LOST).take(2).chain(users_of(PartitionId(1)).take(2)) {
-            outbox.add(registry.subjects(), &user, true);
-            outbox.subject(&user).unwrap().set_presence(&presence(&user, 1), 1, false, KnownDecisions::Complete);
-            outbox.granted(&user, allowed_at(1), allowed_at(1), false);
-            outbox.snapshot(&[(user, None)]);
+            subscribe(&outbox, registry.subjects(), view(&user, 1, 1), CONTACT);
         }
-        Watch { outbox, subjects: Subjects::default() }
+        Watch::with(outbox)
     };
     let watches = (0..8).map(watch).collect();
     (registry, watches, StaleMarks::default())
@@ -60,7 +52,9 @@ fn the_flag_applies_at_once_and_each_connection_gets_one_delivery_in_its_turn() 
     let (registry, watches, marks) = connect();
     for stale in [true, false] {
         marks.set(&registry, LOST, stale);
-        assert!(registry.subjects().of_partition(LOST).iter().all(|subject| subject.latest().unwrap().stale == stale));
+        assert!(
+            registry.subjects().of_partition(LOST).iter().all(|subject| subject.subscribed_stamp().is_none() == stale)
+        );
         marks.advance(&registry, 1);
         assert_eq!(delivered(&watches), [[stale; 2]]);
         marks.tick(&registry);
@@ -88,7 +82,7 @@ fn a_later_presence_keeps_its_own_staleness_until_the_flag_is_set_again() {
         marks.tick(&registry);
         delivered(&watches);
         let subject = &registry.subjects().of_partition(LOST)[0];
-        subject.set_presence(&presence(subject.user(), 2), 2, !stale, KnownDecisions::Complete);
+        refresh(subject, view(subject.user(), 2, 2), if stale { Source::Home } else { Source::Replica });
         assert_eq!(delivered(&watches), [[!stale]; 8]);
         marks.set(&registry, LOST, stale);
         marks.tick(&registry);

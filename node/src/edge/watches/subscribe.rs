@@ -1,84 +1,76 @@
-//! Starts and stops watching users. That needs two decisions: the viewer's home says whether the viewer blocks the
-//! subject, and the subject's home says whether the viewer may see it.
+//! Starts and stops watching users.
+//!
+//! A new watch needs the viewer's relation to the subject, and a view that has every change that was acknowledged before. The subject's
+//! home answers both. For a contact whose view this node has, the local replica can supply the relation, and a barrier the rest.
 
 use crate::{
-    base::limits::{GRANT_RENEWALS_MAX, SUBJECTS_PER_REQUEST},
+    base::limits::{
+        BARRIER_WAIT_MS, GROUP_LEASE_MS, HOME_POLL_MS, HOME_WAIT_MS, PREFETCHED_LOOKUPS, SUBJECTS_PER_REQUEST,
+        SUBSCRIBE_ATTEMPTS,
+    },
     edge::{
         outboxes::{
-            latest::KnownDecisions,
             outbox::Outbox,
-            slot::{Decision, WatchReason},
-            subject::{PREFETCHED_LOOKUPS, Subject},
+            slot::WatchReason,
+            subject::{Answered, Asked, Subject, Unusable},
+            subjects::AddedWatch,
         },
         registry::connections::ConnectionRegistry,
+        sync::HomeSync,
         watches::teardown::Teardown,
     },
-    requests::watches::{AtRevision, CheckViewer},
     routing::homes::Homes,
     wire::{
-        batch::{KnownSubject, PartitionGrants, PartitionSubjects},
-        update::CheckedUser,
+        batch::PartitionQuestions,
+        error::HomeError,
+        subscription::{Answers, Source, StreamPosition},
     },
 };
 use parking_lot::Mutex;
-use rollcall_api::{
-    packed_presence::PackedPresence,
-    service::{Caller, ServiceError},
-};
-use rollcall_presence::{GroupId, PartitionId, UserId, Viewer, visibility::viewer_allows};
-use std::sync::Arc;
+use rollcall_api::service::ServiceError;
+use rollcall_presence::{PartitionId, UserId};
+use std::{sync::Arc, time::Duration};
+use tokio::time::{Instant, sleep, timeout};
 
-/// The viewer's half of the visibility decision: the users that the viewer blocks.
-pub(crate) struct CheckedSubjects {
-    /// The subjects, and which of them the viewer blocks.
-    pub(crate) subjects: Vec<CheckedUser>,
-    /// The viewer's groups; none for a service.
-    pub(crate) groups: Vec<GroupId>,
-    /// The revision of the viewer's partition at which this was read.
-    pub(crate) revision: u64,
-    /// Whether the viewer's home could not confirm its lease.
-    pub(crate) stale: bool,
-}
-
-/// A watch that waits for the decision of the subject's home.
-struct PendingWatch {
+/// A watch that lacks its relation, or the confirmation of its view.
+#[derive(Clone)]
+struct OpenWatch {
     partition: PartitionId,
-    /// Its place in the list of subjects.
-    position: usize,
-    /// The subject as it is when the request is sent. One that is dropped and watched again before the response comes has sent its own
-    /// request, and this response is too old for it.
     subject: Arc<Subject>,
-    /// Its presence at that time. The home does not send it again.
-    known: Option<PackedPresence>,
-    /// Whether the viewer blocks the subject.
-    blocked: bool,
+    slot: u32,
+    /// How many answers could not be used.
+    failures: usize,
+    step: Step,
 }
 
-/// The request for `watches`, which all belong to the same partition.
-fn partition_subjects(watches: &[PendingWatch]) -> PartitionSubjects {
-    let is_shared = |registration: &u64| watches.iter().all(|of| of.subject.registration() == Some(*registration));
-    let known = |of: &PendingWatch| KnownSubject {
-        user: of.subject.user().clone(),
-        version: of.known.as_ref().map(|presence| presence.version),
-    };
-    PartitionSubjects {
-        partition: watches[0].partition,
-        registration: watches[0].subject.registration().filter(is_shared),
-        subjects: watches.iter().map(known).collect(),
-    }
+#[derive(Clone, Copy)]
+enum Step {
+    Unasked,
+    Asked(Asked),
+    /// The local replica has the viewer as a contact on the lists of this revision.
+    AwaitsBarrier(u64),
+}
+
+/// What a round of requests has left open.
+#[derive(Default)]
+struct Leftovers {
+    watches: Vec<OpenWatch>,
+    /// The barriers that the batches had not reached yet, each with the index of its watches.
+    barriers: Vec<(usize, StreamPosition)>,
 }
 
 /// The watches of this node's connections.
 pub(crate) struct Watches {
     homes: Arc<Homes>,
     registry: Arc<ConnectionRegistry>,
+    sync: Arc<HomeSync>,
     /// The closed connections that still have watches.
     pub(crate) teardown: Mutex<Teardown>,
 }
 
 impl Watches {
-    pub(crate) fn new(homes: Arc<Homes>, registry: Arc<ConnectionRegistry>) -> Self {
-        Self { homes, registry, teardown: Mutex::default() }
+    pub(crate) fn new(sync: Arc<HomeSync>) -> Self {
+        Self { homes: sync.homes.clone(), registry: sync.registry.clone(), sync, teardown: Mutex::default() }
     }
 
     /// Removes the watches of the closed connections whose turn has come. Call it on every tick.
@@ -87,157 +79,144 @@ impl Watches {
         closed.iter().for_each(|outbox| self.remove_watches(outbox));
     }
 
-    /// Checks with the viewer's home which of the subjects the viewer blocks.
+    /// Watches all of `users` or none. The client is sent nothing about them before the snapshot is taken.
     ///
     /// # Errors
-    /// `Unavailable` when the viewer's home does not respond.
-    pub(crate) async fn check_blocks(
-        &self,
-        caller: &Caller,
-        viewer: &Viewer,
-        subjects: Vec<UserId>,
-    ) -> Result<CheckedSubjects, ServiceError> {
-        if viewer.service {
-            let subjects = subjects.into_iter().map(|user| CheckedUser { user, blocked: false }).collect();
-            return Ok(CheckedSubjects { subjects, groups: Vec::new(), revision: 0, stale: false });
-        }
-        let request = CheckViewer { viewer: viewer.user.clone(), subjects: subjects.clone() };
-        let (AtRevision { value: blocked, revision, stale }, groups) =
-            self.homes.request_as(caller, &viewer.user, request).await?;
-        if blocked.len() != subjects.len() {
-            return Err(ServiceError::Internal);
-        }
-        let subjects = subjects.into_iter().zip(blocked).map(|(user, blocked)| CheckedUser { user, blocked });
-        Ok(CheckedSubjects { subjects: subjects.collect(), groups, revision, stale })
-    }
-
-    /// Watches subjects that the viewer's home checked at `revision`. Either all of them are watched or none. The client is sent nothing
-    /// about them before the snapshot is taken.
-    ///
-    /// # Errors
-    /// `Unavailable` when a subject's home does not respond. Nothing has changed then.
+    /// `Unavailable` when neither a subject's home nor a replica responds. Nothing has changed then.
     pub(crate) async fn watch(
         &self,
         outbox: &Arc<Outbox>,
-        checked: &[CheckedUser],
-        revision: u64,
-        explicit: bool,
+        users: &[UserId],
+        reason: WatchReason,
     ) -> Result<(), ServiceError> {
-        outbox.reserve(checked.len());
-        let mut new = Vec::with_capacity(checked.len());
-        for chunk in checked.chunks(PREFETCHED_LOOKUPS) {
-            self.registry.subjects().prefetch(chunk.iter().map(|of| &of.user));
-            for CheckedUser { user, .. } in chunk {
+        outbox.reserve(users.len());
+        let subjects = self.registry.subjects();
+        let (mut open, mut new) = (Vec::with_capacity(users.len()), Vec::with_capacity(users.len()));
+        for chunk in users.chunks(PREFETCHED_LOOKUPS) {
+            for (user, location) in chunk.iter().zip(subjects.prefetch(chunk)) {
                 let interned = || self.homes.peers().links().interned_id(user);
-                if outbox.add_interned(self.registry.subjects(), user, interned, explicit) {
-                    new.push(user);
-                }
+                let AddedWatch { subject, slot, is_new } = outbox.add(subjects, (user, location), interned, reason);
+                open.push(OpenWatch {
+                    partition: subject.partition(),
+                    subject,
+                    slot,
+                    failures: 0,
+                    step: Step::Unasked,
+                });
+                new.extend(is_new.then_some(user));
             }
         }
-        let mut granted = self.grants(outbox, checked, revision).await;
-        for renewed in 0..GRANT_RENEWALS_MAX {
-            // Another connection may have brought a presence that is newer than the home's permission for this viewer. The permission may
-            // have ended before it, so repeat the request. If only a replica responded, repeat it just once: it may have caught up, but
-            // each request waits for the home first.
-            let outdated = outbox.outdated(checked, renewed > 0);
-            if granted.is_err() || outdated.is_empty() {
-                break;
-            }
-            granted = self.grants(outbox, &outdated, revision).await;
+        open.sort_by_key(|watch| watch.partition);
+        // Only for contacts: a client could time a named watch, and learn whether the replica has confirmed it.
+        if reason == WatchReason::Contact {
+            let viewer = &outbox.viewer().user;
+            open.chunk_by_mut(|a, b| a.partition == b.partition).for_each(|of| self.find_local_contacts(viewer, of));
         }
-        if granted.is_err() {
-            self.unwatch(outbox, new, if explicit { WatchReason::Explicit } else { WatchReason::Contact });
-        } else if !*self.homes.peers().links().reaches_majority().borrow() {
-            self.mark_stale(checked);
+        if let Err(error) = self.settle(outbox, &mut open).await {
+            self.unwatch(outbox, new, reason);
+            return Err(error.into());
         }
-        granted
-    }
-
-    /// Marks subjects as stale for one viewer, until its home has confirmed what a replica said about its blocks.
-    pub(crate) fn doubt_blocks(&self, outbox: &Outbox, checked: &[CheckedUser]) {
-        outbox.set_blocks_confirmed(checked.iter().map(|subject| &subject.user), false);
-        // Only after the mark: the announcement removes it.
-        self.registry.flag_unconfirmed(self.homes.partition_of(&outbox.viewer().user));
-    }
-
-    /// Marks subjects as stale until their homes have confirmed them again. Needed when this node was cut off from the cluster while it
-    /// waited for responses: the first of them may be outdated by now.
-    fn mark_stale(&self, subjects: &[CheckedUser]) {
-        for CheckedUser { user, .. } in subjects {
-            if let Some(subject) = self.registry.subjects().get(user) {
-                subject.set_stale(true);
-            }
-            // Only after the mark: the announcement that clears the doubt also makes the subjects fresh again.
-            self.registry.flag_unconfirmed(self.homes.partition_of(user));
+        if !*self.homes.peers().links().reaches_majority().borrow() {
+            // This node was cut off while it waited, so the first answers may be outdated by now.
+            open.iter().for_each(|watch| self.doubt(outbox, watch));
         }
-    }
-
-    /// Requests permission from the subjects' homes, and stores the responses in the outbox. The subjects are in the outbox already.
-    async fn grants(&self, outbox: &Outbox, checked: &[CheckedUser], revision: u64) -> Result<(), ServiceError> {
-        // The viewer's home may have decided again after it checked the subjects, but before they were in the outbox. Such a decision is
-        // lost, so check again.
-        let rechecked;
-        let (checked, revision) = if outbox.decided_since(revision) {
-            let subjects = checked.iter().map(|subject| subject.user.clone()).collect();
-            rechecked = self.check_blocks(&Caller::EXEMPT, outbox.viewer(), subjects).await?;
-            if rechecked.stale {
-                self.doubt_blocks(outbox, &rechecked.subjects);
-            }
-            (&rechecked.subjects[..], rechecked.revision)
-        } else {
-            (checked, revision)
-        };
-        let mut pending = Vec::with_capacity(checked.len());
-        for (position, CheckedUser { user, blocked }) in checked.iter().enumerate() {
-            // The client may have stopped watching it in the meantime.
-            let Some(subject) = outbox.listed_subject(position, user) else { continue };
-            let (partition, known) = (subject.partition(), subject.packed());
-            pending.push(PendingWatch { partition, position, subject, known, blocked: *blocked });
+        if let Some(lease) = outbox.missing_lease().filter(|lease| !lease.is_silent()) {
+            let _sent_later = Box::pin(timeout(Duration::from_millis(GROUP_LEASE_MS), lease.until_valid())).await;
         }
-        pending.sort_by_key(|watch| watch.partition);
-        let by_partition = pending.chunk_by(|one, other| one.partition == other.partition);
-        let parts: Vec<&[PendingWatch]> = by_partition.flat_map(|of| of.chunks(SUBJECTS_PER_REQUEST)).collect();
-        let wanted = parts.iter().copied().map(partition_subjects).collect();
-        let store = |served: Vec<(usize, PartitionGrants)>, stale| {
-            Subject::prefetch(served.iter().flat_map(|(index, _)| parts[*index]).map(|watch| &watch.subject));
-            for (index, grants) in served {
-                self.subscribed(outbox, parts[index], grants, stale, revision);
-            }
-        };
-        self.homes.subscribe(outbox.viewer(), wanted, &store).await?;
-        Subject::prefetch(pending.iter().map(|watch| &watch.subject)); // for the snapshot
+        Subject::prefetch(open.iter().map(|watch| &watch.subject)); // for the snapshot
         Ok(())
     }
 
-    /// Stores a home's response for `watches`. The viewer's home checked the subjects at `checked_at`.
-    fn subscribed(
-        &self,
-        outbox: &Outbox,
-        watches: &[PendingWatch],
-        PartitionGrants { revision, registration, grants }: PartitionGrants,
-        stale: bool,
-        checked_at: u64,
-    ) {
-        for (PendingWatch { position, subject, known, blocked, .. }, grant) in watches.iter().zip(grants) {
-            match (&grant.presence, known) {
-                (Some(presence), _) => subject.set_presence(&**presence, revision, stale, KnownDecisions::Ahead),
-                (None, Some(known)) => subject.set_presence(known, revision, stale, KnownDecisions::Ahead),
-                (None, None) => continue, // a home leaves out only a presence that the request named
+    /// Looks up the viewer in the local replica of one partition. That can confirm only a contact, and only for the held lists.
+    fn find_local_contacts(&self, viewer: &UserId, watches: &mut [OpenWatch]) {
+        let partition = watches[0].partition;
+        let Some(replica) = self.homes.partition(partition).filter(|_| self.sync.is_current(partition)) else { return };
+        let _none_without_a_replica = replica.group().read(|view| {
+            for OpenWatch { subject, step, .. } in watches {
+                // The replica confirms no user who has never been seen, so that lookup is saved.
+                let lists = subject
+                    .subscribed_stamp()
+                    .filter(|stamp| stamp.version > 0)
+                    .map(|stamp| stamp.lists_revision)
+                    .filter(|lists| view.is_contact_at(viewer, subject.user(), *lists));
+                *step = lists.map_or(Step::Unasked, Step::AwaitsBarrier);
             }
-            if let Some(registration) = registration {
-                subject.set_registration(registration);
+        });
+    }
+
+    /// Asks until each watch has its relation, or is left to the next announcement.
+    async fn settle(&self, outbox: &Outbox, open: &mut [OpenWatch]) -> Result<(), HomeError> {
+        // A guess would leak a presence, or hide a public one.
+        let began = Instant::now();
+        while !self.registry.subjects().knows_visibility() && !outbox.viewer().service && !open.is_empty() {
+            if began.elapsed() >= Duration::from_millis(HOME_WAIT_MS) {
+                return Err(HomeError::NoHome);
             }
-            let user = subject.user();
-            let by_viewer = Decision { allowed: viewer_allows(user, outbox.viewer(), *blocked), revision: checked_at };
-            outbox.listed_granted(*position, user, by_viewer, Decision { allowed: grant.allowed, revision }, stale);
+            Box::pin(sleep(Duration::from_millis(HOME_POLL_MS))).await;
         }
-        if stale {
-            // Only after the presences are stored: the announcement that clears the doubt also makes them fresh again.
-            self.registry.flag_unconfirmed(watches[0].partition);
+        let mut left = self.ask(outbox, open).await?;
+        while !left.is_empty() {
+            left.sort_by_key(|watch| watch.partition);
+            left = Box::pin(self.ask(outbox, &mut left)).await?;
+        }
+        Ok(())
+    }
+
+    /// Sends one round of requests for `open`, which is sorted by partition. Returns the watches that must be asked about again.
+    async fn ask(&self, outbox: &Outbox, open: &mut [OpenWatch]) -> Result<Vec<OpenWatch>, HomeError> {
+        let by_partition = open.chunk_by_mut(|one, other| one.partition == other.partition);
+        let parts = by_partition.flat_map(|of| of.chunks_mut(SUBJECTS_PER_REQUEST));
+        let (wanted, parts): (_, Vec<&[OpenWatch]>) = parts.map(|part| (questions(part), &*part)).unzip();
+        let left = Mutex::new(Leftovers::default());
+        let take = |index: usize, answers: Answers| {
+            let (part, left) = (parts[index], &mut *left.lock());
+            self.take_answers(outbox, part, &answers, &mut left.watches);
+            let barrier = answers.barrier.filter(|_| answers.source == Source::Home);
+            match barrier.map_or(Some(false), |barrier| self.sync.has_passed(part[0].partition, barrier)) {
+                Some(has_passed) => pass_barrier(outbox, part, has_passed, &mut left.watches),
+                None if part.iter().all(|watch| matches!(watch.step, Step::Asked(_))) => {}
+                None => left.barriers.extend(barrier.map(|barrier| (index, barrier))),
+            }
+        };
+        self.homes.subscribe(Some(&outbox.viewer().user), wanted, &take).await?;
+        let Leftovers { mut watches, barriers } = left.into_inner();
+        let waits = barriers
+            .iter()
+            .map(|(index, barrier)| self.sync.await_barrier(parts[*index][0].partition, *barrier, BARRIER_WAIT_MS));
+        for ((index, _), has_passed) in barriers.iter().zip(futures::future::join_all(waits).await) {
+            pass_barrier(outbox, parts[*index], has_passed, &mut watches);
+        }
+        Ok(watches)
+    }
+
+    /// Applies the answers for `part`, and adds the watches that need another to `left`.
+    fn take_answers(&self, outbox: &Outbox, part: &[OpenWatch], response: &Answers, left: &mut Vec<OpenWatch>) {
+        let (&Answers { source, revision, .. }, mut answers) = (response, response.answers.iter());
+        for watch in part {
+            let Step::Asked(asked) = watch.step else { continue };
+            let Some(answer) = answers.next() else {
+                left.push(watch.clone());
+                continue;
+            };
+            let failures = watch.failures + 1;
+            match watch.subject.apply_answer(&Answered { asked, answer, revision, source }, (outbox, watch.slot)) {
+                Ok(()) if source == Source::Home => {}
+                Ok(()) => self.registry.flag_unconfirmed(watch.partition),
+                // A replica that is behind would only repeat itself, and each request waits for the home first.
+                Err(Unusable::TooOld) if source == Source::Replica => self.doubt(outbox, watch),
+                Err(_) if failures == SUBSCRIBE_ATTEMPTS => self.doubt(outbox, watch),
+                Err(_) => left.push(OpenWatch { failures, ..watch.clone() }),
+            }
         }
     }
 
-    /// Removes the reasons `reason` for watching `users`. Returns those that are no longer watched.
+    fn doubt(&self, outbox: &Outbox, watch: &OpenWatch) {
+        watch.subject.doubt((outbox, watch.slot));
+        // Only after the mark: the announcement removes it.
+        self.registry.flag_unconfirmed(watch.partition);
+    }
+
+    /// Removes `reason` for watching `users`. Returns those that are no longer watched.
     pub(crate) fn unwatch<'a>(
         &self,
         outbox: &Outbox,
@@ -252,11 +231,33 @@ impl Watches {
     /// Stops watching all users. The caller must send the queued unsubscribes.
     pub(crate) fn remove_watches(&self, outbox: &Outbox) {
         for user in outbox.watched() {
-            self.remove_watch(outbox, &user, WatchReason::Any);
+            self.remove_watch(outbox, &user, WatchReason::Both);
         }
     }
 
     fn remove_watch(&self, outbox: &Outbox, user: &UserId, reason: WatchReason) -> bool {
         outbox.remove(self.registry.subjects(), user, reason, |gone| self.homes.queue_unsubscribe(gone))
+    }
+}
+
+/// The questions for watches of one partition, except for those that need only its barrier.
+fn questions(part: &mut [OpenWatch]) -> PartitionQuestions {
+    let mut questions = Vec::new();
+    for watch in part.iter_mut().filter(|watch| !matches!(watch.step, Step::AwaitsBarrier(_))) {
+        let (question, asked) = watch.subject.question(watch.failures > 0);
+        watch.step = Step::Asked(asked);
+        questions.push(question);
+    }
+    PartitionQuestions { partition: part[0].partition, questions }
+}
+
+/// Settles the watches of `part` that awaited a barrier, or adds them to `left`.
+fn pass_barrier(outbox: &Outbox, part: &[OpenWatch], has_passed: bool, left: &mut Vec<OpenWatch>) {
+    for watch in part {
+        if let Step::AwaitsBarrier(lists_revision) = watch.step
+            && !(has_passed && watch.subject.set_contact(lists_revision, (outbox, watch.slot)))
+        {
+            left.push(OpenWatch { step: Step::Unasked, ..watch.clone() });
+        }
     }
 }

@@ -14,7 +14,6 @@ use crate::{
         background::drop_in_background,
         nodes::Nodes,
         partition::HomePartition,
-        reads::list_changes,
         rooms::Moment,
         term::{Context, TermEffect, TermEvent, TermState, UserTimer},
     },
@@ -131,11 +130,6 @@ impl Leader {
                 self.execute(effects);
                 reply();
             }
-            LeaderMsg::Watch { instance, subjects, reply, .. } => {
-                let has_place = self.with_state(|state, cx| state.watch(&instance, subjects, cx));
-                self.home.mailbox.set_watching_nodes(self.state.watching_nodes());
-                let _ = reply.send(has_place); // the request may have been abandoned
-            }
             LeaderMsg::Watches(changes) => self.with_state(|state, cx| {
                 for WatchChange { instance, subjects, admitted } in changes {
                     if admitted.is_some() {
@@ -147,13 +141,7 @@ impl Leader {
             }),
             LeaderMsg::Forward { user, message } => self.forward(&user, *message),
             LeaderMsg::Heartbeat { user, heartbeat, reply } => self.heartbeat(&user, *heartbeat, *reply),
-            LeaderMsg::Follow { user, at, reply } => {
-                self.on(TermEvent::FollowsContacts { user: user.clone(), at });
-                // A new connection requests its contacts last. In a storm of connections, actors that stayed would take as much memory as
-                // the sockets.
-                self.users.notify(&user, UserMsg::Passivate);
-                reply.send(self.home.reads.contacts(&user).map(ActorReply::Contacts));
-            }
+            LeaderMsg::Passivate(user) => self.users.notify(&user, UserMsg::Passivate),
             LeaderMsg::Connected { user, at, held, reply } => self.connected(user, at, held, *reply),
             LeaderMsg::Respond(reply) => {
                 reply.finish();
@@ -166,7 +154,7 @@ impl Leader {
 
     /// Passes the leases that a log entry has changed to the rooms.
     fn read_changed_leases(&mut self, event: &TermEvent) {
-        let TermEvent::Applied { commands, .. } = event else { return };
+        let TermEvent::Applied(commands) = event else { return };
         let changed = commands.iter().filter(|command| command.outcome.record_changed);
         for (gateway, _) in changed.filter_map(|command| command.outcome.user.as_lease_holder()) {
             match self.home.group.read(|view| view.lease(gateway)) {
@@ -189,16 +177,13 @@ impl Leader {
     }
 
     fn execute(&mut self, effects: Vec<TermEffect>) {
+        if let Some(nodes) = self.state.subscriptions.take_new_nodes() {
+            self.home.mailbox.set_subscribers(nodes);
+        }
         for effect in effects {
             match effect {
                 TermEffect::Send { to, batch } => self.nodes.send(&to, batch),
                 TermEffect::Replicate(last_seen) => self.nodes.replicate(self.home.id(), last_seen),
-                TermEffect::ReadLists(outcome) => match self.home.group.read(|view| list_changes(view, &outcome)) {
-                    Ok(Ok(changes)) => self.on(TermEvent::ListsRead { user: outcome.user.clone(), changes }),
-                    // The user's connections would miss a block. The next leader term checks all of them.
-                    Ok(Err(error)) => self.home.fail(format!("reading changed lists failed: {error}")),
-                    Err(_) => {} // the replica was dropped, and the home with it
-                },
                 TermEffect::ReadRecord { user, timer } => {
                     if timer.is_paced() {
                         self.ending.count_timer(if matches!(timer, UserTimer::Transition) {

@@ -4,12 +4,15 @@ use super::messages::{Condition, Envelope, LeaderMsg, PartitionMsg, Query, Watch
 use crate::{
     base::limits::PARTITION_REQUESTS_MAX,
     home::term::{Context, TermEffect, TermEvent, TermState},
-    wire::{error::HomeError, leader_term::LeaderTerm},
+    wire::{error::HomeError, leader_term::LeaderTerm, subscription::StreamPosition},
 };
 use parking_lot::{Mutex, RwLock};
 use ractor::ActorRef;
 use rollcall_presence::{NodeInstance, UserId};
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
+};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 /// Only the actor writes this.
@@ -18,8 +21,8 @@ struct Published {
     actor: Option<ActorRef<PartitionMsg>>,
     /// The leader term that the actor runs. The node may have lost the leadership already.
     leader_term: Option<LeaderTerm>,
-    /// Nodes that have a place in that term's watch table.
-    watching_nodes: Vec<NodeInstance>,
+    /// The nodes that have a place in that term's subscription table, each with the number of its last batch.
+    subscribers: Vec<(NodeInstance, Arc<AtomicU64>)>,
 }
 
 /// The mailbox of a partition's actor. It outlives the actors that fail.
@@ -47,11 +50,18 @@ impl Mailbox {
     pub(super) fn set_leader_term(&self, leader_term: Option<LeaderTerm>) {
         let mut published = self.published.write();
         published.leader_term = leader_term;
-        published.watching_nodes.clear();
+        published.subscribers.clear();
     }
 
-    pub(super) fn set_watching_nodes(&self, nodes: Vec<NodeInstance>) {
-        self.published.write().watching_nodes = nodes;
+    pub(super) fn set_subscribers(&self, nodes: Vec<(NodeInstance, Arc<AtomicU64>)>) {
+        self.published.write().subscribers = nodes;
+    }
+
+    /// How far the batches to `instance` have come. A write is published before it is acknowledged, so they have every acknowledged one.
+    pub(crate) fn stream_position(&self, instance: &NodeInstance) -> Option<StreamPosition> {
+        let published = self.published.read();
+        let (_, sent) = published.subscribers.iter().find(|(node, _)| node == instance)?;
+        Some(StreamPosition { term: published.leader_term.as_ref()?.id(), number: sent.load(Ordering::SeqCst) })
     }
 
     /// The leader term that the actor runs.
@@ -84,7 +94,7 @@ impl Mailbox {
     }
 
     /// Sends a message to whichever leader term runs when its turn comes. The caller must limit how many it sends.
-    pub(super) fn tell(&self, message: LeaderMsg) {
+    pub(crate) fn tell(&self, message: LeaderMsg) {
         self.post_if(Condition::AnyTerm, message);
     }
 
@@ -132,7 +142,7 @@ impl Mailbox {
     /// Sends a node's watches without waiting: they are registered before any entry that is applied from now on is published. Returns
     /// `false`, and sends nothing, if the actor might reject them.
     pub(crate) fn try_watch(&self, instance: &NodeInstance, subjects: Vec<UserId>) -> bool {
-        if !self.published.read().watching_nodes.contains(instance) {
+        if self.stream_position(instance).is_none() {
             return false;
         }
         let Ok(admitted) = self.admit() else { return false };
@@ -145,12 +155,11 @@ impl Mailbox {
     }
 
     /// Registers a node's watches, as [`try_watch`](Self::try_watch) does, but waits for the actor if it has to.
-    pub(crate) async fn watch(&self, instance: &NodeInstance, subjects: &[UserId]) -> Result<(), HomeError> {
-        if self.try_watch(instance, subjects.to_vec()) {
+    pub(crate) async fn watch(&self, instance: &NodeInstance, subjects: Vec<UserId>) -> Result<(), HomeError> {
+        if subjects.is_empty() || self.try_watch(instance, subjects.clone()) {
             return Ok(());
         }
-        let ((reply, response), _admitted) = (oneshot::channel(), self.admit()?);
-        self.tell(LeaderMsg::Watch { instance: instance.clone(), subjects: subjects.to_vec(), reply, _admitted });
-        response.await.map_err(|_| HomeError::NoHome)?.then_some(()).ok_or(HomeError::Busy)
+        let instance = instance.clone();
+        self.ask(move |state, cx| state.watch(&instance, subjects, cx)).await?.then_some(()).ok_or(HomeError::Busy)
     }
 }

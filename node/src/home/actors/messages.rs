@@ -12,7 +12,7 @@ use rollcall_presence::{
     displacement::Displaceable,
 };
 use std::sync::Arc;
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::sync::OwnedSemaphorePermit;
 
 /// A heartbeat of an HTTP session, with what the client sent.
 #[derive(Debug)]
@@ -99,21 +99,14 @@ pub(crate) enum LeaderMsg {
     Event(TermEvent),
     /// A request that concerns only the state.
     Query(Query),
-    /// A node watches these users. The reply says whether the watch table had a place for it.
-    Watch {
-        instance: NodeInstance,
-        subjects: Vec<UserId>,
-        reply: oneshot::Sender<bool>,
-        _admitted: OwnedSemaphorePermit,
-    },
-    /// The same without replies, for nodes that have a place.
+    /// Nodes that have a place in the subscription table begin or cease to watch users.
     Watches(Vec<WatchChange>),
     /// Pass a request on to the user's actor.
     Forward { user: UserId, message: Box<UserMsg> },
     /// A heartbeat of an HTTP session.
     Heartbeat { user: UserId, heartbeat: Box<Heartbeat>, reply: Box<Responder> },
-    /// Respond with the user's contacts, and send later changes to the connection.
-    Follow { user: UserId, at: ConnectionRef, reply: Box<Responder> },
+    /// Stop the user's actor once it has no work in flight.
+    Passivate(UserId),
     /// A user's actor has opened or resumed a session for a connection. Remember that, and send the response.
     Connected { user: UserId, at: ConnectionRef, held: HeldSession, reply: Box<Responder> },
     /// Send the response to a write. The write's log entry is ahead of this in the mailbox, so it has been published.

@@ -2,7 +2,7 @@
 //! caller then gets the best response known so far: a committed write still counts, and a write that was never proposed can go to the next
 //! home.
 
-use crate::wire::{error::HomeError, update::CheckedUser};
+use crate::wire::error::HomeError;
 use rollcall_cluster::ProposeError;
 use rollcall_presence::{CommandReply, Outcome, Session};
 use std::sync::Arc;
@@ -29,8 +29,6 @@ pub(crate) enum ActorReply {
         /// Whether an existing session was resumed.
         resumed: bool,
     },
-    /// The user's contacts, and the revision of the partition.
-    Contacts((Vec<CheckedUser>, u64)),
 }
 
 pub(crate) type ActorResult = Result<ActorReply, HomeError>;

@@ -2,7 +2,7 @@
 
 use crate::{
     home::shrink::shrink_if_sparse,
-    wire::{announcement::HeldSession, resume::BucketDigest},
+    wire::{announcement::HeldSession, digest::BucketDigest},
 };
 use rollcall_presence::{ConnectionRef, NodeInstance, UserId};
 use std::collections::HashMap;
@@ -13,13 +13,11 @@ pub(crate) struct UserConnection {
     /// Its node, and its number there.
     pub(crate) at: ConnectionRef,
     pub(crate) session: Option<HeldSession>,
-    /// Whether it is notified when the user's contacts change.
-    pub(crate) follows: bool,
 }
 
 impl UserConnection {
     fn toggle_in(&self, digest: &mut BucketDigest) {
-        digest.connection(self.at.number, self.session.as_ref(), self.follows);
+        digest.connection(self.at.number, self.session.as_ref());
     }
 }
 
@@ -50,11 +48,7 @@ impl UserConnections {
         let known = all.iter().position(|c| c.at == *at).inspect(|index| all[*index].toggle_in(digest));
         let index = known.unwrap_or_else(|| {
             *count += 1;
-            all.push(UserConnection {
-                at: ConnectionRef { instance, number: at.number },
-                session: None,
-                follows: false,
-            });
+            all.push(UserConnection { at: ConnectionRef { instance, number: at.number }, session: None });
             all.len() - 1
         });
         change(&mut all[index]);

@@ -32,7 +32,10 @@ impl TermState {
         }
         // The stream may be on a later page of the node's first announcement.
         let first = lease.and_then(|lease| lease.held_by()).map(|at| ConnectionRef { number: 0, ..at.clone() });
-        Connectivity { is_connected: false, is_confirmed: first.is_some_and(|at| self.watches.has_announced(&at)) }
+        Connectivity {
+            is_connected: false,
+            is_confirmed: first.is_some_and(|at| self.subscriptions.has_announced(&at)),
+        }
     }
 
     fn socket_connectivity(&self, slot: Slot, reachable: &[NodeInstance], cx: Context<'_>) -> Connectivity {

@@ -4,17 +4,12 @@ use crate::{
     home::{nodes::Nodes, rooms::Moment},
     time::grace_clock::Holder,
     wire::{
-        announcement::HeldSession,
-        message::SessionSeen,
-        permission::Permission,
-        room::Orphan,
-        update::{CheckedUser, UpdateBatch},
-        user_state::UserSnapshot,
+        announcement::HeldSession, message::SessionSeen, room::Orphan, update::UpdateBatch, user_state::UserSnapshot,
+        user_view::UserUpdate,
     },
 };
 use rollcall_presence::{
     Cause, ConnectionRef, GroupId, Intent, NodeInstance, Outcome, Session, SessionId, UnixMs, UserId, UserRecord,
-    Visibility,
 };
 use std::sync::Arc;
 
@@ -60,42 +55,23 @@ pub(crate) struct AppliedCommand {
     pub(crate) outcome: Arc<Outcome>,
     /// The user's record; `None` if the command changed nothing.
     pub(crate) record: Option<Arc<UserRecord>>,
-    /// For each viewer whose place on the user's lists has changed: whether it may see the user.
-    pub(crate) viewers: Vec<Permission>,
-    /// The user's groups; `None` if there are none, or if the command changed nothing.
-    pub(crate) groups: Option<Arc<[GroupId]>>,
-}
-
-/// The current state of the list entries that a command has changed, for the user's own connections.
-#[derive(Debug, Default)]
-pub(crate) struct ListChanges {
-    /// Contacts that were added.
-    pub(crate) added: Vec<CheckedUser>,
-    /// Contacts that were removed.
-    pub(crate) removed: Vec<UserId>,
-    /// Users that were blocked or unblocked.
-    pub(crate) subjects: Vec<Permission>,
-    /// The revision at which this was read.
-    pub(crate) revision: u64,
+    /// What the whole entry has changed about the user. Only the user's last command that changed something has this.
+    pub(crate) update: Option<Box<UserUpdate>>,
 }
 
 /// Something that has happened. A `record` is the user's current one.
 #[derive(Debug)]
 pub(crate) enum TermEvent {
     /// A log entry was applied. Entries arrive in log order, but the store may be ahead of them.
-    Applied { commands: Vec<AppliedCommand>, visibility: Visibility },
-    /// The result of [`TermEffect::ReadLists`].
-    ListsRead { user: UserId, changes: ListChanges },
-    /// The effective visibility has changed, so earlier decisions may be wrong.
-    VisibilityChanged,
+    Applied(Vec<AppliedCommand>),
     /// A connection without a session has begun.
     Observing { user: UserId, at: ConnectionRef },
     /// A connection has opened or resumed a session.
     Connected { user: UserId, at: ConnectionRef, held: HeldSession, record: Arc<UserRecord> },
-    /// A connection follows its user's contacts.
-    FollowsContacts { user: UserId, at: ConnectionRef },
     /// A connection is gone.
     Disconnected { user: UserId, at: ConnectionRef, cause: Option<Cause> },
+    /// A node no longer follows a group.
+    GroupUnsubscribed { instance: NodeInstance, group: GroupId },
     /// A node reports when it last saw a WebSocket session.
     Touched { user: UserId, session: SessionId, at: UnixMs },
     /// The previous home reports when it last saw these sessions.
@@ -127,8 +103,6 @@ pub(crate) enum TermEffect {
     Send { to: NodeInstance, batch: UpdateBatch },
     /// Send the replicas these last-seen times.
     Replicate(Vec<SessionSeen>),
-    /// Read the list entries that this outcome has changed, and report [`TermEvent::ListsRead`].
-    ReadLists(Arc<Outcome>),
     /// Read the user's record, and report [`TermEvent::TimerFired`].
     ReadRecord { user: UserId, timer: UserTimer },
     /// Have the user's actor propose `intent`. If that fails, report [`TermEvent::TimerFailed`].

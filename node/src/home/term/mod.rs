@@ -1,4 +1,4 @@
-//! The soft state of a partition in one leader term: watches, connections, sessions and their timers, rooms, and recent changes.
+//! The soft state of a partition in one leader term: subscriptions, connections, sessions and their timers, rooms, and recent changes.
 //!
 //! It is pure: events go in, effects come out. A new home builds it from the store and from the announcements of the nodes, and drops it
 //! when it loses the leadership.
@@ -10,23 +10,20 @@ mod publish;
 mod session_tests;
 #[cfg(test)]
 mod tests;
-mod tracking;
 
-pub(crate) use super::rosters::subscribers::PendingChange;
-pub(crate) use events::{AppliedCommand, Context, IsGone, ListChanges, TermEffect, TermEvent, UserTimer};
+pub(crate) use events::{AppliedCommand, Context, IsGone, TermEffect, TermEvent, UserTimer};
 
 use super::{
     change_feed::recent_changes::RecentChanges,
     nodes::HomeConfig,
     rooms::{Moment, PartitionRooms, RoomUpdates},
-    rosters::subscribers::MemberSubscribers,
     sessions::{
         connections::{UserConnection, UserConnections},
         last_seen::ReportedLastSeen,
         table::Slot,
         timers::Sessions,
     },
-    watches::table::WatchTable,
+    subscriptions::table::SubscriptionTable,
 };
 use crate::{
     base::{
@@ -36,9 +33,10 @@ use crate::{
     time::grace_clock::Holder,
     wire::{
         announcement::{ConnectionEntry, ConnectionFix, HeldSession},
+        announcement_step::AnnouncementId,
+        digest::BucketDigest,
         grace::LostConnection,
         leader_term::LeaderTerm,
-        resume::BucketDigest,
         room::{RoomReply, RoomRequest},
         update::Update,
         user_state::UserState,
@@ -69,17 +67,13 @@ pub(crate) struct TermState {
     config: HomeConfig,
     /// The effects of the current event.
     effects: Vec<TermEffect>,
-    /// The revision of the last entry that was published. The store may be ahead of it.
-    published: u64,
-    watches: WatchTable,
+    pub(crate) subscriptions: SubscriptionTable,
     connections: UserConnections,
-    tracked: tracking::TrackedUsers,
     /// The nodes whose announcement has ended since the last sweep.
     unswept: Vec<NodeInstance>,
     pub(crate) sessions: Sessions,
     pub(crate) rooms: PartitionRooms,
     pub(crate) changes: RecentChanges,
-    pub(crate) members: MemberSubscribers,
 }
 
 impl TermState {
@@ -94,14 +88,11 @@ impl TermState {
         Self {
             config,
             rooms: PartitionRooms::begin(leader_term.clone(), now.monotonic_ms + config.grace_ms),
-            members: MemberSubscribers::new(leader_term.clone()),
             partition,
             leader_term,
             effects: Vec::new(),
-            published: revision,
-            watches: WatchTable::default(),
+            subscriptions: SubscriptionTable::default(),
             connections: UserConnections::default(),
-            tracked: Default::default(),
             unswept: Vec::new(),
             sessions: Sessions::new(config, now),
             changes: RecentChanges::new(revision),
@@ -114,17 +105,15 @@ impl TermState {
 
     /// The number of entries in the large tables.
     pub(crate) fn size(&self) -> usize {
-        self.sessions.table().count() + self.watches.count() + self.changes.indexed()
+        self.sessions.table().count() + self.subscriptions.count() + self.changes.indexed()
     }
 
     pub(crate) fn on(&mut self, event: TermEvent, cx: Context<'_>) -> Vec<TermEffect> {
         match event {
-            TermEvent::Applied { commands, visibility } => self.applied(&commands, visibility, cx),
-            TermEvent::ListsRead { user, changes } => self.publish_lists(&user, &changes, cx),
-            TermEvent::VisibilityChanged => self.skip_batch_numbers(cx),
+            TermEvent::Applied(commands) => self.applied(commands, cx),
+            TermEvent::GroupUnsubscribed { instance, group } => self.subscriptions.remove_group(&instance, &group),
             TermEvent::Observing { user, at } => self.connections.upsert(&user, &at, |_| ()),
             TermEvent::Connected { user, at, held, record } => self.connected(&user, &at, &held, &record, cx),
-            TermEvent::FollowsContacts { user, at } => self.connections.upsert(&user, &at, |c| c.follows = true),
             TermEvent::Disconnected { user, at, cause } => self.disconnected(&user, &at, cause, cx),
             TermEvent::Touched { user, session, at } => self.sessions.touch(&user, &session, at, cx.now),
             TermEvent::Reported(seen) => seen.iter().for_each(|seen| self.sessions.merge(seen, cx.now)),
@@ -167,7 +156,6 @@ impl TermState {
             self.publish_rooms(updates, cx);
         }
         self.changes.drop_idle_index(cx.now.monotonic_ms);
-        self.members.drop_idle(cx.now.monotonic_ms);
         for (user, timer) in self.sessions.tick(is_clock_trusted, may_end, cx.now) {
             self.effects.push(TermEffect::ReadRecord { user, timer });
         }
@@ -205,7 +193,7 @@ impl TermState {
         if !cx.nodes.is_live(&at.instance) {
             return Some(EndCause::NodeLost);
         }
-        let is_omitted = self.watches.has_announced(at) && !self.connections.has(&live.user, at);
+        let is_omitted = self.subscriptions.has_announced(at) && !self.connections.has(&live.user, at);
         (is_omitted || self.sessions.is_disconnected(slot)).then_some(EndCause::Expired)
     }
 
@@ -219,7 +207,13 @@ impl TermState {
                 self.sessions.set_cause(slot, cause);
             }
         }
-        self.tracked.forget_if_unused(user, self.connections.of(user));
+        self.release_private(user);
+    }
+
+    fn release_private(&mut self, user: &UserId) {
+        if self.connections.of(user).is_empty() {
+            self.subscriptions.release_private(user);
+        }
     }
 
     /// The same for a connection that ended a grace period ago.
@@ -323,35 +317,45 @@ impl TermState {
 
     /// Registers watches of a node. Returns `false`, and registers nothing, if the table has no place for the node.
     pub(crate) fn watch(&mut self, instance: &NodeInstance, subjects: Vec<UserId>, cx: Context<'_>) -> bool {
-        self.watches.evict_if_full(instance, |other| !cx.nodes.is_member(other));
-        self.watches.add(instance, subjects)
+        self.subscriptions.evict_if_full(instance, |other| !cx.nodes.is_member(other));
+        self.subscriptions.add(instance, subjects)
     }
 
     /// Removes watches of a node.
     pub(crate) fn unwatch(&mut self, instance: &NodeInstance, subjects: &[UserId]) {
-        self.watches.remove(instance, subjects);
+        self.subscriptions.remove(instance, subjects);
     }
 
-    /// The current state of a user, read at `revision`. `instance` is sent its changes from now on.
-    pub(crate) fn track_user(
+    /// The private state of a user who has `record` at `revision`. `instance` is sent its changes from now on.
+    pub(crate) fn subscribe_private(
         &mut self,
         instance: &NodeInstance,
         user: &UserId,
         record: &UserRecord,
         revision: u64,
     ) -> UserState {
-        self.tracked.add(instance, user, record, revision, self.connections.of(user))
+        let state = UserState::new(user, record, revision);
+        self.subscriptions.add_private(instance, user, !state.snapshot.sessions.is_empty());
+        self.release_private(user);
+        state
     }
 
-    /// The nodes that have a place in the watch table.
-    pub(crate) fn watching_nodes(&self) -> Vec<NodeInstance> {
-        self.watches.all_nodes()
+    /// Begins an announcement of a node. Returns it with the number of the last batch sent to the node, or `None` if the table has no
+    /// place for the node.
+    pub(crate) fn begin_announcement(
+        &mut self,
+        instance: &NodeInstance,
+        cx: Context<'_>,
+    ) -> Option<(AnnouncementId, u64)> {
+        self.subscriptions.evict_if_full(instance, |other| !cx.nodes.is_member(other));
+        let id =
+            AnnouncementId { leader_term: self.leader_term.clone(), sequence: self.subscriptions.begin(instance)? };
+        Some((id, self.subscriptions.sent(instance)))
     }
 
-    /// Begins an announcement of a node. Returns the number of the last batch sent to it, or `None` if the table has no place for it.
-    pub(crate) fn begin_announcement(&mut self, instance: &NodeInstance, cx: Context<'_>) -> Option<u64> {
-        self.watches.evict_if_full(instance, |other| !cx.nodes.is_member(other));
-        self.watches.begin(instance)
+    /// Whether `id` is the latest announcement of a node.
+    pub(crate) fn is_announcing(&self, instance: &NodeInstance, id: &AnnouncementId) -> bool {
+        id.leader_term == self.leader_term && self.subscriptions.is_announcing(instance, id.sequence)
     }
 
     /// Remembers an announced connection, unless it must be closed. `record` is `None` for an unknown user. With `stale`, the home could
@@ -366,12 +370,11 @@ impl TermState {
         cx: Context<'_>,
     ) -> (Verdict, Vec<TermEffect>) {
         let at = ConnectionRef { instance: instance.clone(), number: entry.number };
-        self.watches.record_connection(instance, entry.number);
+        self.subscriptions.record_connection(instance, entry.number);
         self.connections.upsert(&entry.user, &at, |c| {
             if entry.session.is_some() {
                 c.session.clone_from(&entry.session);
             }
-            c.follows |= entry.follows.is_some();
         });
         let Some(held) = &entry.session else { return (Verdict::Keep, Vec::new()) };
         let verdict = match record.and_then(|record| record.session(&held.id)) {
@@ -403,18 +406,18 @@ impl TermState {
     /// Ends the announcement of a node, and forgets its watches and its connections below the number `below` that it did not name. Returns
     /// `false` if none was in flight. The next [`TermEvent::Sweep`] starts the grace period of their sessions.
     pub(crate) fn end_announcement(&mut self, instance: &NodeInstance, below: u64) -> bool {
-        let Some(named) = self.watches.end(instance, below) else { return false };
+        let Some(named) = self.subscriptions.end(instance, below) else { return false };
         self.connections.retain(instance, |c| c.at.number >= below || named.connections.contains(&c.at.number));
-        self.tracked.retain(|user| !self.connections.of(user).is_empty());
+        self.subscriptions.release_all_private(|user| !self.connections.of(user).is_empty());
         if !self.unswept.contains(instance) {
             self.unswept.push(instance.clone());
         }
         true
     }
 
-    /// The digest of a node's connections and watches, and the number of the last batch sent to it.
+    /// The digest of a node's connections, and the number of the last batch sent to it.
     pub(crate) fn digest(&self, instance: &NodeInstance) -> (BucketDigest, u64) {
-        (self.connections.digest(instance).difference(&self.watches.digest(instance)), self.watches.sent(instance))
+        (self.connections.digest(instance), self.subscriptions.sent(instance))
     }
 
     /// Serves a request about rooms. The effects must be executed before the reply is sent.

@@ -6,13 +6,13 @@ use crate::{
     home::nodes::Nodes,
     wire::{
         message::SessionSeen,
-        permission::Permission,
         update::{Update, UpdateBatch},
+        user_view::{UserUpdate, UserView},
     },
 };
 use rollcall_presence::{
-    Activity, ChangedRow, Command, CommandReply, Device, Intent, Ledger, ListKind, NodeName, Outcome, PublicPresence,
-    SessionId, SessionStatus, Visibility,
+    Activity, Command, CommandReply, Device, GroupId, Intent, Ledger, NodeName, Outcome, PublicPresence, SessionId,
+    SessionStatus, Visibility,
 };
 use std::sync::Arc;
 
@@ -62,6 +62,14 @@ pub(super) fn change(revision: u64) -> Outcome {
     let presence = Some(PublicPresence { version: revision, ..PublicPresence::never_seen(alice()) });
     let unchanged = Outcome::unchanged(&Ledger::default(), &command, Ok(CommandReply::Done));
     Outcome { revision, presence, record_changed: true, ..unchanged }
+}
+
+/// The update for `outcome`, with which Alice's lists stay as they are.
+fn update_of(outcome: &Outcome) -> UserUpdate {
+    let presence = outcome.presence.clone().unwrap();
+    let view = UserView { presence, revision: outcome.revision, lists_revision: 1, groups: Vec::new() };
+    let (edits, left_groups) = Default::default();
+    UserUpdate { view, previous_lists_revision: 1, edits, left_groups, blocks: None, private: None }
 }
 
 /// Each batch as its node, its number and its updates.
@@ -149,13 +157,13 @@ impl Home {
     }
 
     pub(super) fn apply(&mut self, outcome: Outcome, record: &Arc<UserRecord>) -> Vec<TermEffect> {
-        let command = AppliedCommand {
-            outcome: Arc::new(outcome),
-            record: Some(record.clone()),
-            viewers: Vec::new(),
-            groups: None,
-        };
-        self.on(TermEvent::Applied { commands: vec![command], visibility: Visibility::Contacts })
+        let update = update_of(&outcome);
+        self.publish(outcome, record, update)
+    }
+
+    fn publish(&mut self, outcome: Outcome, record: &Arc<UserRecord>, update: UserUpdate) -> Vec<TermEffect> {
+        let (outcome, record, update) = (Arc::new(outcome), Some(record.clone()), Some(Box::new(update)));
+        self.on(TermEvent::Applied(vec![AppliedCommand { outcome, record, update }]))
     }
 
     pub(super) fn connect(&mut self, at: ConnectionRef, attachment: u32, record: &Arc<UserRecord>) -> Vec<TermEffect> {
@@ -192,33 +200,28 @@ impl Home {
 }
 
 #[test]
-fn an_entry_is_one_numbered_batch_per_watching_node_with_decisions_first() {
-    let mut home = Home::new();
+fn an_entry_is_one_numbered_batch_per_watching_node() {
+    let (mut home, record) = (Home::new(), online(None, 0));
+    let updates = |revision| vec![Update::User(Box::new(update_of(&change(revision))))];
     home.watch("n1");
     home.watch("n2");
-    let revoked = vec![Permission { user: UserId::new("bob").unwrap(), allowed: false }];
-    let command =
-        |revision, viewers| AppliedCommand { outcome: Arc::new(change(revision)), record: None, viewers, groups: None };
-    let commands = vec![command(1, revoked.clone()), command(2, Vec::new())];
-    let presence = |revision| Update::Presence { presence: change(revision).presence.unwrap(), revision };
-    let updates = vec![
-        Update::SubjectDecision { subject: alice(), viewers: revoked, is_in_group: false, revision: 1 },
-        presence(1),
-        presence(2),
-    ];
-    let sent = batches(home.on(TermEvent::Applied { commands, visibility: Visibility::Contacts }));
-    assert_eq!(sent, [(node("n1"), 0, updates.clone()), (node("n2"), 1, updates)]);
-
+    assert_eq!(batches(home.apply(change(1), &record)), [(node("n1"), 1, updates(1)), (node("n2"), 1, updates(1))]);
     home.state.unwatch(&node("n1"), &[alice()]);
-    assert_eq!(batches(home.apply(change(3), &online(None, 0))), [(node("n2"), 2, vec![presence(3)])]);
+    assert_eq!(batches(home.apply(change(3), &record)), [(node("n2"), 2, updates(3))]);
 }
 
 #[test]
-fn a_change_of_visibility_leaves_a_gap_in_the_batches_to_other_nodes() {
-    let mut home = Home::new();
+fn a_node_that_watches_a_user_and_follows_her_group_gets_one_update_with_her_blocks() {
+    let (mut home, groups) = (Home::new(), vec![GroupId::new("acme").unwrap()]);
     home.watch("n1");
     home.watch("n2");
-    assert_eq!(batches(home.on(TermEvent::VisibilityChanged)), [(node("n2"), 2, Vec::new())]);
+    assert!(home.state.subscriptions.add_groups(&node("n2"), groups.clone()));
+    let mut update = UserUpdate { blocks: Some(vec![7]), ..update_of(&change(1)) };
+    update.view.groups = groups;
+    let [plain, whole] =
+        [UserUpdate { blocks: None, ..update.clone() }, update.clone()].map(Box::new).map(Update::User);
+    let sent = batches(home.publish(change(1), &online(None, 0), update));
+    assert_eq!(sent, [(node("n1"), 1, vec![plain]), (node("n2"), 1, vec![whole])]);
 }
 
 #[test]
@@ -228,10 +231,9 @@ fn an_announcement_keeps_only_the_entries_it_lists_and_those_added_during_it() {
         home.with(|state, cx| state.begin_announcement(&node("n2"), cx)).unwrap();
         during(home);
         assert!(home.state.end_announcement(&node("n2"), 8));
-        let (subjects, connections) = (home.state.watches.nodes(&alice()).count(), home.state.connections.of(&alice()));
+        let (subjects, connections) = (home.state.subscriptions.count(), home.state.connections.of(&alice()));
         let mut digest = BucketDigest::default();
-        (0..subjects).for_each(|_| digest.subject(&alice()));
-        connections.iter().for_each(|c| digest.connection(c.at.number, None, false));
+        connections.iter().for_each(|c| digest.connection(c.at.number, None));
         assert_eq!(home.state.digest(&node("n2")).0, digest);
         (subjects, connections.len())
     };
@@ -361,27 +363,20 @@ fn the_end_of_a_session_closes_its_connection_and_forgets_it() {
 }
 
 #[test]
-fn changed_lists_are_read_only_for_a_user_with_connections() {
+fn the_nodes_of_a_users_own_connections_get_only_her_list_changes() {
     let (mut home, record) = (Home::new(), Arc::new(UserRecord::unknown()));
-    let bob = UserId::new("bob").unwrap();
-    let removal = || Outcome {
-        rows: vec![ChangedRow::Listed { list: ListKind::Contacts, other: bob.clone(), added: None }],
-        ..change(1)
-    };
-    assert_eq!(home.apply(removal(), &record), []);
+    let mut edited = UserUpdate { blocks: Some(Vec::new()), ..update_of(&change(2)) };
+    edited.view.lists_revision = 2;
     home.on(TermEvent::Observing { user: alice(), at: at("n3", 1) });
-    home.on(TermEvent::FollowsContacts { user: alice(), at: at("n2", 4) });
-    assert_eq!(home.apply(removal(), &record), [TermEffect::ReadLists(Arc::new(removal()))]);
-    let changes = ListChanges { removed: vec![bob.clone()], revision: 3, ..ListChanges::default() };
-    let update = Update::Follow { number: 4, added: Vec::new(), removed: vec![bob], revision: 3 };
-    assert_eq!(batches(home.on(TermEvent::ListsRead { user: alice(), changes })), [(node("n2"), 1, vec![update])]);
+    assert_eq!(home.apply(change(1), &record), []);
+    let sent = batches(home.publish(change(2), &record, edited.clone()));
+    assert_eq!(sent, [(node("n3"), 1, vec![Update::User(Box::new(edited))])]);
 }
 
 #[test]
 fn only_a_home_with_a_lease_closes_an_announced_connection() {
     let session = Some(HeldSession { id: id(), attachment: 1 });
-    let entry =
-        ConnectionEntry { number: 4, user: alice(), session, follows: None, blocks: false, last_contact: EPOCH_MS };
+    let entry = ConnectionEntry { number: 4, user: alice(), session, lists_revision: None, last_contact: EPOCH_MS };
     let verdict = |record: Option<&UserRecord>, stale| {
         Home::new().with(|state, cx| state.announce_connection(&node("n2"), &entry, record, stale, cx).0)
     };

@@ -12,7 +12,7 @@ use crate::{
     },
     base::limits::{RECONNECT_JITTER_MS, TICK_MS},
     edge::node::Node,
-    home::{effective_settings::EffectiveSettings, raft_group::RaftGroup, watches::fanout::Fanout},
+    home::{effective_settings::EffectiveSettings, raft_group::RaftGroup, subscriptions::fanout::Fanout},
     process::{
         alive,
         assembly::{AssembledNode, NodeParts},

@@ -5,6 +5,6 @@ mod causes;
 mod ending;
 mod open_rounds;
 mod rebalancing;
-mod resuming;
+mod resubscribing;
 mod stopping;
 mod watching;

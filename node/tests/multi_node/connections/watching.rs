@@ -180,9 +180,8 @@ async fn a_watcher_that_missed_a_revocation_is_not_sent_changes_fetched_for_othe
     let mut other = Client::connect(&stage, 2, &carol).await;
     other.watch(&[&alice]).await;
     assert!(other.sees(&alice, "text", "not for bob"), "by way of the third node: {:?}", other.held);
-    friend.until("that the home is lost", |c| c.sees(&alice, "stale", true)).await;
-    stage.net.heal_all();
     friend.until("the never-seen user", |c| c.sees(&alice, "version", 0)).await;
+    stage.net.heal_all();
     assert!(friend.reported.iter().all(|p| p["text"] != "not for bob"), "{:?}", friend.reported);
     stage.put(0, &alice, "for carol").await;
     other.until("the next change", |c| c.sees(&alice, "text", "for carol")).await;
@@ -235,7 +234,7 @@ async fn a_home_that_loses_its_quorum_turns_stale_without_the_periodic_compariso
         let (mut friend, sync) = (Client::connect(&stage, node, &bob).await, &stage.nodes[node].assembled.home_sync);
         friend.watch(&[&alice]).await;
         friend.until("fresh", |c| c.sees(&alice, "stale", false)).await;
-        stage.until("a finished comparison", || sync.is_settled() && sync.can_resume(partition)).await;
+        stage.until("the announcement", || sync.is_settled()).await;
         watchers.push(friend);
     }
     for stale in [true, false] {

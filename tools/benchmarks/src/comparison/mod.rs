@@ -22,6 +22,7 @@ use std::{
     time::Duration,
 };
 
+pub(crate) use deliveries::socket::Socket;
 pub(crate) use friend_graph::FriendGraph;
 pub(crate) use scale::ScalePlan;
 pub(crate) use table::Table;

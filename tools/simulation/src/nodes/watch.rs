@@ -11,8 +11,8 @@ use std::sync::Arc;
 
 /// How much later than a follower a home may apply an entry, µs.
 pub(super) const APPLY_LAG_US: u64 = 1_000_000;
-/// How long a node relies on the member feed of a silent home before it marks its users as stale, µs.
-const FEED_LAG_US: u64 = 2_000_000;
+/// How long a node relies on the groups from a silent home before it marks its users as stale, µs.
+const SILENCE_US: u64 = 2_000_000;
 
 /// The circumstances in which a presence is shown. Times are in microseconds.
 #[derive(Clone, Copy)]
@@ -35,16 +35,16 @@ impl Sighting<'_> {
             // After a failover, a removed contact may be hidden until its node has read the groups that the two share.
             let contact = Entry::contact(subject, viewer);
             let lost_contact = commits.changes(&contact).any(|change| !change.is_listed)
-                && commits.was(&contact, false, began.saturating_sub(APPLY_LAG_US + FEED_LAG_US));
+                && commits.was(&contact, false, began.saturating_sub(APPLY_LAG_US + SILENCE_US));
             let is_explained = presence.stale
                 || lost_contact
-                || commits.may_seem_unrelated(viewer, subject, self.now.saturating_sub(APPLY_LAG_US + FEED_LAG_US))
+                || commits.may_seem_unrelated(viewer, subject, self.now.saturating_sub(APPLY_LAG_US + SILENCE_US))
                 || permissions(self.populated_at).contains(&false);
             return if is_explained { None } else { violation("no-false-offline", "but was always allowed to see it") };
         }
         let access = Access { commits, viewer, subject, roster: None };
         let was_allowed = permissions(began.saturating_sub(APPLY_LAG_US)).contains(&true)
-            || access.may_have_shared_group(began.saturating_sub(APPLY_LAG_US + FEED_LAG_US));
+            || access.may_have_shared_group(began.saturating_sub(APPLY_LAG_US + SILENCE_US));
         match self.check_version(presence, None) {
             None if !presence.stale && !was_allowed => {
                 violation("no-revived-view", "although access was revoked before the request")

@@ -1,13 +1,13 @@
 //! A user who blocks a viewer and then writes, while the home has lost its presence lanes. Random faults rarely hit that moment.
 //!
-//! The viewer's node then resumes its announcement, and must not get the new presence without the block.
+//! The viewer's node then subscribes again, and must not get the new presence without the block.
 
 use crate::nodes::workload::Workload;
 use crate::world::name;
 use rollcall_presence::{Intent, ListChanges, ListKind, partition_of};
 use std::{ops::Range, sync::Arc};
 
-/// The pause between two blocks, ms. A node can resume only after a comparison with the home.
+/// The pause between two blocks, ms: enough for the nodes to settle.
 const PAUSE_MS: Range<u64> = 3_000..10_000;
 
 /// Blocks viewers until the faults are over.

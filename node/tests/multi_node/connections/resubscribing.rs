@@ -1,10 +1,9 @@
-//! A node resumes with a new home instead of having every watch checked, and still learns of everything that it has missed.
+//! A node subscribes again with a new home, and learns of everything that it has missed.
 
 use crate::multi_node::{
     client::{Client, Services},
     stage::{PARTITIONS, Stage, node_name},
 };
-use rollcall_node::home::effective_settings::EffectiveSettings;
 use rollcall_presence::{ListKind, PartitionId, UserId, Visibility, partition_of};
 use std::sync::atomic::Ordering;
 
@@ -14,19 +13,6 @@ const PARTITION: PartitionId = PartitionId(0);
 fn users<const N: usize>() -> [UserId; N] {
     let mut all = (0..).map(|nth| Stage::user_at(0, nth)).filter(|user| partition_of(user, PARTITIONS) == PARTITION);
     [(); N].map(|()| all.next().unwrap())
-}
-
-/// Waits until node 2 has a resume point.
-async fn agree(stage: &Stage) {
-    let sync = &stage.nodes[2].assembled.home_sync;
-    sync.compare_soon();
-    stage.until("a resume point", || sync.can_resume(PARTITION)).await;
-}
-
-/// The full and the resumed announcements of node 2.
-fn announcements(stage: &Stage) -> (u64, u64) {
-    let sync = &stage.nodes[2].assembled.home_sync;
-    (sync.full_announcements(), sync.resumed_announcements())
 }
 
 fn lose_batches(stage: &Stage) {
@@ -51,8 +37,6 @@ async fn a_new_home_sends_the_updates_that_the_old_one_could_not() {
     stage.list(0, &bob, ListKind::Contacts, &[&quiet, &changing, &revoking, &granting], &[]).await;
     let mut friend = Client::connect(&stage, 2, &bob).await;
     friend.follow().await;
-    agree(&stage).await;
-    let (full, _) = announcements(&stage);
 
     lose_batches(&stage);
     stage.put(0, &changing, "missed").await;
@@ -66,27 +50,21 @@ async fn a_new_home_sends_the_updates_that_the_old_one_could_not() {
     friend.until("the revocation", |c| c.sees(&revoking, "version", 0)).await;
     friend.until("the grant", |c| c.sees(&granting, "text", "before")).await;
     friend.until("the new contact", |c| c.held.contains_key(&added)).await;
-    stage.until("the end of the announcement", || announcements(&stage).1 > 0).await;
-    assert_eq!(announcements(&stage).0, full, "no full announcement");
     assert!(friend.reported.iter().all(|p| p["text"] != "not for bob"), "{:?}", friend.reported);
     let _also = Client::connect(&stage, 1, &quiet).await;
-    friend.until("a later change of a user that was not checked", |c| c.sees(&quiet, "status", "online")).await;
+    friend.until("a later change of a user who had not changed", |c| c.sees(&quiet, "status", "online")).await;
     stage.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_home_with_another_visibility_checks_every_watch() {
+async fn a_stricter_visibility_applies_to_existing_watches() {
     let stage = Stage::with(|settings| settings.presence.visibility = Visibility::Everyone).await;
     let [alice, bob] = users();
     let _online = Client::connect(&stage, 0, &alice).await;
     let mut stranger = Client::connect(&stage, 2, &bob).await;
     stranger.watch(&[&alice]).await;
     assert!(stranger.sees(&alice, "status", "online"));
-    agree(&stage).await;
-    let stricter =
-        EffectiveSettings { history_max: u32::MAX, visibility: Some(Visibility::Contacts), history_age_ms: 60_000 };
-    stage.group_home(1, PARTITION).set_effective(stricter);
-    stage.make_home(PARTITION, 1);
+    stage.nodes[2].assembled.home_sync.set_visibility(Visibility::Contacts);
     stranger.until("the end of the permission", |c| c.sees(&alice, "version", 0)).await;
     stage.end().await;
 }
@@ -98,7 +76,6 @@ async fn a_permission_from_a_home_without_a_lease_is_confirmed_although_no_list_
     stage.list(0, &alice, ListKind::Contacts, &[&bob], &[]).await;
     let _online = Client::connect(&stage, 0, &alice).await;
     let mut friend = Client::connect(&stage, 2, &bob).await;
-    agree(&stage).await;
     stage.group(0, &alice).confirms.store(false, Ordering::Relaxed);
     friend.watch(&[&alice]).await;
     assert!(friend.sees(&alice, "stale", true), "{:?}", friend.held);

@@ -1,0 +1,108 @@
+//! How a subject takes updates and answers that come late, twice or after a gap.
+
+use super::{
+    outbox_tests::{
+        BLOCKED, CONTACT, STRANGER, Watch, add, edit, no_subjects, outbox_of, refresh, sent, subscribe, update, user,
+        view,
+    },
+    slot::WatchReason,
+    subject::{Answered, MissedEdits, Unusable},
+    subjects::AddedWatch,
+};
+use crate::wire::{
+    subscription::{Answer, EntryDigest, ListDigests, Source},
+    user_view::{ListEdit, UserUpdate, UserView},
+};
+use rollcall_presence::{ListKind, PartitionId, PublicPresence, Visibility};
+use std::{cell::Cell, collections::HashMap, sync::Arc};
+
+#[test]
+fn an_update_after_a_lost_block_is_refused_until_the_whole_lists_arrive() {
+    let watch = Watch::of(&["alice"]);
+    let (alice, later) = (watch.subject("alice"), UserView { lists_revision: 2, ..view("alice", 2, 3) });
+    assert_eq!(alice.apply_update(&update(later.clone()), |_| Vec::new()), Err(MissedEdits));
+    let answer = |lists| {
+        let answer = Answer { view: Some(Box::new(later.clone())), relation: None, lists };
+        let asked = alice.question_again().1;
+        alice.apply_answer_for_all(&Answered { asked, answer: &answer, revision: 3, source: Source::Home })
+    };
+    assert_eq!((answer(None), watch.versions()), (Err(Unusable::NeedsLists), vec![]));
+    let bob = vec![EntryDigest::of(&user("bob"))];
+    let lists = Box::new(ListDigests { contacts: bob.clone(), blocks: bob });
+    assert_eq!((answer(Some(lists)), watch.versions()), (Ok(()), vec![sent("alice", 0)]));
+}
+
+#[test]
+fn a_late_answer_does_not_undo_a_block() {
+    let watch = Watch::of(&[]);
+    subscribe(&outbox_of("carol", &watch.subjects), &watch.subjects, view("alice", 1, 1), CONTACT);
+    let AddedWatch { subject, slot, .. } = add(&watch.outbox, &watch.subjects, &user("alice"), WatchReason::Explicit);
+    let (asked, answer) = (subject.question(false).1, Answer { view: None, relation: Some(CONTACT), lists: None });
+    watch.apply(&edit(view("alice", 2, 2), 1, "bob", BLOCKED));
+    let answered = Answered { asked, answer: &answer, revision: 1, source: Source::Home };
+    assert_eq!(subject.apply_answer(&answered, (&watch.outbox, slot)), Ok(()));
+    assert_eq!(watch.outbox.snapshot(&[(user("alice"), None)])[0].version, 0);
+}
+
+#[test]
+fn a_user_who_was_deleted_and_came_back_has_none_of_the_old_contacts() {
+    let watch = Watch::of(&["alice"]);
+    watch.apply(&edit(view("alice", 9, 9), 0, "carol", CONTACT));
+    assert_eq!(watch.versions(), [sent("alice", 0)]);
+}
+
+#[test]
+fn a_user_who_blocks_the_viewer_turns_stale_exactly_when_an_unknown_one_does() {
+    for (visibility, expected) in [(Visibility::Contacts, 0), (Visibility::Everyone, 2)] {
+        let watch = Watch::of(&[]);
+        watch.subjects.set_visibility(visibility);
+        let unknown = UserView { presence: PublicPresence::never_seen(user("nobody")), ..view("nobody", 0, 1) };
+        subscribe(&watch.outbox, &watch.subjects, unknown.clone(), STRANGER);
+        subscribe(&watch.outbox, &watch.subjects, view("alice", 1, 1), BLOCKED);
+        for stale in [true, false] {
+            watch.subjects.set_stale(PartitionId(0), stale);
+            watch.outbox.mark_outdated();
+            assert_eq!(watch.versions().len(), expected);
+            refresh(&watch.subject("nobody"), unknown.clone(), Source::Home);
+            assert_eq!(watch.versions(), [], "an answer about one of them changes nothing");
+        }
+    }
+}
+
+#[test]
+fn an_update_that_changes_no_presence_does_not_end_staleness() {
+    let watch = Watch::of(&["alice"]);
+    watch.subjects.set_stale(PartitionId(0), true);
+    watch.outbox.mark_outdated();
+    assert_eq!(watch.versions(), [sent("alice", 1)]);
+    watch.set_presence("alice", 1, 2);
+    assert_eq!(watch.versions(), []);
+}
+
+#[test]
+fn edits_reach_only_the_watchers_that_they_name() {
+    let subjects = no_subjects();
+    let names = Vec::from_iter((0..5_000).map(|n| format!("viewer{n}")));
+    let outboxes: HashMap<_, _> = names.iter().map(|name| (user(name), outbox_of(name, &subjects))).collect();
+    outboxes.values().for_each(|outbox| subscribe(outbox, &subjects, view("alice", 1, 1), CONTACT));
+    for (revision, relation) in [(2, STRANGER), (3, CONTACT)] {
+        let edit_of = |name: &String| ListEdit { list: ListKind::Contacts, other: user(name), relation };
+        let edits = names[..1_000].iter().map(edit_of).collect();
+        let update = UserUpdate { edits, ..edit(view("alice", 1, revision), revision - 1, "bob", relation) };
+        let lookups = Cell::new(0);
+        let connections_of = |viewer: &_| {
+            lookups.update(|count| count + 1);
+            vec![Arc::clone(&outboxes[viewer])]
+        };
+        subjects.get(&user("alice")).unwrap().apply_update(&update, connections_of).unwrap();
+        let woken = outboxes.values().filter(|outbox| outbox.poll_pending(&noop(), false).is_ready());
+        assert_eq!((lookups.get(), woken.clone().count()), (1_000, 1_000));
+        for outbox in woken {
+            assert_eq!(Watch::with(outbox.clone()).versions(), [sent("alice", u64::from(relation.is_contact))]);
+        }
+    }
+}
+
+fn noop() -> std::task::Context<'static> {
+    std::task::Context::from_waker(std::task::Waker::noop())
+}
