@@ -6,7 +6,7 @@ use rollcall_presence::{PartitionId, UnixMs, UserId, message_codec};
 /// What a home sends to a node that holds sockets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Update {
-    /// A user has changed whom the node subscribes to.
+    /// A subscribed user has changed.
     User(Box<UserUpdate>),
     /// A newer connection has taken over the session.
     Replaced { number: u64 },

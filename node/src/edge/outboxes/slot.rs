@@ -70,7 +70,7 @@ pub(super) struct Sight {
 }
 
 impl Sight {
-    /// The never-seen user, in place of one about whom nothing is certain.
+    /// The never-seen user, sent as stale while the view or the permission is unknown.
     pub(super) const UNKNOWN: Self = Self { content: Content::NeverSeen, version: 0, stale: true };
 }
 

@@ -2,7 +2,7 @@
 //!
 //! **Every relation that a slot holds is true of the lists of the held view.** A view with other lists is taken only together with the
 //! relations that they change: from the edits of an update, or from the whole lists. Messages that are lost, late or repeated can therefore
-//! leave a view old, but never show its presence to a viewer whom its lists do not permit.
+//! leave a view old, but never expose its presence to an unauthorized viewer.
 
 use super::{
     held_view::{Doubt, HeldView, KEEP_ENCODED_FROM},
@@ -28,7 +28,7 @@ use std::{collections::HashMap, hint::black_box, sync::Arc};
 #[derive(Debug)]
 pub struct Subject {
     user: UserId,
-    /// Held by whoever changes the view or a relation.
+    /// Locked during every change of the view or of a relation.
     watchers: Mutex<Watchers<Outbox>>,
     view: Mutex<HeldView>,
     pub(super) status: Arc<PartitionStatus>,

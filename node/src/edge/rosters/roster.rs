@@ -223,7 +223,7 @@ impl Roster {
         }
     }
 
-    /// Applies a page, except for the users for whom an update `is_newer`.
+    /// Applies a page, but skips each user with an update that `is_newer`.
     pub(super) fn set_page(&self, page: &Page<'_>, is_newer: impl Fn(&UserId) -> bool) {
         let (&Page { partition, revision, after, last, online }, mut state) = (page, self.state.lock());
         // Until the next page, this one also stands for the ids behind it. That page has the updates that are dropped meanwhile.
