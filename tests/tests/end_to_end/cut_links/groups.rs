@@ -5,15 +5,24 @@ use serde_json::{Value, json};
 
 const GROUP: &str = "acme";
 
-/// An online member of the group whose home is the node at `home`, as a client of that node.
-async fn member(cluster: &HttpCluster, home: usize, stem: &str) -> Client {
+/// An online user whose home is the node at `home`, as a client of that node.
+async fn online_user(cluster: &HttpCluster, home: usize, stem: &str) -> Client {
     let mut number = 0;
     while cluster.home_of(home, &format!("{stem}-{number}")).await != home {
         number += 1;
     }
     let user = cluster.client(home, &format!("{stem}-{number}"), "user");
     user.open("web", "active").await;
+    user
+}
+
+async fn join_group(cluster: &HttpCluster, home: usize, user: &Client) {
     let _ = cluster.admin(home).put_bare(&format!("/v1/groups/{GROUP}/members/{}", user.id)).await.must(204);
+}
+
+async fn member(cluster: &HttpCluster, home: usize, stem: &str) -> Client {
+    let user = online_user(cluster, home, stem).await;
+    join_group(cluster, home, &user).await;
     user
 }
 
@@ -66,6 +75,22 @@ async fn a_roster_survives_a_broken_link_and_turns_stale_on_an_isolated_node() {
     let mut gone = frames.iter().filter_map(|frame| frame["gone"].as_array()).flatten();
     assert!(gone.all(|user| *user == leaver.id), "{frames:?}");
     of_stayer.until_held(&colleague.id, |presence| *presence == secret).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_watched_user_who_joins_a_first_group_is_shown_across_a_broken_link() {
+    let cluster = HttpCluster::plan(3).start().await;
+    let near = cluster.placement_leader(0).expect("a placement leader");
+    let (far, at, names) = ((near + 1) % 3, (near + 2) % 3, cluster.names());
+    let (newcomer, viewer) = (online_user(&cluster, far, "newcomer").await, member(&cluster, near, "viewer").await);
+    let mut socket = follower(&cluster, at, &viewer, &newcomer).await;
+    assert_eq!(socket.version(&newcomer.id), 0);
+
+    cluster.links.cut(&names[far], &names[at], Cut::Broken);
+    join_group(&cluster, far, &newcomer).await;
+    socket.until_held(&newcomer.id, |presence| presence["status"] == "online").await;
+    cluster.links.heal();
     cluster.stop().await;
 }
 
