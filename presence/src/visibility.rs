@@ -37,13 +37,13 @@ pub fn shares_group(one: &[GroupId], other: &[GroupId]) -> bool {
 /// with the subject, and `blocked` whether it is in the subject's blocks.
 #[must_use]
 pub fn subject_allows(visibility: Visibility, subject: &UserId, viewer: &Viewer, related: bool, blocked: bool) -> bool {
-    viewer.service || viewer.user == *subject || (!blocked && (related || visibility == Visibility::Everyone))
+    (!blocked && (related || visibility == Visibility::Everyone)) || viewer.service || viewer.user == *subject
 }
 
 /// The viewer's half of the decision. `blocks_subject` says whether the subject is in the viewer's blocks.
 #[must_use]
 pub fn viewer_allows(subject: &UserId, viewer: &Viewer, blocks_subject: bool) -> bool {
-    viewer.service || viewer.user == *subject || !blocks_subject
+    !blocks_subject || viewer.service || viewer.user == *subject
 }
 
 /// Where a viewer stands on a subject's lists.

@@ -13,7 +13,7 @@ use crate::{
     base::off_worker::off_worker,
     storage::key::{self, UserRowKind},
 };
-use rollcall_presence::{GroupId, ListKind, Profile, UserGroups, UserId, UserRecord};
+use rollcall_presence::{GroupId, ListKind, Profile, UserGroups, UserId, UserRecord, visibility::Relation};
 use std::sync::Arc;
 
 /// The reasons for which memory may serve a permitted viewer.
@@ -90,15 +90,29 @@ impl Subject<'_> {
 }
 
 /// A shortcut for [`view`]. It succeeds only where that would read nothing but memory, and leaves the same trace.
-pub(super) fn is_contact_at(rows: &Rows, viewer: &UserId, user: &UserId, lists_revision: u64) -> bool {
+///
+/// So it serves a denial only if memory covers the user. Otherwise a fast denial would reveal that the user exists.
+pub(super) fn relation_at(
+    rows: &Rows,
+    viewer: &UserId,
+    user: &UserId,
+    lists_revision: u64,
+    was_seen: bool,
+) -> Option<Relation> {
     let resident = rows.resident.read();
-    let Some(found) = resident.user_with_contact(user, viewer) else { return false };
-    let is_unchanged = found.unblocked_lists_revision() == Some(lists_revision)
-        && (resident.covers(user.as_bytes()) || found.reasons() & SERVED_FROM_MEMORY != 0);
-    if is_unchanged {
-        found.add_reason(WATCHED);
+    let is_covered = resident.covers(user.as_bytes());
+    if !is_covered && !was_seen {
+        return None;
     }
-    is_unchanged
+    let found = resident.user(user.as_bytes());
+    let relation = resident.relation_at(viewer, found, lists_revision)?;
+    let Some(shown) = found.filter(|_| was_seen && relation.is_contact && !relation.is_blocked) else {
+        return is_covered.then_some(relation);
+    };
+    (is_covered || shown.reasons() & SERVED_FROM_MEMORY != 0).then(|| {
+        shown.add_reason(WATCHED);
+        relation
+    })
 }
 
 /// Calls `decide` with the user, once or twice. `is_own` says that the viewer is the user, whose reads must leave no trace.

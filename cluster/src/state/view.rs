@@ -21,6 +21,7 @@ use rollcall_presence::{
     occupancy::{Occupancy, Occupant, RoomEvent},
     restrictions::Restrictions,
     ring::UserDigest,
+    visibility::Relation,
     webhook::{RejectedUser, WebhookState},
 };
 use std::sync::Arc;
@@ -125,10 +126,19 @@ impl<'a> View<'a> {
         subject::view(&self.state.rows, user, viewer == user, decide)
     }
 
-    /// Whether `viewer` is an unblocked contact of `user`, whose lists have exactly this revision. This decodes nothing and reads no disk.
-    /// `false` only means that [`as_viewer`](Self::as_viewer) must decide.
-    pub fn is_contact_at(&self, viewer: &UserId, user: &UserId, lists_revision: u64) -> bool {
-        viewer != user && subject::is_contact_at(&self.state.rows, viewer, user, lists_revision)
+    /// Where `viewer` stands on the lists of `user`, if they have exactly this revision. `was_seen` says that the user's presence has a
+    /// version. This decodes nothing and reads no disk. `None` only means that [`as_viewer`](Self::as_viewer) must decide.
+    pub fn relation_at(&self, viewer: &UserId, user: &UserId, lists_revision: u64, was_seen: bool) -> Option<Relation> {
+        if viewer == user {
+            return None;
+        }
+        subject::relation_at(&self.state.rows, viewer, user, lists_revision, was_seen)
+    }
+
+    /// For each of `users`, the version of the presence and the revision of the lists. This decodes nothing and reads no disk, so `None`
+    /// only means that the record must be read. How long it takes depends on the users.
+    pub fn stamps(&self, users: &[&UserId]) -> Vec<Option<(u64, u64)>> {
+        self.state.rows.resident.read().stamps(users)
     }
 
     /// Prepares the CPU's cache for reading a few dozen `users` for `viewers`. It reads no disk, and leaves no trace.

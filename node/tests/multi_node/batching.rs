@@ -10,17 +10,17 @@ use rollcall_api::service::{ConnectRequest, GroupScope, ServiceError, prelude::*
 use rollcall_cluster::{Peer, PresenceLane};
 use rollcall_config::Settings;
 use rollcall_node::{
-    base::limits::{PEER_SUBJECTS_MAX, SUBJECTS_PER_REQUEST},
+    base::limits::{LISTS_QUESTION_WEIGHT, PEER_SUBJECTS_MAX, SUBJECTS_PER_REQUEST},
     requests::table::AnyHomeRequest,
     routing::watch_requests::SubscribeMany,
     wire::{
         batch::{PartitionQuestions, SubscribeBatch},
         message::PeerMessage,
-        peer::{decode_reply, encode_request},
+        peer::{PeerRequest as _, decode_reply, encode_request},
         subscription::{Answers, Question, ViewStamp},
     },
 };
-use rollcall_presence::{ListKind, NodeName, PartitionId, UserId, Viewer, partition_of};
+use rollcall_presence::{ListKind, NodeInstance, NodeName, PartitionId, UserId, Viewer, partition_of};
 use std::{pin::pin, sync::atomic::Ordering};
 use tokio::{task::unconstrained, time::timeout};
 
@@ -174,6 +174,44 @@ async fn subscribes_are_relayed_around_a_cut_link_and_marked_stale() {
     }
     drop((first, client));
     stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn contacts_whose_views_the_node_has_need_only_barriers_whatever_they_permit() {
+    let (stage, first) = stage(|_| ()).await;
+    let (viewer, mut contacts) = viewer_with_contacts(&stage).await;
+    let [friend, blocker, stranger] = [0, 1, 2].map(|at| contacts[at].clone());
+    contacts.push(user_in(1, 7)); // unknown
+    stage.list(0, &viewer, ListKind::Contacts, &[&user_in(1, 7)], &[]).await;
+    stage.list(0, &blocker, ListKind::Blocks, &[&viewer], &[]).await;
+    stage.list(0, &stranger, ListKind::Contacts, &[], &[&viewer]).await;
+    let online = join_all([&friend, &blocker, &stranger].map(|user| Client::connect(&stage, 0, user))).await;
+    let mut other = Client::connect(&stage, HERE, &user_in(2, 7)).await;
+    other.watch(&Vec::from_iter(&contacts)).await;
+    let mut client = Client::connect(&stage, HERE, &viewer).await;
+    take_sent(&stage);
+    client.follow().await;
+    let asked = Vec::from_iter(subscribe_batches(&take_sent(&stage)).into_iter().flat_map(|batch| batch.partitions));
+    assert!(!asked.is_empty() && asked.iter().all(|of| of.questions.is_empty()), "{asked:?}");
+    for contact in &contacts {
+        let is_shown = !client.sees(contact, "version", 0);
+        assert!(is_shown == (*contact == friend) && client.sees(contact, "stale", false), "{:?}", client.held);
+    }
+    stage.list(0, &blocker, ListKind::Blocks, &[], &[&viewer]).await;
+    client.until("the end of the block", |client| client.sees(&blocker, "status", "online")).await;
+    drop((first, online, other, client));
+    stage.end().await;
+}
+
+#[test]
+fn questions_for_whole_lists_count_by_the_size_of_their_answers() {
+    let in_flight = |wants_lists| {
+        let question = Question { user: user_in(0, 0), known: None, is_subscribed: true, wants_lists };
+        let partitions = vec![PartitionQuestions { partition: PartitionId(0), questions: vec![question; 2] }];
+        let instance = NodeInstance { node: node_name(0), generation: 1 };
+        SubscribeMany { batches: vec![SubscribeBatch { instance, viewer: None, partitions }] }.subscribed_users()
+    };
+    assert_eq!([in_flight(false), in_flight(true)], [2, 2 * LISTS_QUESTION_WEIGHT]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -5,7 +5,7 @@ use super::{
     stage::{PARTITIONS, Stage},
 };
 use rollcall_api::service::{Caller, GroupScope, ServiceError, StatusQuery, prelude::*};
-use rollcall_node::base::limits::{MEMBER_PAGE_SCAN_MAX, MEMBER_SCAN_STEP};
+use rollcall_node::base::limits::{GROUP_LEASE_MS, MEMBER_PAGE_SCAN_MAX, MEMBER_SCAN_STEP};
 use rollcall_presence::{GroupId, Status, UserId, Viewer, groups::ActiveGroups, partition_of};
 use std::sync::atomic::Ordering;
 
@@ -141,5 +141,23 @@ async fn an_active_claim_needs_a_write_only_to_join_a_group() {
     }
     stage.no_home(partition_of(&alice, PARTITIONS));
     claim("c", 14).await.unwrap(); // a replica shows that nothing changes
+    stage.end().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_watch_through_a_group_goes_on_while_the_viewers_node_announces_itself() {
+    let stage = Stage::new().await;
+    let (viewer, colleague) = (Stage::user_at(0, 0), Stage::user_at(1, 0));
+    let members = vec![viewer.clone(), colleague.clone()];
+    stage.service(2).change_members(&group("acme"), members, Vec::new()).await.unwrap();
+    let (online, mut client) =
+        (Client::connect(&stage, 1, &colleague).await, Client::connect(&stage, 2, &viewer).await);
+    client.watch(&[&colleague]).await;
+    stage.nodes[2].links.stalls_announcements.store(true, Ordering::SeqCst);
+    stage.make_home(partition_of(&viewer, PARTITIONS), 1);
+    tokio::time::sleep(std::time::Duration::from_millis(2 * GROUP_LEASE_MS)).await;
+    stage.put(1, &colleague, "meanwhile").await;
+    client.until("the change", |client| client.sees(&colleague, "text", "meanwhile")).await;
+    drop((online, client));
     stage.end().await;
 }

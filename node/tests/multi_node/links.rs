@@ -7,6 +7,7 @@ use rollcall_node::{
     routing::{
         peers::PeerLinks,
         to_home::{Target, ToHome},
+        watch_requests::Announce,
     },
     wire::{
         message::{PeerMessage, decode_message},
@@ -17,7 +18,7 @@ use rollcall_presence::{NodeName, Placement};
 use std::{
     sync::{
         Arc, Mutex,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -55,6 +56,8 @@ pub struct StagedLinks {
     pub unreachable: Mutex<Option<NodeName>>,
     /// How long its messages take, but not its requests. They keep their order only on a runtime with one thread.
     pub lag: Mutex<Option<std::time::Duration>>,
+    /// Whether its announcements get no response.
+    pub stalls_announcements: AtomicBool,
 }
 
 impl PeerLinks for StagedLinks {
@@ -65,6 +68,9 @@ impl PeerLinks for StagedLinks {
         wait: Duration,
     ) -> BoxFuture<'a, Result<Vec<u8>, LinkError>> {
         let sent = Sent::Request(request.clone());
+        if self.stalls_announcements.load(Ordering::SeqCst) && sent.request::<Announce>().is_some() {
+            return Box::pin(std::future::pending());
+        }
         self.sent.lock().unwrap().push((to.clone(), sent));
         self.link.request_presence(to, request, wait)
     }

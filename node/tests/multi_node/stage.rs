@@ -366,6 +366,7 @@ async fn node(
     let (confirmed, deaths) = (watch::Sender::new(true), Default::default());
     let links = Arc::new(StagedLinks {
         lag: Default::default(),
+        stalls_announcements: false.into(),
         unreachable: Default::default(),
         link,
         placement: placement.clone(),

@@ -16,7 +16,7 @@ use crate::{
     storage::{disk::Bytes, key},
 };
 use hashbrown::{HashTable, hash_table::Entry};
-use rollcall_presence::{ListKind, UserId};
+use rollcall_presence::{ListKind, UserId, visibility::Relation};
 use std::{
     hash::{BuildHasher, RandomState},
     hint::black_box,
@@ -26,6 +26,9 @@ use std::{
         atomic::{AtomicU32, Ordering::Relaxed},
     },
 };
+
+/// The users whose cache misses overlap in a long list. They fit into the first-level cache.
+const PREFETCHED_USERS: usize = 64;
 
 /// Of which users memory has all that exist.
 #[derive(PartialEq, Eq)]
@@ -90,11 +93,27 @@ impl Resident {
     /// Loads `users` into the CPU's cache. There is a pass for each link of a lookup, so that the misses overlap.
     pub(in crate::state) fn prefetch(&self, users: &[&UserId], viewers: &[&UserId]) {
         black_box(users.iter().chain(viewers).fold(0, |bits, id| bits | id.as_bytes()[0]));
+        self.guess(users).into_iter().for_each(ResidentUser::prefetch);
+        self.budget.ids.prefetch(viewers);
+    }
+
+    /// The entries that are most likely those of `users`. They are then in the CPU's cache, but their rows are not.
+    fn guess(&self, users: &[&UserId]) -> Vec<&ResidentUser> {
         let hashes: Vec<_> = users.iter().map(|user| self.hasher.hash_one(user.as_bytes())).collect();
         let guesses: Vec<_> = hashes.into_iter().filter_map(|hash| self.users.iter_hash(hash).next()).collect();
         black_box(guesses.iter().fold(0, |bits, user| bits | user.reasons()));
-        guesses.into_iter().for_each(ResidentUser::prefetch);
-        self.budget.ids.prefetch(viewers);
+        guesses
+    }
+
+    /// The [stamp](ResidentUser::stamp) of each of `users` whose record is in memory.
+    pub(in crate::state) fn stamps(&self, users: &[&UserId]) -> Vec<Option<(u64, u64)>> {
+        let mut stamps = Vec::with_capacity(users.len());
+        for users in users.chunks(PREFETCHED_USERS) {
+            let ids = Vec::from_iter(self.guess(users).into_iter().map(ResidentUser::id));
+            black_box(ids.into_iter().fold(0, |bits, id| bits | id[0]));
+            stamps.extend(users.iter().map(|user| self.user(user.as_bytes())?.stamp()));
+        }
+        stamps
     }
 
     /// What `read` finds in the user's rows; the default if there are known to be none.
@@ -138,10 +157,22 @@ impl Resident {
         self.read_user(user.as_bytes(), |user| user.is_listed(list, other, handle))
     }
 
-    /// The user, if memory knows that it has this contact.
-    pub(in crate::state) fn user_with_contact(&self, user: &UserId, contact: &UserId) -> Option<&ResidentUser> {
-        let handle = self.budget.ids.find(contact.as_bytes());
-        self.user(user.as_bytes()).filter(|user| user.is_listed(ListKind::Contacts, contact, handle) == Some(true))
+    /// Where `viewer` stands on the lists of `user`, if memory knows that and they have this revision. Pass `None` for a user who
+    /// is not in memory.
+    pub(in crate::state) fn relation_at(
+        &self,
+        viewer: &UserId,
+        user: Option<&ResidentUser>,
+        lists_revision: u64,
+    ) -> Option<Relation> {
+        let handle = self.budget.ids.find(viewer.as_bytes());
+        if user.map_or(0, ResidentUser::lists_revision) != lists_revision {
+            return None;
+        }
+        // The lists of revision 0 are empty.
+        let Some(user) = user.filter(|_| lists_revision > 0) else { return Some(Relation::default()) };
+        let is_on = |list| user.is_listed(list, viewer, handle);
+        Some(Relation { is_contact: is_on(ListKind::Contacts)?, is_blocked: is_on(ListKind::Blocks)? })
     }
 
     pub(in crate::state) fn contacts(&self, user: &UserId, limit: usize) -> Option<Vec<UserId>> {

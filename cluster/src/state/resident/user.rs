@@ -19,7 +19,7 @@ use std::{
 };
 
 /// The memory of a user without its id and rows: a bucket in a table that is two thirds full.
-const USER_BYTES: usize = 50;
+const USER_BYTES: usize = 62;
 /// The position of the first row, after the id.
 const FIRST_ROW: usize = 1;
 
@@ -121,18 +121,20 @@ pub(in crate::state) struct ResidentUser {
     /// The id, and then the rows in the order of their keys.
     strings: ByteStrings,
     reasons: AtomicU8,
-    /// 0 stands for `None`.
-    unblocked_lists_revision: AtomicU64,
+    /// As in the record; 0 without one.
+    lists_revision: AtomicU64,
+    /// That of the presence in the record. It is valid only with a `lists_revision`.
+    version: AtomicU64,
 }
 
-const _: () = assert!(size_of::<ResidentUser>() <= 32);
+const _: () = assert!(size_of::<ResidentUser>() <= 40);
 
 impl ResidentUser {
     /// `rows` are the suffixes of keys and their values, in order.
     pub(super) fn new<'a>(id: &[u8], rows: impl Iterator<Item = (&'a [u8], &'a [u8])>, ids: &IdTable) -> Self {
         let rows: Vec<_> = rows.map(|(suffix, value)| ResidentRow::encode(suffix, value, ids)).collect();
         let strings = ByteStrings::new([id].into_iter().chain(rows.iter().map(Vec::as_slice)));
-        let user = Self { strings, reasons: AtomicU8::new(0), unblocked_lists_revision: AtomicU64::new(0) };
+        let user = Self { strings, reasons: AtomicU8::new(0), lists_revision: 0.into(), version: 0.into() };
         let pieces: Vec<_> = user.rows_of(UserRowKind::Record as u8).map(|row| row.content().1).collect();
         if let Ok((record, _)) = format::record::open(&pieces.concat()) {
             user.note_record(&record);
@@ -194,7 +196,7 @@ impl ResidentUser {
 
     pub(super) fn set(&mut self, suffix: &[u8], value: Option<&[u8]>, ids: &IdTable) {
         if suffix[0] == UserRowKind::Record as u8 {
-            *self.unblocked_lists_revision.get_mut() = 0;
+            *self.lists_revision.get_mut() = 0;
         }
         // First, so that the ids that both rows have stay interned.
         let new = value.map(|value| ResidentRow::encode(suffix, value, ids));
@@ -234,15 +236,20 @@ impl ResidentUser {
         self.rows_from(FIRST_ROW).for_each(|row| row.release(ids));
     }
 
-    /// The revision of the lists, if the user is known to have been seen and to block no one.
-    pub(in crate::state) fn unblocked_lists_revision(&self) -> Option<u64> {
-        Some(self.unblocked_lists_revision.load(Relaxed)).filter(|revision| *revision > 0)
+    /// The revision of the lists; 0 if no record is known.
+    pub(super) fn lists_revision(&self) -> u64 {
+        self.lists_revision.load(Relaxed)
+    }
+
+    /// The version of the presence and the revision of the lists, if a record is known.
+    pub(super) fn stamp(&self) -> Option<(u64, u64)> {
+        Some((self.version.load(Relaxed), self.lists_revision())).filter(|(_, lists_revision)| *lists_revision > 0)
     }
 
     /// Updates what follows from the user's record.
     pub(in crate::state) fn note_record(&self, record: &UserRecord) {
-        let is_unblocked = record.blocks == 0 && record.shown.version > 0;
-        self.unblocked_lists_revision.store(if is_unblocked { record.revisions.lists } else { 0 }, Relaxed);
+        self.version.store(record.shown.version, Relaxed);
+        self.lists_revision.store(record.revisions.lists, Relaxed);
         self.reasons.fetch_and(!(ONLINE | VISIBLE), Relaxed);
         self.add_reason(
             if record.sessions.is_empty() { 0 } else { ONLINE }

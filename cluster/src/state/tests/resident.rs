@@ -156,26 +156,57 @@ fn loading_seeks_past_a_long_history_to_the_groups_behind_it() {
     assert_eq!(*disk.reads.lock(), (0, 3), "the indexes, the user, and the rest after the history");
 }
 
-#[test]
-fn the_shortcut_for_contacts_follows_lists_and_restarts() {
-    let (mut replica, [alice, friend]) = (Replica::new(1 << 20), ["alice", "friend"].map(id));
-    let revisions = |replica: &Replica, viewer: &UserId| {
-        replica.state.read(|view| Vec::from_iter((0..20).filter(|n| view.is_contact_at(viewer, &alice, *n))))
+/// The revisions at which the shortcut has a relation, each with whether the viewer is a contact and whether it is blocked.
+fn shortcuts(replica: &Replica, viewer: &str, user: &UserId, was_seen: bool) -> Vec<(u64, (bool, bool))> {
+    let at = |revision| {
+        let relation = replica.state.read(|view| view.relation_at(&id(viewer), user, revision, was_seen))?;
+        Some((revision, (relation.is_contact, relation.is_blocked)))
     };
+    (0..20).filter_map(at).collect()
+}
+
+#[test]
+fn the_shortcuts_follow_lists_and_restarts() {
+    let (mut replica, [alice, friend]) = (Replica::new(1 << 20), ["alice", "friend"].map(id));
     seen_and_offline(&mut replica, &alice);
     replica.restart();
     load(&replica);
-    assert!(revisions(&replica, &friend).len() == 1 && revisions(&replica, &id("stranger")).is_empty());
-    for (intent, is_allowed) in [
-        (open("b"), true),
-        (change_list(ListKind::Blocks, vec![friend.clone()], Vec::new()), false),
-        (change_list(ListKind::Blocks, Vec::new(), vec![friend.clone()]), true),
-        (change_list(ListKind::Contacts, Vec::new(), vec![friend.clone()]), false),
-        (change_list(ListKind::Contacts, vec![friend.clone()], Vec::new()), true),
-        (Intent::DeleteUser, false),
+    assert_eq!(shortcuts(&replica, "stranger", &alice, true), [(1, (false, false))]);
+    for (intent, relation) in [
+        (open("b"), (true, false)),
+        (change_list(ListKind::Blocks, vec![friend.clone()], Vec::new()), (true, true)),
+        (change_list(ListKind::Blocks, Vec::new(), vec![friend.clone()]), (true, false)),
+        (change_list(ListKind::Contacts, Vec::new(), vec![friend.clone()]), (false, false)),
+        (change_list(ListKind::Contacts, vec![friend.clone()], Vec::new()), (true, false)),
+        (Intent::DeleteUser, (false, false)),
     ] {
         replica.run(rollcall_presence::PROTOCOL_VERSION, &alice, intent);
-        let record = replica.state.read(|view| view.record(&alice)).unwrap().filter(|_| is_allowed);
-        assert_eq!(revisions(&replica, &friend), Vec::from_iter(record.map(|record| record.revisions.lists)));
+        let record = replica.state.read(|view| view.record(&alice)).unwrap();
+        let stamp = record.map(|record| (record.shown.version, record.revisions.lists));
+        assert_eq!(replica.state.read(|view| view.stamps(&[&id("unknown"), &alice])), [None, stamp]);
+        let revision = stamp.map_or(0, |(_, revision)| revision);
+        assert_eq!(shortcuts(&replica, "friend", &alice, true), [(revision, relation)]);
+    }
+}
+
+#[test]
+fn unless_all_users_are_resident_the_shortcut_serves_only_viewers_who_see_a_presence() {
+    let (mut replica, [online, invisible, blocker]) =
+        (Replica::new(1 << 20), ["online", "invisible", "blocker"].map(id));
+    [&online, &invisible, &blocker].into_iter().for_each(|user| seen_and_offline(&mut replica, user));
+    replica.restart();
+    let hide = Intent::PutStatus(StatusWrite::new(ManualStatus::Invisible, None, Meta::empty(), None));
+    replica.run(5, &invisible, hide);
+    replica.run(5, &blocker, change_list(ListKind::Blocks, vec![id("friend")], Vec::new()));
+    [&online, &invisible, &blocker].into_iter().for_each(|user| replica.run(5, user, open("b")));
+    assert_eq!(shortcuts(&replica, "friend", &online, true), [(1, (true, false))]);
+    for (viewer, user, was_seen) in [
+        ("friend", &online, false),
+        ("stranger", &online, true),
+        ("friend", &invisible, true),
+        ("friend", &blocker, true),
+        ("friend", &id("unknown"), false),
+    ] {
+        assert_eq!(shortcuts(&replica, viewer, user, was_seen), [], "{viewer} watches {user}");
     }
 }

@@ -20,7 +20,7 @@ use crate::{
         node::Node,
         outboxes::{
             outbox::{Outbox, OutboxItem, PendingList},
-            slot::WatchReason,
+            slot_state::WatchReason,
         },
     },
     requests::writes::Write,

@@ -4,7 +4,7 @@ use crate::{
     base::limits::END_RETRY_MS,
     edge::{
         node::Node,
-        outboxes::{contact_changes::ContactChange, outbox::Outbox, slot::WatchReason},
+        outboxes::{contact_changes::ContactChange, outbox::Outbox, slot_state::WatchReason},
     },
     requests::watches::ReadContacts,
     wire::error::HomeError,

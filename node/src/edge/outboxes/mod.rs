@@ -13,6 +13,7 @@ mod own_status;
 mod own_user;
 pub(crate) mod partition_status;
 pub(crate) mod slot;
+pub(crate) mod slot_state;
 pub(crate) mod slot_table;
 mod stale_flag;
 pub(crate) mod subject;

@@ -7,7 +7,8 @@ use super::{
     contact_changes::{ContactChange, LazyContacts},
     group_lease::GroupLease,
     own_status::OwnManualStatus,
-    slot::{Phase, Sight, WatchReason, WatchSlot},
+    slot::{Sight, WatchSlot},
+    slot_state::{Phase, SlotState, WatchReason},
     slot_table::SlotTable,
     subject::Subject,
     viewer_lists::ViewerLists,
@@ -125,45 +126,45 @@ impl Outbox {
         self.inner.lock().mark_changed(slot);
     }
 
-    /// Changes a slot, unless it no longer belongs to `subject`. The slot is marked if `change` returns `true`.
-    fn change_slot(&self, subject: &Subject, number: u32, change: impl FnOnce(&mut WatchSlot) -> bool) {
+    /// Changes the state of a slot, unless it no longer belongs to `subject`. Returns the new state. The slot is marked if that differs.
+    fn change_slot(
+        &self,
+        subject: &Subject,
+        number: u32,
+        change: impl FnOnce(SlotState) -> SlotState,
+    ) -> Option<SlotState> {
         let mut inner = self.inner.lock();
-        let slot = inner.slots.get_mut(number as usize).and_then(Option::as_mut);
-        if slot.filter(|slot| std::ptr::eq(&*slot.subject, subject)).is_some_and(change) {
+        let state = inner.state_of(subject, number)?;
+        let (old, new) = (*state, change(*state));
+        *state = new;
+        if new != old {
             inner.mark_changed(number);
         }
+        Some(new)
     }
 
     pub(super) fn set_relation(&self, subject: &Subject, number: u32, relation: Relation) {
-        self.change_slot(subject, number, |slot| slot.relation.replace(relation) != Some(relation));
+        self.change_slot(subject, number, |state| state.with_relation(Some(relation)));
     }
 
     /// Forgets the relation of a slot, unless it is `next` already.
     pub(super) fn withdraw_relation(&self, subject: &Subject, number: u32, next: Relation) {
-        self.change_slot(subject, number, |slot| {
-            slot.relation.take_if(|relation| *relation != next);
-            false
-        });
+        if let Some(state) = self.inner.lock().state_of(subject, number) {
+            state.set_relation(state.relation().filter(|relation| *relation == next));
+        }
     }
 
     /// Gives a slot `relation` if it is still waiting for its first answer. Returns `false` if it is left without any.
     pub(super) fn set_first_relation(&self, subject: &Subject, number: u32, relation: Option<Relation>) -> bool {
-        let mut is_settled = true;
-        self.change_slot(subject, number, |slot| {
-            let is_first = slot.relation.is_none() && !slot.is_unconfirmed;
-            if is_first {
-                slot.relation = relation;
-            }
-            is_settled = slot.relation.is_some();
-            is_first
-        });
-        is_settled
+        let set_first = |state: SlotState| {
+            let is_first = state.relation().is_none() && !state.is_unconfirmed();
+            if is_first { state.with_relation(relation) } else { state }
+        };
+        self.change_slot(subject, number, set_first).is_none_or(|state| state.relation().is_some())
     }
 
     pub(super) fn set_confirmed(&self, subject: &Subject, number: u32, is_confirmed: bool) {
-        self.change_slot(subject, number, |slot| {
-            std::mem::replace(&mut slot.is_unconfirmed, !is_confirmed) == is_confirmed
-        });
+        self.change_slot(subject, number, |state| state.with_is_unconfirmed(!is_confirmed));
     }
 
     pub(super) fn slot_of(&self, subject: &Subject) -> Option<u32> {
@@ -171,7 +172,7 @@ impl Outbox {
     }
 
     pub(super) fn sent_version(&self, slot: u32) -> Option<u64> {
-        self.inner.lock().slots.get(slot as usize)?.as_ref()?.sent_version()
+        self.inner.lock().slots.get(slot as usize)?.as_ref()?.state.sent_version()
     }
 
     pub(super) fn depends_on_groups(&self, slot: u32) -> bool {
@@ -254,7 +255,7 @@ impl Outbox {
     /// How many users would be watched explicitly if `users` were added.
     pub fn explicit_with<'a>(&self, users: impl Iterator<Item = &'a UserId>) -> u32 {
         let inner = self.inner.lock();
-        let is_explicit = |slot: &WatchSlot| slot.reason.includes(WatchReason::Explicit);
+        let is_explicit = |slot: &WatchSlot| slot.state.reason().includes(WatchReason::Explicit);
         let new = users.enumerate().filter(|(at, user)| !inner.listed_slot(*at, user).is_some_and(is_explicit)).count();
         inner.explicit + u32::try_from(new).unwrap_or(u32::MAX)
     }
@@ -290,7 +291,8 @@ impl Outbox {
     pub(crate) fn unconfirmed(&self, users: &[(UserId, Option<u64>)]) -> Box<[UserId]> {
         let inner = self.inner.lock();
         let lacks_lease = inner.viewer_lists.lacks_lease();
-        let is_unconfirmed = |slot: &WatchSlot| slot.is_sent_stale() && (slot.is_unconfirmed || lacks_lease);
+        let is_unconfirmed =
+            |slot: &WatchSlot| slot.state.is_sent_stale() && (slot.state.is_unconfirmed() || lacks_lease);
         let listed = users.iter().map(|(user, _)| user).enumerate();
         let unconfirmed = listed.filter(|(at, user)| inner.listed_slot(*at, user).is_some_and(is_unconfirmed));
         unconfirmed.map(|(_, user)| user.clone()).collect()
@@ -301,9 +303,10 @@ impl Outbox {
         let mut inner = self.inner.lock();
         for user in users {
             let Some(number) = inner.find(user) else { continue };
-            if let Some(slot) = inner.slots[number as usize].as_mut().filter(|slot| slot.phase == Phase::AwaitsSnapshot)
+            if let Some(slot) =
+                inner.slots[number as usize].as_mut().filter(|slot| slot.state.phase() == Phase::AwaitsSnapshot)
             {
-                slot.phase = Phase::Idle;
+                slot.state.set_phase(Phase::Idle);
                 inner.mark_changed(number);
             }
         }
@@ -383,6 +386,11 @@ impl OutboxState {
         self.slots.find(user)
     }
 
+    fn state_of(&mut self, subject: &Subject, number: u32) -> Option<&mut SlotState> {
+        let slot = self.slots.get_mut(number as usize)?.as_mut()?;
+        std::ptr::eq(&raw const *slot.subject, subject).then_some(&mut slot.state)
+    }
+
     fn listed_slot(&self, position: usize, user: &UserId) -> Option<&WatchSlot> {
         self.slots[self.slots.find_listed(position, user)? as usize].as_ref()
     }
@@ -410,7 +418,8 @@ impl OutboxState {
     pub(super) fn mark_outdated(&mut self, viewer: &Viewer) -> usize {
         let pending = self.dirty.len();
         for number in 0..self.slots.len() as u32 {
-            let Some(slot) = self.slots[number as usize].as_ref().filter(|slot| slot.phase == Phase::Idle) else {
+            let Some(slot) = self.slots[number as usize].as_ref().filter(|slot| slot.state.phase() == Phase::Idle)
+            else {
                 continue;
             };
             let sight = slot.sight(number, viewer, &self.viewer_lists, &slot.subject.view());
@@ -423,12 +432,12 @@ impl OutboxState {
 
     fn mark_changed(&mut self, number: u32) {
         let Some(Some(slot)) = self.slots.get_mut(number as usize) else { return };
-        match slot.phase {
+        match slot.state.phase() {
             Phase::AwaitsSnapshot => {}
             Phase::Pending => self.conflated = self.conflated.saturating_add(1),
             Phase::Idle => {
                 tracing::trace!(target: "rollcall::path", hop = "Outbox::mark_changed");
-                slot.phase = Phase::Pending;
+                slot.state.set_phase(Phase::Pending);
                 self.dirty.push(number);
                 self.wake();
             }
@@ -443,7 +452,7 @@ impl OutboxState {
         while let Some(number) = self.dirty.get(scanned).copied().filter(|_| presences.len() < DELIVERY_MAX) {
             scanned += 1;
             // Otherwise its state was sent with a snapshot.
-            if matches!(self.slots.get(number as usize), Some(Some(slot)) if slot.phase == Phase::Pending) {
+            if matches!(self.slots.get(number as usize), Some(Some(slot)) if slot.state.phase() == Phase::Pending) {
                 presences
                     .extend(self.take_presence(number, viewer, |slot, sight| sight.filter(|it| slot.is_news(*it))));
             }
@@ -460,7 +469,7 @@ impl OutboxState {
         choose: impl FnOnce(&mut WatchSlot, Option<Sight>) -> Option<Sight>,
     ) -> Option<Arc<EncodedPresence>> {
         let slot = self.slots.get_mut(number as usize)?.as_mut()?;
-        slot.phase = Phase::Idle;
+        slot.state.set_phase(Phase::Idle);
         let subject = slot.subject.clone();
         let mut view = subject.view();
         let sight = slot.sight(number, viewer, &self.viewer_lists, &view);
@@ -475,8 +484,8 @@ impl OutboxState {
 /// What a snapshot has of `sight` for a client that knows the version `known`. If that is nothing, it records what the client has.
 fn first_sight(slot: &mut WatchSlot, sight: Option<Sight>, known: Option<u64>) -> Option<Sight> {
     let Some(sight) = sight else {
-        let Some(held) = known.or(slot.sent_version()) else { return Some(Sight::UNKNOWN) };
-        slot.set_sent(held, true);
+        let Some(held) = known.or(slot.state.sent_version()) else { return Some(Sight::UNKNOWN) };
+        slot.state.record_sent(held, true);
         return None;
     };
     let is_wanted = |known| match sight.version {
@@ -484,6 +493,6 @@ fn first_sight(slot: &mut WatchSlot, sight: Option<Sight>, known: Option<u64>) -
         version => version == 0 || version > known,
     };
     let Some(known) = known.filter(|known| !is_wanted(*known)) else { return Some(sight) };
-    slot.set_sent(known, sight.stale && slot.is_unconfirmed);
+    slot.state.record_sent(known, sight.stale && slot.state.is_unconfirmed());
     None
 }

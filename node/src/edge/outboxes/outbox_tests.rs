@@ -3,7 +3,7 @@
 use super::{
     contact_changes::ContactChange,
     outbox::{Outbox, OutboxItem},
-    slot::WatchReason,
+    slot_state::WatchReason,
     subject::{Answered, Subject},
     subjects::{AddedWatch, Subjects},
 };

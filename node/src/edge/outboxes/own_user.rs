@@ -4,7 +4,7 @@ use super::{
     contact_changes::ContactChange,
     group_lease::GroupLease,
     outbox::{Outbox, OutboxState},
-    slot::WatchReason,
+    slot_state::WatchReason,
     viewer_lists::ViewerLists,
 };
 use crate::{
@@ -41,7 +41,7 @@ impl OutboxState {
 
     /// All contacts that this connection knows of, whether it watches them or not.
     fn known_contacts(&self) -> BTreeSet<&UserId> {
-        let watched = self.slots.iter().flatten().filter(|slot| slot.reason.includes(WatchReason::Contact));
+        let watched = self.slots.iter().flatten().filter(|slot| slot.state.reason().includes(WatchReason::Contact));
         let mut contacts = BTreeSet::from_iter(watched.map(|slot| slot.subject.user()).chain(&self.contacts.ignored));
         for (user, change) in &self.contacts.follows {
             match change {
@@ -185,7 +185,7 @@ impl Outbox {
         let mut inner = self.inner.lock();
         for user in users {
             let watched = inner.find(user).and_then(|slot| inner.slots[slot as usize].as_ref());
-            let mut contact = watched.is_some_and(|slot| slot.reason.includes(WatchReason::Contact));
+            let mut contact = watched.is_some_and(|slot| slot.state.reason().includes(WatchReason::Contact));
             if inner.contacts.follows.get(user) == Some(&ContactChange::Added) {
                 inner.contacts.edit().follows.remove(user);
                 contact = true;

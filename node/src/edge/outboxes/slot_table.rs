@@ -7,19 +7,12 @@ use std::{
     ops::{Deref, DerefMut},
 };
 
-/// Up to this many slots, one is found by a scan, which rarely compares a second id. That saves an index.
+/// Up to this many slots, one is found by a scan. That saves an index.
 const SCANNED_MAX: usize = 64;
-
-/// A byte of a user id, which let a scan skip most slots without reading their subjects.
-pub(super) fn tag_of(user: &UserId) -> u8 {
-    user.bytes().fold(0, |tag: u8, byte| tag.wrapping_mul(31).wrapping_add(byte))
-}
 
 /// What the table needs of a slot.
 pub(crate) trait Slot {
     fn user(&self) -> &UserId;
-    /// The [`tag_of`] that user.
-    fn tag(&self) -> u8;
 }
 
 #[derive(Debug, Default)]
@@ -68,8 +61,7 @@ impl<S: Slot> SlotTable<S> {
     }
 
     pub(crate) fn find(&self, user: &UserId) -> Option<u32> {
-        let tag = tag_of(user);
-        let is_it = |slot: &Option<S>| slot.as_ref().is_some_and(|slot| slot.tag() == tag && slot.user() == user);
+        let is_it = |slot: &Option<S>| slot.as_ref().is_some_and(|slot| slot.user() == user);
         match &self.index {
             Some(index) => {
                 index.by_user.find(index.hasher.hash_one(user), |n| is_it(&self.slots[*n as usize])).copied()
@@ -138,10 +130,6 @@ mod tests {
     impl Slot for UserId {
         fn user(&self) -> &UserId {
             self
-        }
-
-        fn tag(&self) -> u8 {
-            tag_of(self)
         }
     }
 

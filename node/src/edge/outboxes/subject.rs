@@ -257,12 +257,12 @@ impl Subject {
         held.stamp().filter(|_| is_current)
     }
 
-    /// Notes that a viewer is an unblocked contact on the lists of this revision. Returns `false` if those are no longer the held ones.
-    pub(crate) fn set_contact(&self, lists_revision: u64, (outbox, slot): Watcher<'_>) -> bool {
+    /// Notes where a viewer stands on the lists of this revision. Returns `false` if those are no longer the held ones.
+    pub(crate) fn set_relation_at(&self, lists_revision: u64, relation: Relation, (outbox, slot): Watcher<'_>) -> bool {
         let _changing = self.watchers.lock();
         let is_current = self.subscribed_stamp().is_some_and(|stamp| stamp.lists_revision == lists_revision);
         if is_current {
-            outbox.set_relation(self, slot, Relation { is_contact: true, is_blocked: false });
+            outbox.set_relation(self, slot, relation);
         }
         is_current
     }

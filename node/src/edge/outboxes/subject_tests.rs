@@ -1,19 +1,23 @@
 //! How a subject takes updates and answers that come late, twice or after a gap.
 
 use super::{
+    group_lease::Times,
     outbox_tests::{
         BLOCKED, CONTACT, STRANGER, Watch, add, edit, no_subjects, outbox_of, refresh, sent, subscribe, update, user,
         view,
     },
-    slot::WatchReason,
+    slot_state::WatchReason,
     subject::{Answered, MissedEdits, Unusable},
-    subjects::AddedWatch,
+    subjects::{AddedWatch, Subjects},
 };
-use crate::wire::{
-    subscription::{Answer, EntryDigest, ListDigests, Source},
-    user_view::{ListEdit, UserUpdate, UserView},
+use crate::{
+    time::clock::Clock,
+    wire::{
+        subscription::{Answer, EntryDigest, ListDigests, Source},
+        user_view::{ListEdit, UserUpdate, UserView},
+    },
 };
-use rollcall_presence::{ListKind, PartitionId, PublicPresence, Visibility};
+use rollcall_presence::{GroupId, ListKind, PartitionId, PublicPresence, Visibility, partition_of};
 use std::{cell::Cell, collections::HashMap, sync::Arc};
 
 #[test]
@@ -77,6 +81,33 @@ fn an_update_that_changes_no_presence_does_not_end_staleness() {
     assert_eq!(watch.versions(), [sent("alice", 1)]);
     watch.set_presence("alice", 1, 2);
     assert_eq!(watch.versions(), []);
+}
+
+struct StoppedClock;
+
+impl Clock for StoppedClock {
+    fn unix_ms(&self) -> u64 {
+        0
+    }
+
+    fn monotonic_ms(&self) -> u64 {
+        0
+    }
+}
+
+#[test]
+fn before_any_barrier_a_presence_through_a_group_is_as_stale_as_its_partition() {
+    let clock: Arc<dyn Clock> = Arc::new(StoppedClock);
+    let subjects = Subjects::new(2, &clock);
+    let in_group = |name| UserView { groups: vec![GroupId::new("acme").unwrap()], ..view(name, 1, 2) };
+    let lost = partition_of(&user("alice"), 2);
+    let (outbox, viewers_lease) = (outbox_of("bob", &subjects), subjects.lease(PartitionId(1 - lost.0)));
+    outbox.set_viewer_lists(&in_group("bob"), &[], viewers_lease);
+    subscribe(&outbox, &subjects, in_group("alice"), STRANGER);
+    subjects.set_stale(lost, true);
+    viewers_lease.renew(Times::now(&*clock));
+    let shown = outbox.snapshot(&[(user("alice"), None)]);
+    assert_eq!((shown[0].version, shown[0].stale), (1, true));
 }
 
 #[test]

@@ -4,7 +4,8 @@ use super::{
     group_lease::GroupLease,
     outbox::Outbox,
     partition_status::PartitionStatus,
-    slot::{Phase, WatchReason, WatchSlot},
+    slot::WatchSlot,
+    slot_state::{Phase, WatchReason},
     subject::Subject,
 };
 use crate::{
@@ -224,9 +225,9 @@ impl Outbox {
         let found = inner.find(user);
         let added = found.and_then(|slot| {
             let held = inner.slots[slot as usize].as_mut()?;
-            let is_new = !held.reason.includes(reason);
+            let is_new = !held.state.reason().includes(reason);
             if is_new {
-                held.reason = WatchReason::Both;
+                held.state.set_reason(WatchReason::Both);
             }
             Some(AddedWatch { subject: held.subject.clone(), slot, is_new })
         });
@@ -252,16 +253,17 @@ impl Outbox {
             let inner = &mut *self.inner.lock();
             let Some(number) = inner.find(user) else { return false };
             let Some(slot) = inner.slots[number as usize].as_mut() else { return false };
-            inner.explicit -= u32::from([slot.reason, reason].iter().all(|it| it.includes(WatchReason::Explicit)));
-            if let Some(left) = slot.reason.without(reason) {
-                slot.reason = left;
+            inner.explicit -=
+                u32::from([slot.state.reason(), reason].iter().all(|it| it.includes(WatchReason::Explicit)));
+            if let Some(left) = slot.state.reason().without(reason) {
+                slot.state.set_reason(left);
                 return false;
             }
             (slot.subject.clone(), number)
         };
         subjects.remove(&subject, self, number, forgotten);
         let mut inner = self.inner.lock();
-        if inner.slots.remove(number).is_some_and(|slot| slot.phase == Phase::Pending) {
+        if inner.slots.remove(number).is_some_and(|slot| slot.state.phase() == Phase::Pending) {
             inner.dirty.retain(|dirty| *dirty != number);
         }
         inner.viewer_lists.set_shown(number, None);

@@ -477,7 +477,7 @@ mod tests {
     use crate::{
         edge::outboxes::{
             outbox_tests::{add, user},
-            slot::WatchReason,
+            slot_state::WatchReason,
         },
         time::clock::SystemClock,
     };

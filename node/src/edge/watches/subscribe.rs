@@ -1,7 +1,7 @@
 //! Starts and stops watching users.
 //!
 //! A new watch needs the viewer's relation to the subject, and a view that has every change that was acknowledged before. The subject's
-//! home answers both. For a contact whose view this node has, the local replica can supply the relation, and a barrier the rest.
+//! home answers both. For the viewer's contacts whose views this node has, the local replica can supply the relation, and a barrier the rest.
 
 use crate::{
     base::limits::{
@@ -11,7 +11,7 @@ use crate::{
     edge::{
         outboxes::{
             outbox::Outbox,
-            slot::WatchReason,
+            slot_state::WatchReason,
             subject::{Answered, Asked, Subject, Unusable},
             subjects::AddedWatch,
         },
@@ -23,12 +23,12 @@ use crate::{
     wire::{
         batch::PartitionQuestions,
         error::HomeError,
-        subscription::{Answers, Source, StreamPosition},
+        subscription::{Answers, Source, StreamPosition, ViewStamp},
     },
 };
 use parking_lot::Mutex;
 use rollcall_api::service::ServiceError;
-use rollcall_presence::{PartitionId, UserId};
+use rollcall_presence::{PartitionId, UserId, visibility::Relation};
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -47,8 +47,8 @@ struct OpenWatch {
 enum Step {
     Unasked,
     Asked(Asked),
-    /// The local replica has the viewer as a contact on the lists of this revision.
-    AwaitsBarrier(u64),
+    /// The local replica has this relation on the lists of this revision.
+    AwaitsBarrier(Relation, u64),
 }
 
 /// What a round of requests has left open.
@@ -107,10 +107,10 @@ impl Watches {
             }
         }
         open.sort_by_key(|watch| watch.partition);
-        // Only for contacts: a client could time a named watch, and learn whether the replica has confirmed it.
+        // The local lookup saves a few microseconds only if others here watch the user. A named watch is too easy to repeat and time.
         if reason == WatchReason::Contact {
             let viewer = &outbox.viewer().user;
-            open.chunk_by_mut(|a, b| a.partition == b.partition).for_each(|of| self.find_local_contacts(viewer, of));
+            open.chunk_by_mut(|a, b| a.partition == b.partition).for_each(|of| self.find_local_relations(viewer, of));
         }
         if let Err(error) = self.settle(outbox, &mut open).await {
             self.unwatch(outbox, new, reason);
@@ -127,19 +127,16 @@ impl Watches {
         Ok(())
     }
 
-    /// Looks up the viewer in the local replica of one partition. That can confirm only a contact, and only for the held lists.
-    fn find_local_contacts(&self, viewer: &UserId, watches: &mut [OpenWatch]) {
+    /// Looks up the viewer in the local replica of one partition. That gives a relation only for the lists of a held view.
+    fn find_local_relations(&self, viewer: &UserId, watches: &mut [OpenWatch]) {
         let partition = watches[0].partition;
         let Some(replica) = self.homes.partition(partition).filter(|_| self.sync.is_current(partition)) else { return };
         let _none_without_a_replica = replica.group().read(|view| {
             for OpenWatch { subject, step, .. } in watches {
-                // The replica confirms no user who has never been seen, so that lookup is saved.
-                let lists = subject
-                    .subscribed_stamp()
-                    .filter(|stamp| stamp.version > 0)
-                    .map(|stamp| stamp.lists_revision)
-                    .filter(|lists| view.is_contact_at(viewer, subject.user(), *lists));
-                *step = lists.map_or(Step::Unasked, Step::AwaitsBarrier);
+                let Some(ViewStamp { version, lists_revision }) = subject.subscribed_stamp() else { continue };
+                if let Some(relation) = view.relation_at(viewer, subject.user(), lists_revision, version > 0) {
+                    *step = Step::AwaitsBarrier(relation, lists_revision);
+                }
             }
         });
     }
@@ -243,7 +240,7 @@ impl Watches {
 /// The questions for watches of one partition, except for those that need only its barrier.
 fn questions(part: &mut [OpenWatch]) -> PartitionQuestions {
     let mut questions = Vec::new();
-    for watch in part.iter_mut().filter(|watch| !matches!(watch.step, Step::AwaitsBarrier(_))) {
+    for watch in part.iter_mut().filter(|watch| !matches!(watch.step, Step::AwaitsBarrier(..))) {
         let (question, asked) = watch.subject.question(watch.failures > 0);
         watch.step = Step::Asked(asked);
         questions.push(question);
@@ -254,8 +251,8 @@ fn questions(part: &mut [OpenWatch]) -> PartitionQuestions {
 /// Settles the watches of `part` that awaited a barrier, or adds them to `left`.
 fn pass_barrier(outbox: &Outbox, part: &[OpenWatch], has_passed: bool, left: &mut Vec<OpenWatch>) {
     for watch in part {
-        if let Step::AwaitsBarrier(lists_revision) = watch.step
-            && !(has_passed && watch.subject.set_contact(lists_revision, (outbox, watch.slot)))
+        if let Step::AwaitsBarrier(relation, lists_revision) = watch.step
+            && !(has_passed && watch.subject.set_relation_at(lists_revision, relation, (outbox, watch.slot)))
         {
             left.push(OpenWatch { step: Step::Unasked, ..watch.clone() });
         }

@@ -1,5 +1,6 @@
 //! The reads that views are built from. They are a trait, so that a test can build views without a store.
 
+use crate::wire::subscription::ViewStamp;
 use rollcall_cluster::{ReadError, View};
 use rollcall_presence::{GroupId, ListKind, UserId, UserRecord, visibility::Relation};
 use std::{cell::Cell, sync::Arc};
@@ -17,6 +18,9 @@ pub(crate) trait UserRows {
     fn revision(&self) -> u64;
 
     fn record(&self, user: &UserId) -> Result<Option<Arc<UserRecord>>, ReadError>;
+
+    /// The stamp of each user's view, where that is cheaper than the record.
+    fn stamps(&self, users: &[&UserId]) -> Vec<Option<ViewStamp>>;
 
     /// In byte order.
     fn groups(&self, user: &UserId) -> Result<Vec<GroupId>, ReadError>;
@@ -44,6 +48,11 @@ impl UserRows for StoredRows<'_> {
 
     fn record(&self, user: &UserId) -> Result<Option<Arc<UserRecord>>, ReadError> {
         Ok(self.view.record(user)?.map(Arc::new))
+    }
+
+    fn stamps(&self, users: &[&UserId]) -> Vec<Option<ViewStamp>> {
+        let stamp = |(version, lists_revision)| ViewStamp { version, lists_revision };
+        self.view.stamps(users).into_iter().map(|found| found.map(stamp)).collect()
     }
 
     fn groups(&self, user: &UserId) -> Result<Vec<GroupId>, ReadError> {

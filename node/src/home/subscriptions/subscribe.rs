@@ -156,6 +156,7 @@ impl Serving<'_> {
 fn prefetch(view: &View<'_>, parts: &[Part<'_>]) {
     let users = || parts.iter().flat_map(|part| &part.wanted.questions).take(PREFETCHED_USERS).map(|of| &of.user);
     if users().count() > 2 {
-        view.prefetch(&Vec::from_iter(users()), &Vec::from_iter(parts.iter().filter_map(|part| part.viewer)));
+        let viewers = parts.iter().filter(|part| !part.wanted.questions.is_empty()).filter_map(|part| part.viewer);
+        view.prefetch(&Vec::from_iter(users()), &Vec::from_iter(viewers));
     }
 }

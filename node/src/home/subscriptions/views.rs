@@ -129,8 +129,14 @@ pub(crate) fn answer(
     budget: &mut ResponseBudget,
 ) -> Result<Vec<Answer>, ReadError> {
     let mut answers = Vec::with_capacity(questions.len());
+    // After a failover, most views are unchanged. A viewer's questions need the lists too, and must take the same time for all users.
+    let users = || Vec::from_iter(questions.iter().map(|question| &question.user));
+    let mut stamps = if viewer.is_none() { rows.stamps(&users()) } else { Vec::new() }.into_iter();
     for question in questions {
-        let answer = answer_one(rows, viewer, question)?;
+        let answer = match stamps.next().flatten() {
+            Some(stamp) if question.known == Some(stamp) => Answer { view: None, relation: None, lists: None },
+            _ => answer_one(rows, viewer, question)?,
+        };
         if let Some(view) = &answer.view {
             let listed = answer.lists.as_ref().map_or(0, |lists| lists.contacts.len() + lists.blocks.len());
             budget.count(view, listed * size_of::<EntryDigest>());

@@ -11,7 +11,7 @@ use crate::{
         outboxes::{
             outbox::Outbox,
             outbox_tests::{Watch, add, user},
-            slot::WatchReason,
+            slot_state::WatchReason,
             subject::{Answered, Asked, Subject},
             subjects::AddedWatch,
         },

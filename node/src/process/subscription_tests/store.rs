@@ -5,7 +5,7 @@ use crate::{
         rows::{ReadForViewer, UserRows},
         views::{lists_revision, update_after},
     },
-    wire::user_view::UserUpdate,
+    wire::{subscription::ViewStamp, user_view::UserUpdate},
 };
 use rollcall_cluster::ReadError;
 use rollcall_presence::{
@@ -98,6 +98,16 @@ impl UserRows for Store {
 
     fn record(&self, user: &UserId) -> Result<Option<Arc<UserRecord>>, ReadError> {
         Ok(self.user(user).record.map(Arc::new))
+    }
+
+    /// Every other revision has none, as if the users were on disk.
+    fn stamps(&self, users: &[&UserId]) -> Vec<Option<ViewStamp>> {
+        let stamp =
+            |record: UserRecord| ViewStamp { version: record.shown.version, lists_revision: record.revisions.lists };
+        users
+            .iter()
+            .map(|user| self.user(user).record.filter(|_| self.revision().is_multiple_of(2)).map(stamp))
+            .collect()
     }
 
     fn groups(&self, user: &UserId) -> Result<Vec<GroupId>, ReadError> {
