@@ -25,6 +25,8 @@ pub(crate) const SAMPLES: usize = 10_000;
 const USERS_PER_KIND: usize = 50;
 /// How many changes the history of each existing user has.
 const CHANGES: usize = 20;
+/// How many contacts each existing user has apart from the viewer. A list takes time to read, and an unknown user has none.
+const CONTACTS: usize = 44;
 /// The limit for differences between medians, in microseconds. The guarantee is 50 µs. On the loopback interface an injected early return saves
 /// about that much, and it must be found.
 const LIMIT_US: f64 = 20.0;
@@ -95,13 +97,15 @@ impl Asker {
     }
 }
 
-/// Prepares a user of this kind. All except the unknown ones get a profile, a status and a history.
+/// Prepares a user of this kind. All except the unknown ones get a profile, contacts, a status and a history.
 async fn furnish(viewer: &Client, subject: &Client, kind: usize) {
     if kind == 0 {
         return;
     }
     let session = subject.open("web", "active").await;
     let _ = subject.put("/v1/users/me/profile", json!({"name": "Somebody", "meta": {"a": "b"}})).await.must(200);
+    let contacts = Vec::from_iter((0..CONTACTS).map(|n| format!("friend-{n}")));
+    let _ = subject.post("/v1/users/me/contacts", json!({"add": contacts})).await.must(200);
     for n in 0..CHANGES {
         let _ = subject.set_status(json!({"status": if n % 2 == 0 { "away" } else { "dnd" }, "text": "busy"})).await;
     }
