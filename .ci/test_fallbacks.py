@@ -47,8 +47,7 @@ class Stages(Machine):
 
     def test_deny_needs_no_clippy(self) -> None:
         # Cargo starts the wrapper even for `cargo metadata`.
-        self.stub(f"{self.build}/cargo-deny/bin/cargo-deny", "exec $RUSTC_WORKSPACE_WRAPPER")
-        self.stub("cargo", "exec $RUSTC_WORKSPACE_WRAPPER")
+        self.stub("cargo-deny", "exec $RUSTC_WORKSPACE_WRAPPER")
         self.shell(".ci/run deny advisories")
 
     def test_missing_packages_are_named_without_root(self) -> None:

@@ -24,6 +24,20 @@ jobs:
           EXTENDED_TESTS=1 cargo test --locked --workspace --bin simulation --
           ${{ matrix.options }} --seeds 1000 --from "$((2000000 + GITHUB_RUN_NUMBER * 1000))"
 
+  chaos:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container:
+      image: rust:1.100-bookworm
+      # Fault injection needs network namespaces and loop devices.
+      options: --privileged --init --shm-size 2g --volume /dev:/dev
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+      - run: .ci/run chaos
+
   advisories:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
@@ -32,4 +46,7 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup default 1.100
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          init-shell: none
       - run: .ci/run deny advisories

@@ -43,6 +43,7 @@ async fn must_hold(plan: ChaosPlan, faults: usize, beyond: usize, untried: &[&st
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes minutes; run it with --ignored"]
 async fn nine_kinds_of_faults_on_three_processes_break_no_guarantee() {
     let plan = ChaosPlan {
         kinds: FaultKind::list(KINDS).expect("kinds"),
@@ -58,6 +59,7 @@ async fn nine_kinds_of_faults_on_three_processes_break_no_guarantee() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes minutes; run it with --ignored"]
 async fn ten_power_cuts_of_all_nodes_lose_nothing_acknowledged() {
     let plan = ChaosPlan {
         kinds: vec![FaultKind::PowerCutAll],
@@ -73,6 +75,7 @@ async fn ten_power_cuts_of_all_nodes_lose_nothing_acknowledged() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes minutes; run it with --ignored"]
 async fn a_node_with_a_reverted_disk_is_fenced_and_replaced() {
     let plan = ChaosPlan {
         kinds: vec![FaultKind::RevertedDisk],
