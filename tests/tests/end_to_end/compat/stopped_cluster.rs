@@ -2,7 +2,7 @@
 
 use super::{BUILDS, await_protocol, is_all_there, kept, output_of, read};
 use rollcall_presence::PROTOCOL_VERSION;
-use rollcall_tests::{Client, ProcessCluster};
+use rollcall_tests::{Client, ProcessCluster, Socket, eventually};
 use serde_json::json;
 
 async fn stored_by(build: &str) -> ProcessCluster {
@@ -30,7 +30,9 @@ async fn a_quorum_raises_the_protocol_version_whatever_auto_finalize_says() {
         (0..2).for_each(|at| cluster.awake(at));
         cluster.get_ready();
         let alice = cluster.client(0, "alice", "user");
-        assert_eq!(alice.connect("watch=none").await.welcome["protocol"], PROTOCOL_VERSION);
+        // A node is ready before each of its partitions has a home.
+        let connect = async || Socket::try_connect(&alice.address, &alice.token, "watch=none").await.ok();
+        assert_eq!(eventually("alice connects", connect).await.welcome["protocol"], PROTOCOL_VERSION);
 
         cluster.restart(2);
         await_protocol(&cluster, PROTOCOL_VERSION).await;
