@@ -244,7 +244,20 @@ async fn listen(socket: &mut Socket, owner: &str, reader: usize, seen: &Mutex<Re
 /// If the process does not run.
 #[must_use]
 pub fn resident_kib(process: u32) -> u64 {
+    status_kib(process, "VmRSS:")
+}
+
+/// The part of that memory which the process has allocated. The kernel drops and reloads the rest, such as the program's code, at any time.
+///
+/// # Panics
+/// If the process does not run.
+#[must_use]
+pub fn anonymous_kib(process: u32) -> u64 {
+    status_kib(process, "RssAnon:")
+}
+
+fn status_kib(process: u32, label: &str) -> u64 {
     let status = fs::read_to_string(format!("/proc/{process}/status")).expect("a running process");
-    let line = status.lines().find_map(|l| l.strip_prefix("VmRSS:")).expect("its memory");
+    let line = status.lines().find_map(|l| l.strip_prefix(label)).expect("its memory");
     line.trim().trim_end_matches("kB").trim().parse().expect("a number")
 }

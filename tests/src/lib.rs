@@ -32,7 +32,7 @@ pub use clients::{
     token::{Claims, now_ms, now_s},
 };
 pub use cpu_time::cpu_time;
-pub use fast_readers::{ChangeRound, ReaderGroup, resident_kib};
+pub use fast_readers::{ChangeRound, ReaderGroup, anonymous_kib, resident_kib};
 pub use frames::{room_checker::HeldRoom, roster_checker::HeldRoster};
 pub use kills::killed_nodes;
 pub use load::{Load, LoadPlan, LoadResult};

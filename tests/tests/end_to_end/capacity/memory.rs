@@ -1,7 +1,7 @@
 //! Floods against a memory limit. `MEMORY_LIMIT_MIB=512` runs them at a realistic size, which needs a release build.
 
 use super::{Connected, flood::Flood, leads_nothing, until_warning};
-use rollcall_tests::{ClusterPlan, NodeHost, ProcessCluster, Socket, eventually, resident_kib};
+use rollcall_tests::{ClusterPlan, NodeHost, ProcessCluster, Socket, anonymous_kib, eventually};
 
 fn limit_bytes(default_mib: u64) -> u64 {
     std::env::var("MEMORY_LIMIT_MIB").map_or(default_mib, |mib| mib.parse().expect("a number")) << 20
@@ -41,11 +41,11 @@ async fn survives(flood: Flood, plan: ClusterPlan, limit: u64) {
         connected.must_resume().await;
     }
     if matches!(flood, Flood::Watches | Flood::Connections) {
-        let full_kib = resident_kib(node.process());
+        let full_kib = anonymous_kib(node.process());
         drop(held);
         // Requests would make the allocator work, so there are none meanwhile.
         eventually("the idle node returns memory", async || {
-            (resident_kib(node.process()) < full_kib - (limit >> 10) / 5).then_some(())
+            (anonymous_kib(node.process()) < full_kib - (limit >> 10) / 5).then_some(())
         })
         .await;
         until_warning(node, "memory_nearly_full", false).await;
