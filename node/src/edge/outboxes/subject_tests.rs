@@ -49,6 +49,17 @@ fn a_late_answer_does_not_undo_a_block() {
 }
 
 #[test]
+fn a_relation_from_the_replica_does_not_undo_a_block() {
+    let watch = Watch::of(&[]);
+    subscribe(&outbox_of("carol", &watch.subjects), &watch.subjects, view("alice", 1, 1), CONTACT);
+    let AddedWatch { subject, slot, .. } = add(&watch.outbox, &watch.subjects, &user("alice"), WatchReason::Contact);
+    let read_at = subject.subscribed_stamp().unwrap().lists_revision;
+    watch.apply(&edit(view("alice", 2, 2), 1, "bob", BLOCKED));
+    assert!(!subject.set_relation_at(read_at, CONTACT, (&watch.outbox, slot)));
+    assert_eq!(watch.outbox.snapshot(&[(user("alice"), None)])[0].version, 0);
+}
+
+#[test]
 fn a_user_who_was_deleted_and_came_back_has_none_of_the_old_contacts() {
     let watch = Watch::of(&["alice"]);
     watch.apply(&edit(view("alice", 9, 9), 0, "carol", CONTACT));

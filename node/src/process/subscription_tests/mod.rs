@@ -334,3 +334,14 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn whole_lists_count_toward_the_size_of_a_response() {
+    let (mut store, add) = (Store::default(), Vec::from_iter((0..100).map(|n| user(&format!("contact{n}")))));
+    store.commit(vec![(alice(), Intent::ChangeList(ListChanges { list: ListKind::Contacts, add, remove: vec![] }))]);
+    let answered = |wants_lists| {
+        let questions = vec![Question { user: alice(), known: None, is_subscribed: true, wants_lists }; 3];
+        answer(&store, None, &questions, &mut ResponseBudget(1_000)).unwrap().len()
+    };
+    assert_eq!([answered(false), answered(true)], [3, 1]);
+}
