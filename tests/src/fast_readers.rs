@@ -247,7 +247,7 @@ pub fn resident_kib(process: u32) -> u64 {
     status_kib(process, "VmRSS:")
 }
 
-/// The part of that memory which the process has allocated. The kernel drops and reloads the rest, such as the program's code, at any time.
+/// The anonymous resident memory of a process in KiB. It excludes file-backed pages, which the kernel can evict and reload at any time.
 ///
 /// # Panics
 /// If the process does not run.
